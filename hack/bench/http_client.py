@@ -48,10 +48,11 @@ class Answer:
 
 
 def head(method: str, path: str, *, headers: str = "", length: int = 0) -> bytes:
-    """A request's head. `path` is relative to the group's version; `headers` are complete lines."""
+    """A request's head. A relative `path` is below the group's version; `headers` are complete lines."""
+    path = path if path.startswith("/") else f"{GROUP_PATH}/{path}"
     body = f"Content-Length: {length}\r\n" if length else ""
     return (
-        f"{method} {GROUP_PATH}/{path} HTTP/1.1\r\nHost: 127.0.0.1\r\n"
+        f"{method} {path} HTTP/1.1\r\nHost: 127.0.0.1\r\n"
         f"Authorization: Bearer {TOKEN}\r\n{headers}{body}\r\n"
     ).encode()
 
@@ -62,6 +63,7 @@ class Connection:
     def __init__(self, address: Address) -> None:
         self._socket = address.connect()
         self._buffer = bytearray(_CHUNK)
+        self._sent = 0.0
 
     def __enter__(self) -> "Connection":
         return self
@@ -83,9 +85,16 @@ class Connection:
         return self.exchange(head("PATCH", path, headers=kind, length=len(body)) + body)
 
     def exchange(self, request: bytes) -> Answer:
-        start = time.perf_counter()
+        self.send(request)
+        return self.answer()
+
+    def send(self, request: bytes) -> None:
+        self._sent = time.perf_counter()
         self._socket.sendall(request)
-        begin = b""
+
+    def answer(self) -> Answer:
+        """Wait for the response to what `send` has sent."""
+        start, begin = self._sent, b""
         while _HEADERS_END not in begin:
             begin += self._receive()
         first = time.perf_counter() - start

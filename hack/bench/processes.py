@@ -1,10 +1,10 @@
 """CPU time and memory of a process and its descendants, from /proc."""
 
 import os
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
-_TICKS = os.sysconf("SC_CLK_TCK")
 _PAGE = os.sysconf("SC_PAGE_SIZE")
 
 
@@ -22,8 +22,12 @@ def family(pid: int) -> list[int]:
 
 def cpu_seconds(pid: int) -> float:
     """User and system time of the process and its living descendants."""
-    fields = [_fields(member) for member in family(pid)]
-    return sum(int(found[11]) + int(found[12]) for found in fields) / _TICKS
+    return sum(time.clock_gettime(_cpu_clock(member)) for member in family(pid))
+
+
+def _cpu_clock(pid: int) -> int:
+    """As clock_getcpuclockid(3) on Linux. The times in /proc count in steps of 10 ms."""
+    return ~pid << 3 | 2
 
 
 def resident_mb(pid: int) -> float:

@@ -1,0 +1,133 @@
+"""Compares commits or options: python -m hack.bench.compare main . '. --v=3'
+
+Each variant is a commit, or `.` for the working tree, followed by options of `quotaapi serve`. The first one is the
+baseline. The speed of a machine varies from second to second, and that of a program from process to process. So the
+variants take turns in short rounds, in random order, and their processes are replaced several times.
+"""
+
+import argparse
+import itertools
+import math
+import random
+import shlex
+import subprocess
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from statistics import fmean, median, stdev
+from typing import Final
+
+from hack.bench import fixtures
+from hack.bench.http_client import Address, Connection, head
+from hack.bench.installation import Installation, installation
+from hack.bench.plots import number
+from hack.bench.processes import resident_mb
+from hack.bench.report import table
+from tests.faults.releases import START
+from tests.harness.server import ROOT
+
+_SHOOTS: Final = f"namespaces/{fixtures.NAMESPACE}/shoots"
+_LOADS: Final = {"create:1": 30, "create:20": 120, "create:100": 300, "get:20": 300}
+"""Requests in a round, by verb and number of connections."""
+_CONNECTIONS: Final = 100
+
+Samples = defaultdict[str, defaultdict[int, list[float]]]
+"""By what was measured and by the variant's position: one value for each round."""
+
+
+class Variant:
+    """A running server. Its connections stay open, unlike wrk's, so that short rounds do not measure TLS handshakes."""
+
+    def __init__(self, made: Installation, connections: Sequence[Connection]) -> None:
+        self.made = made
+        self._connections = connections
+        self._names = (f"shoot-{serial}" for serial in itertools.count())
+
+    def round(self, load: str) -> Mapping[str, float]:
+        """A closed loop: each connection sends the next request when it has a response."""
+        verb, width = load.split(":")
+        connections, count = self._connections[: int(width)], _LOADS[load]
+        requests = [self._request(verb) for _ in range(count)]
+        cpu, started = self.made.server_cpu(), time.perf_counter()
+        for connection in connections:
+            connection.send(requests.pop())
+        for connection in itertools.islice(itertools.cycle(connections), count):
+            if (status := connection.answer().status) not in (200, 201):
+                raise RuntimeError(f"unexpected status {status}")
+            if requests:
+                connection.send(requests.pop())
+        return {
+            f"{load}, per second": count / (time.perf_counter() - started),
+            f"{load}, µs of CPU": (self.made.server_cpu() - cpu) / count * 1e6,
+        }
+
+    def _request(self, verb: str) -> bytes:
+        if verb == "get":
+            return head("GET", f"{_SHOOTS}/shoot-0")
+        body = fixtures.template().replace("NAME", next(self._names)).encode()
+        kind = "Content-Type: application/json\r\n"
+        return head("POST", _SHOOTS, headers=kind, length=len(body)) + body
+
+
+def main(arguments: Sequence[str] | None = None) -> None:
+    parser = argparse.ArgumentParser("python -m hack.bench.compare", description=__doc__)
+    parser.add_argument("variants", nargs="+")
+    parser.add_argument("--starts", type=int, default=4, help="processes for each variant")
+    parser.add_argument("--rounds", type=int, default=10, help="rounds for each process")
+    parser.add_argument("--load", action="append", choices=_LOADS, help="VERB:CONNECTIONS")
+    options = parser.parse_args(arguments)
+    samples: Samples = defaultdict(lambda: defaultdict(list))
+    for _ in range(options.starts):
+        with ExitStack() as stack:
+            running = list(enumerate(stack.enter_context(_served(v)) for v in options.variants))
+            for load in list(options.load or _LOADS) * options.rounds:
+                for position, variant in random.sample(running, len(running)):
+                    for what, value in variant.round(load).items():
+                        samples[what][position].append(value)
+            for position, variant in running:
+                samples["MB at the end"][position].append(resident_mb(variant.made.server.pid))
+    print(_table(options.variants, samples))
+
+
+@contextmanager
+def _served(description: str) -> Iterator[Variant]:
+    commit, *arguments = shlex.split(description)
+    with ExitStack() as stack:
+        program = ["-m", "quotaapi"]
+        if commit != ".":
+            tree = stack.enter_context(tempfile.TemporaryDirectory(prefix="quotaapi-bench-"))
+            archive = subprocess.check_output(["git", "archive", commit], cwd=ROOT)
+            subprocess.run(["tar", "-x", "-C", tree], input=archive, check=True)
+            start = Path(tree, "start.py")
+            start.write_text(START)
+            program = [str(start)]
+        made = stack.enter_context(installation(program=program, arguments=arguments))
+        made.prepare()
+        address = Address.of(made.server)
+        connections = [stack.enter_context(Connection(address)) for _ in range(_CONNECTIONS)]
+        variant = Variant(made, connections)
+        variant.round("create:100")  # warms up
+        yield variant
+
+
+def _table(variants: Sequence[str], samples: Samples) -> str:
+    lines = [
+        [what, number(median(of[0])), *(ratio(of[n], of[0]) for n in range(1, len(variants)))]
+        for what, of in samples.items()
+    ]
+    return table(("", *variants), lines)
+
+
+def ratio(values: Sequence[float], baseline: Sequence[float]) -> str:
+    """The geometric mean of the ratios of all rounds, with two standard errors."""
+    logs = [math.log(value / base) for value, base in zip(values, baseline, strict=True)]
+    mean = math.exp(fmean(logs))
+    error = 2 * mean * stdev(logs) / math.sqrt(len(logs)) if len(logs) > 1 else math.inf
+    return f"{mean:.3f} ± {error:.3f}"
+
+
+if __name__ == "__main__":
+    main()
