@@ -1,0 +1,167 @@
+"""An admission webhook server with TLS whose responses a test scripts. It shares no code with the server."""
+
+import base64
+import json
+import ssl
+import threading
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any, Final, Literal, Self
+from urllib.parse import urlsplit
+
+from tests.frontproxy.pki import Authority
+
+Object = dict[str, Any]
+
+WAIT_SECONDS: Final = 60.0
+
+
+@dataclass(frozen=True, slots=True)
+class RawResponse:
+    """An HTTP response that is sent as it is."""
+
+    body: bytes
+    status: int = 200
+    content_type: str = "application/json"
+
+
+Script = Callable[[Object], Object | RawResponse | None]
+"""Maps the `request` of an AdmissionReview to its `response`, whose `uid` is filled in. None: stay silent until the
+caller hangs up. Each connection has its own thread, so a script may block."""
+
+
+@dataclass(frozen=True, slots=True)
+class WebhookCall:
+    """`target`: the path with the query. `headers` has lower-case keys."""
+
+    target: str
+    headers: Mapping[str, str]
+    review: Object
+
+
+def allow(**fields: object) -> Script:
+    return lambda _request: {"allowed": True, **fields}
+
+
+def deny(message: str, **status: object) -> Script:
+    return lambda _request: {"allowed": False, "status": {"message": message, **status}}
+
+
+def mutate(*operations: Object, **fields: object) -> Script:
+    """Allows the request with a JSON patch."""
+    patch = base64.b64encode(json.dumps(operations).encode()).decode()
+    return allow(patchType="JSONPatch", patch=patch, **fields)
+
+
+def silent(_request: Object) -> None:
+    return None
+
+
+def configuration(phase: Literal["Mutating", "Validating"], name: str, *webhooks: Object) -> Object:
+    return {
+        "apiVersion": "admissionregistration.k8s.io/v1",
+        "kind": f"{phase}WebhookConfiguration",
+        "metadata": {"name": name},
+        "webhooks": list(webhooks),
+    }
+
+
+def rule(*resources: str, operations: tuple[str, ...] = ("*",), **fields: object) -> Object:
+    return {
+        "apiGroups": ["garden.sapcloud.io"],
+        "apiVersions": ["*"],
+        "operations": list(operations),
+        "resources": list(resources),
+        **fields,
+    }
+
+
+class WebhookServer(ThreadingHTTPServer):
+    """Serves on a free loopback port while it is used as a context manager.
+
+    Its certificate is valid for 127.0.0.1 and `dns_names`. `calls` lists what it received, oldest first.
+    """
+
+    request_queue_size = 512
+
+    def __init__(self, directory: Path, dns_names: tuple[str, ...] = ("localhost",)) -> None:
+        super().__init__(("127.0.0.1", 0), _ReviewHandler)
+        authority = Authority(directory, "webhook-ca")
+        pair = authority.server("webhook", dns_names)
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(pair.cert, pair.key)
+        self.socket = tls.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
+        self.ca_bundle = base64.b64encode(authority.pem.encode()).decode()
+        self.calls: list[WebhookCall] = []
+        self._scripts: dict[str, Script] = {}
+        self._called = threading.Condition()
+
+    def __enter__(self) -> Self:
+        threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        self.shutdown()
+        self.server_close()
+
+    def client_config(self, path: str, script: Script) -> Object:
+        """Serve `script` at `path`, and return the `clientConfig` that leads there."""
+        self._scripts[path] = script
+        return {"url": f"https://127.0.0.1:{self.server_port}{path}", "caBundle": self.ca_bundle}
+
+    def webhook(self, name: str, script: Script, **fields: object) -> Object:
+        """Serve `script` at `/name`, and return a webhook for all writes of shoots. `fields` replace its fields."""
+        return {
+            "name": name,
+            "clientConfig": self.client_config(f"/{name}", script),
+            "rules": [rule("shoots")],
+            "admissionReviewVersions": ["v1"],
+            "sideEffects": "None",
+            **fields,
+        }
+
+    def wait_for_calls(self, count: int) -> None:
+        with self._called:
+            arrived = self._called.wait_for(lambda: len(self.calls) >= count, WAIT_SECONDS)
+        assert arrived, f"{len(self.calls)} of {count} calls arrived"
+
+    def respond(self, call: WebhookCall) -> RawResponse | None:
+        with self._called:
+            self.calls.append(call)
+            self._called.notify_all()
+        request = call.review["request"]
+        response = self._scripts[urlsplit(call.target).path](request)
+        if not isinstance(response, dict):
+            return response
+        review = {
+            "apiVersion": call.review["apiVersion"],
+            "kind": "AdmissionReview",
+            "response": {"uid": request["uid"], **response},
+        }
+        return RawResponse(json.dumps(review).encode())
+
+
+class _ReviewHandler(BaseHTTPRequestHandler):
+    server: WebhookServer
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+    timeout = 10 * WAIT_SECONDS
+
+    def handle(self) -> None:
+        with suppress(OSError):  # the caller timed out or did not trust the certificate
+            super().handle()
+
+    def do_POST(self) -> None:
+        review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        headers = {key.lower(): value for key, value in self.headers.items()}
+        response = self.server.respond(WebhookCall(self.path, headers, review))
+        if response is None:
+            return
+        self.send_response_only(response.status)
+        self.send_header("Content-Type", response.content_type)
+        self.send_header("Content-Length", str(len(response.body)))
+        self.end_headers()
+        self.wfile.write(response.body)
