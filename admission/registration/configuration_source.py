@@ -3,7 +3,10 @@
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
+from apis.meta.errors import StatusError
 from apis.meta.values import Object, valueclass
+
+API_VERSION: Final = "admissionregistration.k8s.io/v1"
 
 MUTATING_WEBHOOKS: Final = "MutatingWebhookConfiguration"
 VALIDATING_WEBHOOKS: Final = "ValidatingWebhookConfiguration"
@@ -30,6 +33,14 @@ class Params:
 
     objects: Sequence[Object]
     namespaced: bool
+
+
+def unknown_param_kind(kind: ParamKind) -> StatusError:
+    """With kube-apiserver's message."""
+    group, _, version = kind.api_version.rpartition("/")
+    named = f"{group}/{version}, Kind={kind.kind}"
+    message = f"failed to find resource referenced by paramKind: '{named}'"
+    return StatusError(404, "NotFound", message)
 
 
 class ConfigurationSource(Protocol):

@@ -54,6 +54,18 @@ CONFLICTS = Metric(
 EXPIRED = Metric(
     "quotaapi_admission_expired_total", "counter", "Writes that waited too long for a batch (504)."
 )
+MANIFESTS_LOADED = Metric(
+    "quotaapi_admission_manifests_loaded",
+    "gauge",
+    "Processes that use the content of `--admission-manifests-dir` with this hash.",
+    ("hash",),
+)
+MANIFESTS_VALID = Metric(
+    "quotaapi_admission_manifests_last_reload_successful",
+    "gauge",
+    "0 while `--admission-manifests-dir` is unreadable or invalid and its previous content applies, otherwise 1.",
+    across_workers="min",
+)
 
 TXNS = Metric("quotaapi_etcd_txns_total", "counter", "Transactions sent to etcd.")
 OPERATIONS = Metric("quotaapi_etcd_operations_total", "counter", "Puts and deletes sent to etcd.")

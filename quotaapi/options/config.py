@@ -72,6 +72,7 @@ class Config:
     audit_log_maxage: int = 366
     audit_log_compress: bool = False
     tracing_config_file: Path | None = None
+    admission_manifests_dir: Path | None = None
 
     @property
     def embedded_etcd(self) -> bool:
@@ -89,7 +90,7 @@ class Config:
         return [
             (f"--{name.replace('_', '-')}", value)
             for name, value in values
-            if isinstance(value, Path) and name != "data_dir"
+            if isinstance(value, Path) and not name.endswith("_dir")
         ]
 
 
@@ -106,6 +107,11 @@ def validate(config: Config) -> None:
         raise ConfigError(
             "--authentication-kubeconfig and --authorization-kubeconfig require --kubeconfig, "
             "which is used to look up namespaces and secrets"
+        )
+    if config.delegated and config.admission_manifests_dir is not None:
+        raise ConfigError(
+            "--admission-manifests-dir is for a stand-alone server: behind kube-apiserver, create the "
+            "objects in the cluster"
         )
     _validate_address(config)
 

@@ -27,10 +27,15 @@ def read_config_file(
         raise ConfigFileError(f"{path}: must be a {kind} of apiVersion {versions}")
     # A misspelt field must not be ignored: the condition of an audit rule would then match too much.
     faults = [f'duplicate field "{field}"' for field in decoded.duplicates]
-    faults += [f'unknown field "{field}"' for field in schema.prune(obj)]
-    schema.default(obj)
-    faults += map(str, schema.validate(obj))
+    faults += schema_faults(obj, schema)
     if faults:
         raise ConfigFileError(f"{path}: {'; '.join(faults)}")
     valid: Object = obj
     return valid
+
+
+def schema_faults(obj: Object, schema: Schema) -> list[str]:
+    """Fill in the defaults, and return all unknown and invalid fields."""
+    unknown = [f'unknown field "{field}"' for field in schema.prune(obj)]
+    schema.default(obj)
+    return [*unknown, *map(str, schema.validate(obj))]

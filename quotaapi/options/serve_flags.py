@@ -164,6 +164,11 @@ def _add_quota_flags(add: _Add) -> None:
         f"confirmation.{GROUP}/deletion=true. A namespace can override this",
     )  # fmt: skip
     add(
+        "--admission-manifests-dir", type=Path, metavar="DIR",
+        help="a stand-alone server reads webhook configurations, admission policies, their bindings and "
+        "params, and Namespaces from the YAML and JSON files in this folder, and follows changes",
+    )  # fmt: skip
+    add(
         "--metrics-per-project", type=non_negative, metavar="N",
         help="/metrics shows the usage of each project for this many quotas of scope project "
         "(default 100)",

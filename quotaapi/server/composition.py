@@ -11,11 +11,12 @@ How a create reaches etcd:
 How its event reaches a watcher: one watch of etcd feeds the watch cache (`storage.stack`), which passes every event
 to the open watches (`endpoints.watch`).
 
-Four modules wire parts of their own, which this one receives or calls:
+Five modules wire parts of their own, which this one receives or calls:
 
 * `storage_backend`: the connection to etcd and the watch cache, which exist before the server and end after it.
 * `secure_serving`: TLS, authentication and authorization, which differ between a stand-alone server and one behind
   kube-apiserver. The latter needs the kubernetes client, which no other server loads.
+* `configuration_sources`: where webhook configurations and policies come from, the cluster or a folder.
 * `computed_kinds`: AppliedQuotas and QuotaReviews, which are not stored.
 * `controller_manager`: the controllers, which only the leader runs.
 """
@@ -77,6 +78,7 @@ from quotaapi.server.collectors import (
     WatchCacheCollector,
 )
 from quotaapi.server.computed_kinds import computed_kinds
+from quotaapi.server.configuration_sources import Sources
 from quotaapi.server.controller_manager import (
     ControllerManager,
     TokenSource,
@@ -125,6 +127,7 @@ def build(
     tasks: asyncio.TaskGroup,
     shutting_down: asyncio.Event,
     access: AccessControl,
+    sources: Sources,
     gather: Gather | None = None,
     recorders: Recorders = NO_RECORDERS,
 ) -> Server:
@@ -171,7 +174,7 @@ def build(
     etcd_health = EtcdHealthCheck(
         storage.store.current_revision, look=storage.store.space_alarm.check
     )
-    checks = health_checks(storage, etcd_health, access, shutting_down)
+    checks = health_checks(storage, etcd_health, {**access.checks, **sources.checks}, shutting_down)
     health = Health(checks, lambda why: _log.warning("%s", why))
     event_loop = EventLoopMonitor(time.monotonic)
     access_metrics = AccessMetrics(access.certificate_lifetimes)
@@ -182,6 +185,7 @@ def build(
             EtcdCollector(storage),
             WatchCacheCollector(storage),
             ControllerCollector(controllers),
+            *sources.collectors,
             access_metrics,
             event_loop,
             ProcessCollector(),

@@ -1,8 +1,8 @@
 """The checks behind /livez, /readyz and /healthz."""
 
 import asyncio
+from collections.abc import Callable, Mapping
 
-from quotaapi.auth.access_control import AccessControl
 from quotaapi.endpoints.documents.health import Groups, alive
 from quotaapi.server.etcd_health import EtcdHealthCheck
 from quotaapi.server.storage_backend import Storage
@@ -11,7 +11,7 @@ from quotaapi.server.storage_backend import Storage
 def health_checks(
     storage: Storage,
     etcd: EtcdHealthCheck,
-    access: AccessControl,
+    cluster: Mapping[str, Callable[[], str]],
     shutting_down: asyncio.Event,
 ) -> Groups:
     stack, space = storage.stack, storage.store.space_alarm
@@ -33,7 +33,7 @@ def health_checks(
             "ping": alive,
             "etcd": etcd.check,
             "watch-cache": watch_cache,
-            **access.checks,
+            **cluster,
             "shutdown": shutdown,
         },
         # Only here: a replica that is not ready gets no requests, and reads still work with a full etcd.

@@ -31,6 +31,7 @@ from quotaapi.process.startup_message import announce
 from quotaapi.process.task_dump import dump_at_signal
 from quotaapi.server.collectors import TlsCollector
 from quotaapi.server.composition import Server, build, utc_now
+from quotaapi.server.configuration_sources import Sources, build_sources
 from quotaapi.server.heap import HeapTrimmer, find_trim, keep_large_apart
 from quotaapi.server.listener import Listener
 from quotaapi.server.recorders import Recorders, build_recorders
@@ -91,17 +92,20 @@ async def _run_server(
         reports = [tasks.create_task(worker.run(), name="reports")] if worker is not None else []
         review_tasks = ReviewTasks(tasks)
         serving = await build_secure_serving(config, utc_now, review_tasks, at_exit)
+        sources = build_sources(config, storage.stack.reader)
         gather = worker.gather if worker is not None else None
         shorten_switch_interval()
         keep_large_apart()
-        server = build(config, storage, tasks, shutting_down, serving.access, gather, recorders)
+        server = build(
+            config, storage, tasks, shutting_down, serving.access, sources, gather, recorders
+        )
         recorders.start()
         at_exit.callback(recorders.close)
         at_exit.callback(server.offload.close)
         listener = Listener(server.handler, serving.certificate.context)
         server.metrics.collectors.append(TlsCollector(listener, serving.certificate))
         python_gc.begin()
-        background = [*reports, *_start(tasks, server, serving, etcd)]
+        background = [*reports, *_start(tasks, server, serving, sources, etcd)]
         admission = tasks.create_task(server.evaluator.run(), name="admission")
         controllers = tasks.create_task(_run_controllers(server), name="controllers")
         try:
@@ -146,6 +150,7 @@ def _start(
     tasks: asyncio.TaskGroup,
     server: Server,
     serving: SecureServing,
+    sources: Sources,
     etcd: EmbeddedEtcd | None,
 ) -> list["asyncio.Task[None]"]:
     storage = server.storage
@@ -158,7 +163,7 @@ def _start(
         "event loop monitor": server.event_loop.run(),
         "certificates": serving.run(),
         "heap": HeapTrimmer(time.process_time, find_trim()).run(),
-        **{name: run() for name, run in serving.access.running.items()},
+        **{name: run() for name, run in {**serving.access.running, **sources.running}.items()},
     }
     if storage.certificate is not None:
         running["etcd certificate"] = storage.certificate.run()

@@ -12,8 +12,13 @@ from tests.harness.api import path_of
 from tests.harness.metrics import total
 from tests.harness.server import ServerProcess
 
-WITH_OPTIONS = ("quotaapi_worker", "apiserver_audit_", "quotaapi_etcd_client_certificate")
-"""Only with workers, an audit log, or a client certificate for etcd."""
+WITH_OPTIONS = (
+    "quotaapi_worker",
+    "apiserver_audit_",
+    "quotaapi_etcd_client_certificate",
+    "quotaapi_admission_manifests_",
+)
+"""Only with workers, an audit log, a client certificate for etcd, or admission manifests."""
 
 SHOOTS = 'resource="shoots"'
 

@@ -26,7 +26,7 @@ from apis.meta.encoding.decoded import (
     out_of_range,
     too_deep,
 )
-from apis.meta.encoding.yaml_codec import compose, serialise
+from apis.meta.encoding.yaml_codec import compose, compose_all, serialise
 
 __all__ = [
     "MAX_DEPTH",
@@ -34,6 +34,7 @@ __all__ = [
     "Decoded",
     "decode_json",
     "decode_yaml",
+    "decode_yaml_stream",
     "deep_copy",
     "encode",
     "encode_pretty",
@@ -79,6 +80,14 @@ def decode_yaml(data: bytes) -> Decoded:
             pass  # a YAML flow mapping, or an error for which the YAML parser has the message
     value, duplicates = compose(data)
     return Decoded(value, duplicates, len(_encode_bounded(value)))
+
+
+def decode_yaml_stream(data: bytes) -> list[Decoded]:
+    """Decode one JSON document or any number of YAML documents. The value of an empty one is None."""
+    try:
+        return [decode_json(data)]
+    except DecodeError:
+        return [Decoded(value, duplicates) for value, duplicates in compose_all(data)]
 
 
 def encode(obj: Any) -> bytes:

@@ -34,12 +34,26 @@ _MERGE: Any = object()
 def compose(data: bytes) -> tuple[Any, tuple[str, ...]]:
     """Return the value of a single document and the paths of its duplicate keys. Raises DecodeError."""
     builder = _Builder()
+    for event in _events(data):
+        builder.feed(event)
+    return builder.value, tuple(builder.duplicates)
+
+
+def compose_all(data: bytes) -> Iterator[tuple[Any, tuple[str, ...]]]:
+    """`compose` for each document of a stream."""
+    builder = _Builder()
+    for event in _events(data):
+        builder.feed(event)
+        if isinstance(event, yaml.DocumentEndEvent):
+            yield builder.value, tuple(builder.duplicates)
+            builder = _Builder()
+
+
+def _events(data: bytes) -> Iterator[yaml.Event]:
     try:
-        for event in yaml.parse(data, Loader=yaml.CSafeLoader):
-            builder.feed(event)
+        yield from yaml.parse(data, Loader=yaml.CSafeLoader)
     except yaml.YAMLError as e:
         raise yaml_error(_go_message(e)) from e
-    return builder.value, tuple(builder.duplicates)
 
 
 def _go_message(error: yaml.YAMLError) -> str:

@@ -96,7 +96,7 @@ def test_log_level_takes_precedence_over_verbosity() -> None:
 _FILES = [
     f"--{field.name.replace('_', '-')}"
     for field in fields(Config)
-    if "Path |" in str(field.type) and field.name != "data_dir"
+    if "Path |" in str(field.type) and field.name not in ("data_dir", "admission_manifests_dir")
 ]
 
 

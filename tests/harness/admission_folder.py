@@ -1,0 +1,42 @@
+"""The `--admission-manifests-dir` of a server."""
+
+import re
+import time
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from apis.meta.encoding import codec
+from quotaapi.admission_sources.manifest_folder import FolderContent
+from tests.harness.server import READY_SECONDS, ServerProcess
+
+
+class AdmissionFolder:
+    """Start the server with `arguments`."""
+
+    def __init__(self, path: Path) -> None:
+        path.mkdir(exist_ok=True)
+        self.path = path
+        self.arguments = ("--admission-manifests-dir", str(path))
+
+    def write(self, *objects: Mapping[str, Any]) -> None:
+        """Replace all objects."""
+        new = self.path / ".new"
+        new.write_bytes(codec.encode({"apiVersion": "v1", "kind": "List", "items": objects}))
+        new.replace(self.path / "objects.json")
+
+    def load(self, server: ServerProcess, *objects: Mapping[str, Any], workers: int = 1) -> None:
+        """Replace all objects, and return when they apply. Raises ManifestError if they are invalid."""
+        self.write(*objects)
+        content = FolderContent.read(self.path)
+        content.parse()
+        series = f'quotaapi_admission_manifests_loaded{{hash="{content.digest()}"}}'
+        wait_for_metric(server, series, workers)
+
+
+def wait_for_metric(server: ServerProcess, series: str, value: int) -> None:
+    line = re.compile(rf"^{re.escape(series)} {value}$", re.MULTILINE)
+    deadline = time.monotonic() + READY_SECONDS
+    while not line.search(server.request("GET", "/metrics").text):
+        assert time.monotonic() < deadline, f"{series} is not {value}; the log:\n{server.log()}"
+        time.sleep(0.05)  # polls another process
