@@ -22,7 +22,7 @@ class _Common:
 
     `obj` is the object as it would be stored, `old` the stored one. Only mutating plugins change
     `obj`, in place; nothing changes `old`.
-    `warnings` are sent to the client if the write succeeds, one sentence each. Plugins may run
+    `warnings` are sent to the client also if the write is refused, one sentence each. Plugins may run
     several times for one request, so duplicates count once.
     `defaulted`: field path -> the source of a value that admission filled in, so that refusals do
     not blame the client for it.

@@ -44,6 +44,19 @@ class StatusError(Exception):
         self.message = message
         self.details = details
         self.retry_after_seconds = retry_after_seconds
+        self.warnings: tuple[str, ...] = ()
+
+    def warned(self, warnings: Sequence[str]) -> StatusError:
+        """The error with further Warning headers. It is a copy, since several requests may fail with one error."""
+        copy = StatusError(
+            self.code,
+            self.reason,
+            self.message,
+            details=self.details,
+            retry_after_seconds=self.retry_after_seconds,
+        )
+        copy.warnings = (*warnings, *self.warnings)
+        return copy
 
     def status(self) -> dict[str, Any]:
         """Return the metav1.Status."""
@@ -54,7 +67,8 @@ class StatusError(Exception):
             "status": "Failure",
             "message": self.message,
         }
-        status["reason"] = self.reason
+        if self.reason:
+            status["reason"] = self.reason
         details = dict(self.details) if self.details is not None else None
         if self.retry_after_seconds is not None:
             details = {**(details or {}), "retryAfterSeconds": self.retry_after_seconds}

@@ -61,6 +61,8 @@ class Resource:
     `readers`, `writers`: the least privileged users who may read and write the kind. `quotaapi register`
     derives the RBAC roles from them.
     `server_status`: top-level fields of `status` that only the server writes.
+    `stable_part`: for a kind whose status changes with the writes of other objects: an object without those
+    fields. Every write computes them anew.
     `defaults`: defaults that depend on other fields, filled in in place.
     `rules`: validation that a schema cannot express, of a new object (`old` is None) or an update.
     `warnings`: warnings about a valid object, as a strategy's WarningsOnCreate and WarningsOnUpdate.
@@ -83,6 +85,7 @@ class Resource:
     readers: Readers = "view"
     writers: Writers = "operator"
     server_status: frozenset[str] = frozenset()
+    stable_part: Callable[[Object], Object] | None = None
     defaults: Callable[[Object], None] = _no_defaults
     rules: Callable[[Object, Object | None], list[FieldError]] = _no_rules
     warnings: Callable[[Object, Object | None], list[str]] = _no_warnings

@@ -56,6 +56,12 @@ def step(name: str) -> None:
         trace.step(name)
 
 
+def annotate(key: str, value: str) -> None:
+    """Annotate the audit event of the current request, if it has one. A key keeps its first value."""
+    if (trace := _CURRENT.get()) is not None and trace.annotations is not None:
+        trace.annotations.setdefault(key, value)
+
+
 def write_begins() -> None:
     if (trace := _CURRENT.get()) is not None:
         trace.writes = True

@@ -163,7 +163,7 @@ class ShootReview:
             return replace(desired, entries=[])
 
         try:
-            attributes, _ = await update.revised(store, target, of_newest, record)
+            attributes, _ = await update.revised(store, target, of_newest, record, store.mutate)
         except update.OutdatedError:
             raise errors.conflict(store.resource, name) from None
         return attributes

@@ -5,6 +5,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, fields
 from pathlib import Path
 
+from quotaapi.options.plugin_names import OPTIONAL_PLUGINS, REQUIRED_PLUGINS
+
 
 class ConfigError(ValueError):
     """Options that contradict each other, or that would expose the server to untrusted clients."""
@@ -61,6 +63,8 @@ class Config:
     max_mutating_requests_inflight: int = 200
     shutdown_grace_seconds: float = 10.0
     require_deletion_confirmation: bool = False
+    enable_admission_plugins: Sequence[str] = ()
+    disable_admission_plugins: Sequence[str] = ()
     metrics_per_project: int = 100
     log_level: str = "INFO"
     logging_format: str = "text"
@@ -73,6 +77,9 @@ class Config:
     audit_log_compress: bool = False
     tracing_config_file: Path | None = None
     admission_manifests_dir: Path | None = None
+
+    def enables(self, admission_plugin: str) -> bool:
+        return admission_plugin not in self.disable_admission_plugins
 
     @property
     def embedded_etcd(self) -> bool:
@@ -114,6 +121,28 @@ def validate(config: Config) -> None:
             "objects in the cluster"
         )
     _validate_address(config)
+    _validate_plugins(config)
+
+
+def _validate_plugins(config: Config) -> None:
+    known = sorted((*OPTIONAL_PLUGINS, *REQUIRED_PLUGINS))
+    enabled = list(config.enable_admission_plugins)
+    for name in (*enabled, *config.disable_admission_plugins):
+        if name not in known:
+            raise ConfigError(
+                f"there is no admission plugin {name}; choose from {', '.join(known)}"
+            )
+    if config.require_deletion_confirmation:
+        enabled.append("DeletionConfirmation")
+    for name in config.disable_admission_plugins:
+        if name in REQUIRED_PLUGINS:
+            raise ConfigError(
+                f"admission plugin {name} cannot be disabled: {REQUIRED_PLUGINS[name]}"
+            )
+        if name in enabled:
+            raise ConfigError(
+                f"admission plugin {name} is disabled, but another option asks for it"
+            )
 
 
 def _validate_pairs(config: Config) -> None:

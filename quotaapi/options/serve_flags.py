@@ -16,6 +16,7 @@ from quotaapi.options.parser import (
     positive,
     unreadable_files,
 )
+from quotaapi.options.plugin_names import OPTIONAL_PLUGINS
 from storage.etcd.embedded import MAX_TXN_OPERATIONS
 
 _Add = Callable[..., object]
@@ -74,6 +75,7 @@ def add_serve_flags(parser: argparse.ArgumentParser) -> None:
     _add_cluster_flags(parser.add_argument_group("authentication and authorization").add_argument)
     _add_etcd_flags(parser.add_argument_group("etcd").add_argument)
     _add_quota_flags(parser.add_argument_group("shoots and quotas").add_argument)
+    _add_admission_flags(parser.add_argument_group("admission").add_argument)
     _add_request_flags(parser.add_argument_group("requests").add_argument)
     _add_log_flags(parser.add_argument_group("logging").add_argument)
     _add_audit_flags(parser.add_argument_group("audit log and traces").add_argument)
@@ -196,6 +198,17 @@ def _add_quota_flags(add: _Add) -> None:
     )  # fmt: skip
 
 
+def _add_admission_flags(add: _Add) -> None:
+    add(
+        "--enable-admission-plugins", type=_names, action="extend", metavar="NAMES",
+        help="comma-separated plugins that must be on. All are on unless they are disabled",
+    )  # fmt: skip
+    add(
+        "--disable-admission-plugins", type=_names, action="extend", metavar="NAMES",
+        help=f"comma-separated plugins to turn off, of: {', '.join(OPTIONAL_PLUGINS)}",
+    )  # fmt: skip
+
+
 def _add_request_flags(add: _Add) -> None:
     divided = "The limit is divided among the workers and rounded up"
     add(
@@ -287,6 +300,10 @@ def _interval(text: str) -> float:
     if seconds <= 0:
         raise argparse.ArgumentTypeError("must be longer than 0; this cannot be turned off")
     return seconds
+
+
+def _names(text: str) -> list[str]:
+    return text.replace(",", " ").split()
 
 
 def _servers(text: str) -> tuple[str, ...]:

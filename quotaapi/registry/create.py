@@ -3,7 +3,8 @@
     decode            the object with the server's metadata and defaults; types
     store.mutate      mutating admission
     _finish           defaults, validation, managedFields
-    under the claim   the name is free; validating admission; quota admission
+    store.validate    validating admission, if the name is free
+    _store            under the claim: the name is still free; quota admission
 
 `decode` and `_finish` are pure and run in a thread for a large object.
 """
@@ -24,7 +25,7 @@ from apis.transactions.record import Record, encode_body
 from apis.transactions.transaction import Committed, Conflict
 from quotaapi.registry import decoding, metadata, prepare
 from quotaapi.registry.identity import NAME_ATTEMPTS, generated_name
-from quotaapi.registry.request_options import WriteOptions, Written
+from quotaapi.registry.request_options import WarningsOnFailure, WriteOptions, Written
 from quotaapi.registry.store_options import ATTEMPTS, StoreOptions
 
 
@@ -126,16 +127,27 @@ def new_attributes(
 async def create_object(store: StoreOptions, new: NewObject) -> Written:
     """Admit and store one object. Raises NameTakenError."""
     attributes = new.attributes
-    await complete(store, new)
-    key = store.key(attributes.namespace, attributes.name)
+    with WarningsOnFailure(attributes.warnings):
+        await complete(store, new)
+        key = store.key(attributes.namespace, attributes.name)
+        await _check_name(store, key)
+        await store.validate(attributes)
+        return await _store(store, key, attributes)
+
+
+async def _check_name(store: StoreOptions, key: str) -> None:
+    """Raises NameTakenError if this process knows an object of that name, and etcd confirms it."""
+    existing = await store.newest(key)
+    if existing is not None and not await store.is_current(key, existing):
+        existing = await store.newest(key)
+    if existing is not None:
+        raise _taken(existing)
+
+
+async def _store(store: StoreOptions, key: str, attributes: CreateAttributes) -> Written:
     async with store.transactor.claim_object(key):
         for _ in range(ATTEMPTS):
-            existing = await store.newest(key)
-            if existing is not None:
-                if await store.is_current(key, existing):
-                    raise _taken(existing)
-                continue
-            await store.validate(attributes)
+            await _check_name(store, key)
             try:
                 committed = await store.quota_admission.admit(ObjectWrite(attributes, key, None))
             except Conflict:

@@ -15,14 +15,15 @@ from apis.meta.types.times import format_rfc3339
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from apis.transactions.record import Record
-from apis.transactions.transaction import Conflict
 from quotaapi.event_loop.split_records import PartLimit, split_records
 from quotaapi.registry import interpret, reading, update
+from quotaapi.registry.guaranteed_update import Commit, guaranteed_update
 from quotaapi.registry.json_equality import json_equal
 from quotaapi.registry.metadata import PROPAGATION_FINALIZERS
-from quotaapi.registry.request_options import DeleteOptions, Written
+from quotaapi.registry.request_options import DeleteOptions, WarningsOnFailure, Written
 from quotaapi.registry.rest import ListQuery
-from quotaapi.registry.store_options import ATTEMPTS, StoreOptions
+from quotaapi.registry.store_options import StoreOptions
+from quotaapi.registry.write_queues import Turn
 from storage.interface import Page
 
 PAGE_SIZE = 500
@@ -46,33 +47,34 @@ async def delete(
 
     `listed_uid`: only delete the object with this uid; another one of that name counts as not found.
     """
-    resource, key = store.resource, store.key(namespace, name)
-    async with store.transactor.claim_object(key):
-        for _ in range(ATTEMPTS):
-            record = await store.newest(key)
-            try:
-                if record is None:
-                    raise errors.not_found(resource, name)
-                old = await store.object_of(record)
-                if listed_uid and old["metadata"]["uid"] != listed_uid:
-                    raise errors.not_found(resource, name)
-                _check_preconditions(store, name, options, record, old)
-                attributes = _removal(resource, user, old, options)
-                await store.validate(attributes)
-            except StatusError:
-                if await store.is_current(key, record):
-                    raise
-                continue
-            try:
-                new = await store.offload.run_if_large(
-                    len(record.body), _terminating, store, old, options
+    resource = store.resource
+
+    async def removal(record: Record) -> DeleteAttributes:
+        old = await store.object_of(record)
+        if listed_uid and old["metadata"]["uid"] != listed_uid:
+            raise errors.not_found(resource, name)
+        _check_preconditions(store, name, options, record, old)
+        return _removal(resource, user, old, options)
+
+    async def admit(record: Record, turn: Turn) -> Commit:
+        attributes = await removal(record)
+        with WarningsOnFailure(attributes.warnings):
+            await turn.wait_for(store.validate(attributes))
+
+        async def commit(newest: Record) -> Written | None:
+            same = newest.mod_revision == record.mod_revision
+            with WarningsOnFailure(attributes.warnings):
+                written = await _commit(
+                    store, newest, attributes if same else await removal(newest), options
                 )
-                written = await _commit(store, record, attributes, new)
-            except Conflict:
-                continue
-            if written is not None:
-                return written.warned(attributes.warnings)
-    raise errors.conflict(resource, name)
+            return None if written is None else written.warned(attributes.warnings)
+
+        return commit
+
+    written = await guaranteed_update(store, namespace, name, admit)
+    if written is None:
+        raise errors.not_found(resource, name)
+    return written
 
 
 def _removal(
@@ -91,10 +93,11 @@ def _removal(
 
 
 async def _commit(
-    store: StoreOptions, record: Record, attributes: DeleteAttributes, new: Object | None
+    store: StoreOptions, record: Record, attributes: DeleteAttributes, options: DeleteOptions
 ) -> Written | None:
-    """Remove the object, or store it as terminating (`new`). None: `record` was outdated."""
-    key = record.key
+    """Remove the object, or store it as terminating. None: `record` was outdated."""
+    key, size = record.key, len(record.body)
+    new = await store.offload.run_if_large(size, _terminating, store, attributes.old, options)
     if new is None:
         await store.quota_admission.admit(ObjectWrite(attributes, key, record))
         return Written(record.body, record.resource_version, record.header, removed=True)

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
+from apis.meta.errors import StatusError
 from apis.meta.values import Object, valueclass
 from apis.transactions.record import Header, Record, splice_version
 
@@ -79,3 +80,19 @@ class Written:
     @classmethod
     def of(cls, record: Record, **more: object) -> "Written":
         return cls(record.body, record.resource_version, record.header, **more)  # type: ignore[arg-type]
+
+
+class WarningsOnFailure:
+    """A StatusError that leaves this block carries `warnings`, as they are by then."""
+
+    __slots__ = ("_warnings",)
+
+    def __init__(self, warnings: Sequence[str]) -> None:
+        self._warnings = warnings
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        if self._warnings and isinstance(error, StatusError):
+            raise error.warned(self._warnings) from error.__cause__

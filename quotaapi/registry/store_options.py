@@ -19,6 +19,7 @@ from apis.transactions.keys import object_key
 from apis.transactions.record import Record
 from apis.transactions.transactor import Transactor
 from quotaapi.event_loop.offload import LARGE_BYTES, ThreadOffload
+from quotaapi.registry.write_queues import WriteQueues
 from storage.interface import Reader
 
 Mutate = Callable[[WriteAttributes], Awaitable[None]]
@@ -28,8 +29,7 @@ Validate = Callable[[Attributes], Awaitable[None]]
 """The validating half: changes nothing, raises StatusError."""
 
 ATTEMPTS = 5
-"""How often a write starts over because its object has changed meanwhile. While the object is claimed only other
-replicas can change it; a client should learn of more conflicts than that."""
+"""How often a write starts over because another replica has written its object first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +46,7 @@ class StoreOptions:
     new_uid: Callable[[], str]
     random_suffix: Callable[[], str]
     offload: ThreadOffload
+    queues: WriteQueues = field(default_factory=WriteQueues)
     managed_fields: ManagedFieldsUpdater = field(init=False)
     applier: Applier = field(init=False)
 

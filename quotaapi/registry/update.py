@@ -5,13 +5,14 @@
     store.mutate     mutating admission
     _finish          defaults, validation, managedFields
     store.validate   validating admission
-    _commit          quota admission, which commits the object
+    _commit          under the claim: quota admission, which commits the object
 
+`guaranteed_update` repeats these steps if the object changes meanwhile.
 `_begin` and `_finish` are pure and run in a thread for a large object.
 """
 
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import field, replace
 from typing import Any
 
 from admission.attributes import UpdateAttributes
@@ -28,11 +29,13 @@ from apis.meta.schema.structural import ABSENT
 from apis.meta.user import UserInfo
 from apis.meta.values import Object, valueclass
 from apis.transactions.record import Record, encode_body
-from apis.transactions.transaction import Committed, Conflict
+from apis.transactions.transaction import Committed
 from quotaapi.registry import decoding, metadata, prepare, status
+from quotaapi.registry.guaranteed_update import Commit, guaranteed_update
 from quotaapi.registry.json_equality import json_equal
-from quotaapi.registry.request_options import Transform, WriteOptions, Written
-from quotaapi.registry.store_options import ATTEMPTS, StoreOptions
+from quotaapi.registry.request_options import Transform, WarningsOnFailure, WriteOptions, Written
+from quotaapi.registry.store_options import Mutate, StoreOptions
+from quotaapi.registry.write_queues import Turn
 
 
 @valueclass
@@ -127,52 +130,48 @@ async def _revise_existing(store: StoreOptions, target: Target, build: Build) ->
 
 
 async def revise(store: StoreOptions, target: Target, build: Build) -> Written | None:
-    """Update the object under its claim. None where there is no such object.
+    """Update the object. None where there is no such object."""
 
-    1. The update starts from the newest object that this process knows, which may be outdated.
-    2. So a refusal is confirmed with etcd before it is answered, and so is an update that changes nothing: on an
-       outdated object either may be wrong. What is stored is guarded by the transaction itself.
-    3. Only a resourceVersion below the newest known one is refused at once: versions never go back.
-    """
-    key = store.key(target.namespace, target.name)
-    async with store.transactor.claim_object(key):
-        for _ in range(ATTEMPTS):
-            record = await store.newest(key)
-            if record is None:
-                if await store.is_current(key, None):
-                    return None
-                continue
-            try:
-                attributes, changed = await revised(store, target, build, record)
-                await store.validate(attributes)
-            except OutdatedError:
-                raise errors.conflict(store.resource, target.name) from None
-            except StatusError:
-                if await store.is_current(key, record):
-                    raise
-                continue
-            try:
-                written = await _commit(store, record, attributes, changed=changed)
-            except Conflict:
-                continue
-            if written is not None:
-                return written.warned(attributes.warnings)
-    raise errors.conflict(store.resource, target.name)
+    async def admit(record: Record, turn: Turn) -> Commit:
+        attributes, changed = await revised(
+            store, target, build, record, lambda each: turn.wait_for(store.mutate(each))
+        )
+        with WarningsOnFailure(attributes.warnings):
+            await turn.wait_for(store.validate(attributes))
+
+        async def commit(newest: Record) -> Written | None:
+            admitted = attributes
+            if newest.mod_revision != record.mod_revision:
+                # The client's preconditions have to hold for the record that is replaced.
+                size = target.size + len(newest.body)
+                again = await store.offload.run_if_large(size, _begin, store, target, build, newest)
+                admitted = replace(attributes, old=again.attributes.old)
+            with WarningsOnFailure(attributes.warnings):
+                written = await _commit(store, newest, admitted, changed=changed)
+            return None if written is None else written.warned(attributes.warnings)
+
+        return commit
+
+    try:
+        return await guaranteed_update(store, target.namespace, target.name, admit)
+    except OutdatedError:
+        raise errors.conflict(store.resource, target.name) from None
 
 
 class OutdatedError(Exception):
-    """The client's version is certainly not the current one."""
+    """The client's version is below the newest known one. This needs no confirmation: versions never go back."""
 
 
 async def revised(
-    store: StoreOptions, target: Target, build: Build, record: Record
+    store: StoreOptions, target: Target, build: Build, record: Record, mutate: Mutate
 ) -> tuple[UpdateAttributes, bool]:
     """The object as it is to be stored, and whether it differs from the stored one. Raises StatusError if it is
     invalid, OutdatedError if the client's version is certainly not the current one."""
     size = target.size + len(record.body)
     revision = await store.offload.run_if_large(size, _begin, store, target, build, record)
-    await store.mutate(revision.attributes)
-    changed = await store.offload.run_if_large(size, _finish, store, target, revision)
+    with WarningsOnFailure(revision.attributes.warnings):
+        await mutate(revision.attributes)
+        changed = await store.offload.run_if_large(size, _finish, store, target, revision)
     return revision.attributes, changed
 
 

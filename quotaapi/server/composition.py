@@ -4,19 +4,20 @@ How a create reaches etcd:
 
 1. `listener.Listener` reads the request and calls the filters (`filters.handler_chain`). Behind them, the endpoints find
    its handler (`endpoints.routes`).
-2. The handler calls the kind's registry store (`_registry`), which runs the admission plugins (`_plugins`).
+2. The handler calls the kind's registry store (`_registry`), which runs the admission plugins (`admission_plugins`).
 3. The last admission step commits: `QuotaEvaluator` makes one transaction of the object and its charges, and
    `storage.cached_transactor` writes it to etcd.
 
 How its event reaches a watcher: one watch of etcd feeds the watch cache (`storage.stack`), which passes every event
 to the open watches (`endpoints.watch`).
 
-Five modules wire parts of their own, which this one receives or calls:
+These modules wire parts of their own, which this one receives or calls:
 
 * `storage_backend`: the connection to etcd and the watch cache, which exist before the server and end after it.
 * `secure_serving`: TLS, authentication and authorization, which differ between a stand-alone server and one behind
   kube-apiserver. The latter needs the kubernetes client, which no other server loads.
 * `configuration_sources`: where webhook configurations and policies come from, the cluster or a folder.
+* `admission_plugins`: the plugins in their order.
 * `computed_kinds`: AppliedQuotas and QuotaReviews, which are not stored.
 * `controller_manager`: the controllers, which only the leader runs.
 """
@@ -26,20 +27,12 @@ import logging
 import random
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from admission.chain import Chain
 from admission.interface import QuotaAdmission
 from admission.measurements import AdmissionDurations, MeasuredQuotaAdmission
-from admission.plugins.created_by import CreatedBy
-from admission.plugins.deletion_confirmation import DeletionConfirmation
-from admission.plugins.expiration_annotation import ExpirationAnnotation
-from admission.plugins.limit_ranger import LimitRanger
-from admission.plugins.namespace_lifecycle import NamespaceLifecycle
-from admission.plugins.quota_requests import QuotaRequests
-from admission.plugins.reference_manager import ReferenceManager
-from admission.plugins.unknown_types import UnknownTypeWarnings
 from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.view_cache import ViewCache
@@ -69,6 +62,8 @@ from quotaapi.registry import identity
 from quotaapi.registry.generic_store import Store
 from quotaapi.registry.rest import Rest
 from quotaapi.registry.store_options import StoreOptions
+from quotaapi.registry.write_queues import WriteQueues
+from quotaapi.server.admission_plugins import build_plugins
 from quotaapi.server.collectors import (
     AdmissionCollector,
     AuditCollector,
@@ -143,18 +138,21 @@ def build(
     evaluator, offload = _quota_evaluator(config, storage, dependencies), ThreadOffload()
     durations = AdmissionDurations()
     newest = NewestRecords(storage.stack.reader, storage.stack.transactor)
+    plugins, queues = build_plugins(config, newest, access, durations, utc_now), WriteQueues()
+    quota_admission = LimitRangeTracker(MeasuredQuotaAdmission(evaluator, durations), newest)
 
-    def registry(fencing_token: TokenSource | None = None) -> Mapping[str, Store]:
-        measured = MeasuredQuotaAdmission(evaluator, durations)
-        return _registry(config, storage.stack, newest, measured, access, offload, fencing_token)
+    def fenced_registry(fencing_token: TokenSource) -> Mapping[str, Store]:
+        fenced = FencedAdmission(quota_admission, fencing_token)
+        return _registry(storage.stack, plugins.for_controllers, fenced, offload, queues)
 
-    stores = registry()
+    stores = _registry(storage.stack, plugins.for_clients, quota_admission, offload, queues)
     computed = computed_kinds(
         stores[SHOOT.plural].options,
         newest,
         dependencies,
         evaluator.views,
         max_object_bytes=config.etcd_max_request_bytes,
+        limit_ranges=config.enables("LimitRanger"),
     )
     rests: Mapping[str, Rest] = {**stores, **computed}
     mutations = Mutations(tasks, config.max_mutating_requests_inflight)
@@ -167,7 +165,7 @@ def build(
     controllers = build_controller_manager(
         config,
         storage,
-        Writers(evaluator, own_writes, registry, utc_now),
+        Writers(evaluator, own_writes, fenced_registry, utc_now),
         collects=not access.garbage_collected,
         cluster=access.cluster,
     )
@@ -274,30 +272,13 @@ def _pages(health: Health, metrics_page: Handler) -> Mapping[str, Handler]:
 
 
 def _registry(
-    config: Config,
     stack: Stack,
-    newest: NewestRecords,
-    evaluator: MeasuredQuotaAdmission,
-    access: AccessControl,
+    plugins: Chain,
+    quota_admission: QuotaAdmission,
     offload: ThreadOffload,
-    fencing_token: TokenSource | None,
+    queues: WriteQueues,
 ) -> Mapping[str, Store]:
-    """The registry store of every stored kind, by plural: for clients, or with `fencing_token` for controllers.
-
-    Controllers may write only while this replica leads. They need no confirmation of a deletion, and end
-    grants that only sponsors can give.
-    """
-    plugins = _plugins(newest, access, evaluator.durations)
-    quota_admission: QuotaAdmission = LimitRangeTracker(evaluator, newest)
-    if fencing_token is not None:
-        quota_admission = FencedAdmission(quota_admission, fencing_token)
-    else:
-        required = config.require_deletion_confirmation
-        for_clients = (
-            DeletionConfirmation(access.namespaces, required=required),
-            QuotaRequests(newest, access.references),
-        )
-        plugins = replace(plugins, validating=(*for_clients, *plugins.validating))
+    """The registry store of every stored kind, by plural."""
     return {
         resource.plural: Store(
             StoreOptions(
@@ -311,23 +292,9 @@ def _registry(
                 new_uid=identity.new_uid,
                 random_suffix=identity.random_suffix,
                 offload=offload,
+                queues=queues,
             )
         )
         for resource in RESOURCES
         if resource.is_stored
     }
-
-
-def _plugins(newest: NewestRecords, access: AccessControl, durations: AdmissionDurations) -> Chain:
-    """The admission plugins in their order. Quota admission follows them, since it commits the write."""
-    ranges = LimitRanger(newest, newest, newest)
-    return Chain(
-        mutating=(CreatedBy(), ranges, ExpirationAnnotation(newest, access.references, utc_now)),
-        validating=(
-            NamespaceLifecycle(access.namespaces),
-            ReferenceManager(access.references, newest),
-            ranges,
-            UnknownTypeWarnings(newest),
-        ),
-        durations=durations,
-    )

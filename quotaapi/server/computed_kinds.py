@@ -21,13 +21,21 @@ def computed_kinds(
     views: ViewCache,
     *,
     max_object_bytes: int,
+    limit_ranges: bool = True,
 ) -> Mapping[str, Rest]:
-    """By plural. `shoots`, `newest` and `views`: those with which shoots are written."""
+    """By plural. `shoots`, `newest` and `views`: those with which shoots are written.
+
+    `limit_ranges`: whether ShootLimitRanges are enforced.
+    """
     reviewer = ShootReviewer(
         shoots.transactor, dependencies, views, max_object_bytes=max_object_bytes
     )
-    bounds = LimitRanger(newest, newest, newest).bounds
+    bounds = LimitRanger(newest, newest, newest).bounds if limit_ranges else _unbounded
     return {
         APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies, shoots.offload),
         QUOTA_REVIEW.plural: QuotaReviewRest(shoots, reviewer, bounds),
     }
+
+
+async def _unbounded(_attributes: object, _shoot: object) -> None:
+    return None

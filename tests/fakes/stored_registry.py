@@ -17,7 +17,7 @@ from quotaapi.registry.generic_store import Store
 from quotaapi.registry.identity import new_uid, random_suffix
 from quotaapi.registry.rest import Rest
 from quotaapi.registry.selection import extracts
-from quotaapi.registry.store_options import StoreOptions
+from quotaapi.registry.store_options import StoreOptions, Validate
 from quotaapi.server.computed_kinds import computed_kinds
 from storage.stack import build
 from tests.fakes.memory_backend import MemoryBackend
@@ -32,7 +32,9 @@ def _now() -> datetime:
 
 
 @asynccontextmanager
-async def a_registry() -> AsyncIterator[tuple[Mapping[str, Rest], MemoryBackend]]:
+async def a_registry(
+    validate: Validate = _nothing,
+) -> AsyncIterator[tuple[Mapping[str, Rest], MemoryBackend]]:
     backend = MemoryBackend()
     stack = build(
         backend=backend,
@@ -52,7 +54,7 @@ async def a_registry() -> AsyncIterator[tuple[Mapping[str, Rest], MemoryBackend]
                 reader=stack.reader,
                 transactor=stack.transactor,
                 mutate=_nothing,
-                validate=_nothing,
+                validate=validate,
                 quota_admission=evaluator,
                 clock=_now,
                 new_uid=new_uid,

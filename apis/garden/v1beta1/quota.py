@@ -127,6 +127,12 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
     return list(islice(chain(removed, amounts), MAX_ERRORS))
 
 
+def _without_usage(quota: Object) -> Object:
+    status = dict_at(quota, "status")
+    conditions = [each for each in status.get("conditions") or () if each.get("type") != NEAR_LIMIT]
+    return {**quota, "status": {**status, "used": None, "conditions": conditions}}
+
+
 def _lifetime(obj: Object, _header: Header) -> object:
     days = at(obj, "spec", "clusterLifetimeDays")
     return None if days is None else f"{days}d"
@@ -170,6 +176,7 @@ QUOTA = Resource(
     ),
     has_status=True,
     server_status=frozenset({"hard", "used", "observedGeneration"}),
+    stable_part=_without_usage,
     rules=bounded(_rules),
     warnings=_warnings,
     selectable_fields={"spec.scope": lambda obj: text_at(obj, "spec", "scope")},

@@ -97,6 +97,7 @@ def failure(exchange: Exchange, error: StatusError) -> web.Response:
         response.headers["Retry-After"] = str(error.retry_after_seconds)
     if error.code == 401:
         response.headers["WWW-Authenticate"] = 'Bearer realm="quotaapi"'
+    add_warnings(response, error.warnings)
     return response
 
 

@@ -199,3 +199,35 @@ def test_the_version_option_does_so_too(before, capsys) -> None:
 def test_a_refused_configuration_is_exit_code_2(capsys) -> None:
     assert main(["serve", "--bind-address", "0.0.0.0"]) == 2
     assert "loopback" in capsys.readouterr().err
+
+
+def test_disabled_admission_plugins_add_up() -> None:
+    config = parse(
+        [
+            "--disable-admission-plugins=CreatedBy,LimitRanger",
+            "--disable-admission-plugins=ResourceQuota",
+        ]
+    )
+
+    assert not any(map(config.enables, ("CreatedBy", "LimitRanger", "ResourceQuota")))
+    assert config.enables("NamespaceLifecycle")
+
+
+@pytest.mark.parametrize(
+    ("options", "fault"),
+    [
+        ("--enable-admission-plugins=PodSecurity", "no admission plugin PodSecurity; choose from"),
+        ("--disable-admission-plugins=QuotaAdmission", "cannot be disabled"),
+        (
+            "--disable-admission-plugins=CreatedBy --enable-admission-plugins=CreatedBy",
+            "another option",
+        ),
+        (
+            "--disable-admission-plugins=DeletionConfirmation --require-deletion-confirmation",
+            "another option",
+        ),
+    ],
+)
+def test_an_impossible_choice_of_admission_plugins_is_refused(options, fault) -> None:
+    with pytest.raises(ConfigError, match=fault):
+        parse(options.split())

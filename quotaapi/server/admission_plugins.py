@@ -1,0 +1,67 @@
+"""Wires the admission plugins, in their order. Quota admission follows them, since it commits the write.
+
+A plugin's name is that of its class; `quotaapi.options.plugin_names` lists the names for the command line.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TypeVar
+
+from admission.chain import Chain
+from admission.interface import MutatingPlugin, ValidatingPlugin
+from admission.measurements import AdmissionDurations
+from admission.plugins.created_by import CreatedBy
+from admission.plugins.deletion_confirmation import DeletionConfirmation
+from admission.plugins.expiration_annotation import ExpirationAnnotation
+from admission.plugins.limit_ranger import LimitRanger
+from admission.plugins.namespace_lifecycle import NamespaceLifecycle
+from admission.plugins.quota_requests import QuotaRequests
+from admission.plugins.reference_manager import ReferenceManager
+from admission.plugins.unknown_types import UnknownTypeWarnings
+from quotaapi.auth.access_control import AccessControl
+from quotaapi.newest_records import NewestRecords
+from quotaapi.options.config import Config
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class AdmissionPlugins:
+    """Controllers need no confirmation of a deletion, and end grants that only sponsors can give."""
+
+    for_clients: Chain
+    for_controllers: Chain
+
+
+def build_plugins(
+    config: Config,
+    newest: NewestRecords,
+    access: AccessControl,
+    durations: AdmissionDurations,
+    clock: Callable[[], datetime],
+) -> AdmissionPlugins:
+    ranges = LimitRanger(newest, newest, newest)
+    mutating: list[MutatingPlugin] = _enabled(
+        config, CreatedBy(), ranges, ExpirationAnnotation(newest, access.references, clock)
+    )
+    clients_only: list[ValidatingPlugin] = _enabled(
+        config,
+        DeletionConfirmation(access.namespaces, required=config.require_deletion_confirmation),
+        QuotaRequests(newest, access.references),
+    )
+    validating: list[ValidatingPlugin] = _enabled(
+        config,
+        NamespaceLifecycle(access.namespaces),
+        ReferenceManager(access.references, newest),
+        ranges,
+        UnknownTypeWarnings(newest),
+    )
+    return AdmissionPlugins(
+        for_clients=Chain(mutating, clients_only + validating, durations),
+        for_controllers=Chain(mutating, validating, durations),
+    )
+
+
+def _enabled(config: Config, *plugins: T) -> list[T]:
+    return [plugin for plugin in plugins if config.enables(type(plugin).__name__)]
