@@ -1,7 +1,6 @@
-"""An admission webhook server with TLS whose responses a test scripts. It shares no code with the server."""
+"""An admission webhook server with TLS whose responses a test scripts."""
 
 import base64
-import json
 import ssl
 import threading
 from collections.abc import Callable, Mapping
@@ -12,6 +11,7 @@ from pathlib import Path
 from typing import Any, Final, Literal, Self
 from urllib.parse import urlsplit
 
+from apis.meta.encoding.codec import decode_json, encode
 from tests.frontproxy.pki import Authority
 
 Object = dict[str, Any]
@@ -52,7 +52,7 @@ def deny(message: str, **status: object) -> Script:
 
 def mutate(*operations: Object, **fields: object) -> Script:
     """Allows the request with a JSON patch."""
-    patch = base64.b64encode(json.dumps(operations).encode()).decode()
+    patch = base64.b64encode(encode(list(operations))).decode()
     return allow(patchType="JSONPatch", patch=patch, **fields)
 
 
@@ -141,7 +141,7 @@ class WebhookServer(ThreadingHTTPServer):
             "kind": "AdmissionReview",
             "response": {"uid": request["uid"], **response},
         }
-        return RawResponse(json.dumps(review).encode())
+        return RawResponse(encode(review))
 
 
 class _ReviewHandler(BaseHTTPRequestHandler):
@@ -155,7 +155,7 @@ class _ReviewHandler(BaseHTTPRequestHandler):
             super().handle()
 
     def do_POST(self) -> None:
-        review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        review = decode_json(self.rfile.read(int(self.headers["Content-Length"]))).value
         headers = {key.lower(): value for key, value in self.headers.items()}
         response = self.server.respond(WebhookCall(self.path, headers, review))
         if response is None:
