@@ -1,0 +1,1 @@
+"""ValidatingAdmissionPolicies, and the `matchConditions` that they share with webhooks."""

@@ -1,0 +1,87 @@
+"""CEL without requests."""
+
+from contextlib import suppress
+from itertools import product
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from admission.cel.compiler import compile_expression
+from admission.cel.cost import CostLimitExceeded
+from admission.cel.datatypes import CompilationError, EvaluationError, type_name
+from admission.cel.frame import Frame
+from admission.cel.library.catalog import FUNCTIONS
+from admission.cel.macros import MACROS
+from tests.cel_examples import OUTCOMES
+
+
+def evaluate(text: str) -> object:
+    return compile_expression(text, {})(Frame({}))
+
+
+def outcome_of(text: str) -> str:
+    try:
+        return str(evaluate(text)).lower()
+    except CompilationError:
+        return "invalid"
+    except EvaluationError:
+        return "error"
+
+
+@pytest.mark.parametrize("text", OUTCOMES)
+def test_expressions_have_the_outcome_they_have_in_kube_apiserver(text) -> None:
+    assert outcome_of(text) == OUTCOMES[text]
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["!" * 3000 + "true", "[" * 1500 + "]" * 1500, "1" * 5000, " " * 100_000 + "1", r"'\ud800'"],
+    ids=["negations", "lists", "digits", "length", "surrogate"],
+)
+def test_extreme_texts_do_not_compile(text) -> None:
+    assert outcome_of(text) == "invalid"
+
+
+def test_logical_operators_do_not_absorb_the_cost_limit() -> None:
+    with pytest.raises(CostLimitExceeded):
+        evaluate("lists.range(1000000000000) == [] || true")
+
+
+EDGES = r"""
+null true 0 -1 9223372036854775807 -9223372036854775808 1u 0.0 0.0/0.0 1.0/0.0 '' 'é' '%s%d' '//[' '\x00' '99:99' 'Europe'
+b'\xff' [] [1,'a'] [[1],[2]] [null] {} {1:[]} int optional.none() optional.of([]) duration('-1ns') timestamp(253402300799)
+quantity('9e300') semver('1.0.0-a') ip('::') cidr('1.0.0.0/0') url('a:b') format.uri()
+""".split()  # noqa: SIM905 -- shorter than a list
+
+
+@pytest.mark.parametrize("arity", [1, 2, pytest.param(3, marks=pytest.mark.slow)])
+def test_functions_yield_a_value_or_an_error_for_any_arguments(arity) -> None:
+    functions = [function for (_, count), function in FUNCTIONS.items() if count == arity]
+    for values in product(map(evaluate, EDGES), repeat=arity):
+        for function in functions:
+            with suppress(EvaluationError, CostLimitExceeded):
+                assert type_name(function.call(Frame({}), tuple(map(type, values)), values))
+
+
+FORMS = [
+    *("({}) || ({})", "({0}) ? ({1}) : x", "[?{}, {}]", "{{?({}): {}}}", "{{({}): {}}}"),
+    *("({}).a.?b.or({})", "has(({}).a) == ({})", "({}).matches({})"),
+    *(
+        f"({{0}}){name}({'x, y' if names == 2 else 'x'}{', {1}' * (count - names)})"
+        for (name, count), (names, *_) in MACROS.items()
+    ),
+]
+
+
+@settings(deadline=None)
+@given(
+    st.recursive(
+        st.sampled_from([*EDGES, "x"]),
+        lambda parts: st.builds(str.format, st.sampled_from(FORMS), parts, parts),
+        max_leaves=5,
+    )
+)
+def test_any_expression_yields_a_value_or_an_error(text) -> None:
+    with suppress(CompilationError, EvaluationError, CostLimitExceeded):
+        assert type_name(evaluate(f"[1].map(x, {text})[0]"))
