@@ -4,8 +4,12 @@ CPU time does not depend on other load on the machine. It is also an upper bound
 have taken longer than all of them together.
 """
 
+import copy
+import time
 from contextlib import suppress
 from pathlib import Path
+
+from tests.builders import a_shoot
 
 HELD_SECONDS = 0.05
 """No request may block the event loop for longer than this."""
@@ -28,6 +32,14 @@ def delayed_seconds(pid: int) -> float:
     return nanos / 1e9
 
 
+def held_seconds() -> float:
+    """HELD_SECONDS, or the CPU time of a thousand copies of a shoot on a machine that takes longer for them."""
+    shoot, began = a_shoot(), time.thread_time()
+    for _ in range(1_000):
+        copy.deepcopy(shoot)
+    return max(HELD_SECONDS, time.thread_time() - began)
+
+
 def allowed_seconds(harmless: float) -> float:
     """`harmless`: the loop's CPU time for a request that is only received and refused."""
-    return max(HELD_SECONDS, HARMLESS_TIMES * harmless)
+    return max(held_seconds(), HARMLESS_TIMES * harmless)

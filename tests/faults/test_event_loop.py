@@ -1,6 +1,7 @@
 """Large lists, deletions, selectors and objects do not block the event loop for other requests."""
 
 import asyncio
+import math
 import os
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AsyncExitStack
@@ -14,7 +15,7 @@ import pytest
 from apis.meta.encoding import codec
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.faults.filling import fill
-from tests.faults.loop_time import delayed_seconds, loop_seconds
+from tests.faults.loop_time import delayed_seconds, held_seconds, loop_seconds
 from tests.harness.api import Api
 from tests.harness.etcd import running_etcd
 from tests.harness.server import GROUP_PATH, ServerProcess
@@ -22,8 +23,6 @@ from tests.harness.server import GROUP_PATH, ServerProcess
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(480)]
 
 OBJECTS = 10_000
-WAIT_SECONDS = 0.05
-"""Not counting time for which the server or this test had to wait for a CPU."""
 ATTEMPTS = 15
 """One fast attempt is enough: if a request blocked the loop, it would do so every time."""
 
@@ -105,7 +104,8 @@ def delays(server: ServerProcess) -> float:
 
 
 async def longest_wait(served: Served, long_request: LongRequest) -> float:
-    """The maximum latency of small requests during the long one, measured as described at `WAIT_SECONDS`."""
+    """The maximum latency of small requests during the long one, without the time for which the server or this
+    test had to wait for a CPU."""
     server, session = served
     loop = asyncio.get_running_loop()
     worst = 0.0
@@ -121,10 +121,11 @@ async def longest_wait(served: Served, long_request: LongRequest) -> float:
 
 
 async def shortest_wait(served: Served, long_request: LongRequest) -> float:
-    best = 9.0
+    """As a share of what is allowed."""
+    best = math.inf
     for _ in range(ATTEMPTS):
-        best = min(best, await longest_wait(served, long_request))
-        if best < WAIT_SECONDS:
+        best = min(best, await longest_wait(served, long_request) / held_seconds())
+        if best < 1:
             break
     return best
 
@@ -138,15 +139,14 @@ async def test_a_list_of_ten_thousand_objects_does_not_delay_other_requests(full
     # Only one combination as YAML, because it takes seconds.
     reading = partial(read, query="resourceVersion=0", accept="application/yaml")
     waits["YAML"] = await shortest_wait(full, reading)
-    slow = {what: f"{seconds * 1000:.0f} ms" for what, seconds in waits.items()}
 
-    assert max(waits.values()) < WAIT_SECONDS, slow
+    assert max(waits.values()) < 1, waits
 
 
 async def test_a_deletion_of_thousands_of_objects_does_not_delay_other_requests(
     full: Served,
 ) -> None:
-    assert await shortest_wait(full, delete_many) < WAIT_SECONDS
+    assert await shortest_wait(full, delete_many) < 1
 
 
 async def loop_time_of_writes(
@@ -231,4 +231,4 @@ async def delete_shoots(session: aiohttp.ClientSession) -> int:
 async def test_a_deletion_of_large_objects_does_not_delay_other_requests(served: Served) -> None:
     await have_large_shoots(Api(served[1]), 10)
 
-    assert await shortest_wait(served, delete_shoots) < WAIT_SECONDS
+    assert await shortest_wait(served, delete_shoots) < 1
