@@ -20,6 +20,7 @@ def page(gather: Gather, quotas: Pieces) -> Handler:
             for family in families:
                 for text in text_format.parts(family):
                     yield text
+                    await exchange.offload.next_iteration()
 
         async def pieces() -> AsyncIterator[Piece]:
             async for piece in as_pieces(texts()):

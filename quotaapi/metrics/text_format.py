@@ -12,7 +12,7 @@ from quotaapi.metrics.metric import Family, Metric
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
-_PART_CHARACTERS: Final = 32 * 1024
+_PART_CHARACTERS: Final = 8 * 1024
 
 _ESCAPES: Final = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
 

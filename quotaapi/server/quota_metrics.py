@@ -20,7 +20,8 @@ from quotaapi.metrics.metric import Family, Labels
 from storage.cache.time_slice import TimeSlices
 from storage.interface import Reader
 
-_SLICE_SECONDS: Final = 0.001
+_SLICE_SECONDS: Final = 0.0001
+"""A request takes several iterations of the event loop, and waits for one slice in each."""
 _PIECE_QUOTAS: Final = 100
 _CHECK_RECORDS: Final = 16
 """Between two looks at the clock."""
@@ -47,7 +48,7 @@ class QuotaMetrics:
         self._reader = reader
         self._max_project_quotas = max_project_quotas
         self._slices = TimeSlices(_SLICE_SECONDS)
-        self._known: dict[str, _Lines] = {}
+        self._known: dict[str, dict[str, _Lines]] = {}
         self._pieces: dict[tuple[str, int], tuple[list[bytes], Piece]] = {}
 
     async def pieces(self) -> AsyncIterator[Piece]:
@@ -78,20 +79,19 @@ class QuotaMetrics:
         return before[1]
 
     async def _lines(self, plural: str) -> Sequence[_Lines]:
-        prefix = resource_prefix(plural)
-        records = self._reader.cached(prefix) or ()
+        records = self._reader.cached(resource_prefix(plural)) or ()
+        known = self._known.get(plural, {})
         found: dict[str, _Lines] = {}
         time_slice = await self._slices.begin()
         for record in records:
-            lines = self._known.get(record.key)
+            lines = known.get(record.key)
             # Not by version: after a restore of etcd, an object can have the version of another one.
             if lines is None or lines.record is not record:
                 lines = _lines_of(record)
             found[record.key] = lines
             if len(found) % _CHECK_RECORDS == 0 and time_slice.is_over():
                 await time_slice.renew()
-        others = {key: lines for key, lines in self._known.items() if not key.startswith(prefix)}
-        self._known = others | found
+        self._known[plural] = found
         return list(found.values())
 
 
