@@ -54,7 +54,7 @@ def lifetime_of(quota: Object) -> QuotaLifetime | None:
 def end_of_life(began: datetime, days: int) -> datetime:
     """The latest expiration that a lifetime allows, in whole seconds and at most the year 9999."""
     try:
-        return began.replace(microsecond=0) + timedelta(days=days)
+        return began + timedelta(days, 0, -began.microsecond)
     except OverflowError:
         return _LATEST
 

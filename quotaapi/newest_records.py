@@ -74,9 +74,10 @@ class NewestRecords:
             if lifetime is not None:
                 # If the grants are outdated here, quota admission notices it.
                 key = usage_key(namespace, *lifetime.quota)
-                usage = (await self._transactor.newest((key,)))[key].record
-                grants = usage.header.grants if usage is not None else None
-                found.append(replace(lifetime, days=lifetime.days + granted_days(grants)))
+                usage = self._transactor.known(key) or (await self._transactor.newest((key,)))[key]
+                if usage.record is not None and (grants := usage.record.header.grants):
+                    lifetime = replace(lifetime, days=lifetime.days + granted_days(grants))
+                found.append(lifetime)
         return found
 
     async def project_quotas(self, namespace: str) -> Mapping[tuple[str, str], Object]:

@@ -33,7 +33,7 @@ class CoalescedReads(Generic[Answer]):
     def __init__(self, send: Callable[[Collection[str]], Awaitable[Answer]]) -> None:
         self._send = send
         self._next: _SharedRequest[Answer] = _SharedRequest()
-        self._in_flight: asyncio.Future[None] | None = None
+        self._in_flight: asyncio.Event | None = None
 
     async def read(self, keys: Collection[str] = ()) -> Answer:
         """The answer to a request for `keys` and for those of other readers. Raises Unavailable.
@@ -45,7 +45,7 @@ class CoalescedReads(Generic[Answer]):
         while request.outcome is None:
             if self._in_flight is None:
                 return await self._carry(request)
-            await asyncio.shield(self._in_flight)
+            await self._in_flight.wait()
         if isinstance(request.outcome, Unavailable):
             # A new exception for each reader: raised twice, one collects both tracebacks.
             raise type(request.outcome)(str(request.outcome)) from request.outcome
@@ -54,7 +54,7 @@ class CoalescedReads(Generic[Answer]):
     async def _carry(self, request: _SharedRequest[Answer]) -> Answer:
         if request is self._next:
             self._next = _SharedRequest()
-        ended = self._in_flight = asyncio.get_running_loop().create_future()
+        ended = self._in_flight = asyncio.Event()
         try:
             answer = request.outcome = await self._send(request.keys)
         except Unavailable as error:
@@ -62,5 +62,5 @@ class CoalescedReads(Generic[Answer]):
             raise
         finally:
             self._in_flight = None
-            ended.set_result(None)
+            ended.set()
         return answer

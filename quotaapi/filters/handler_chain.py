@@ -58,7 +58,10 @@ class Filters:
 
 
 def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
-    """The handler that is wrapped last sees a request first."""
+    """The handler that is wrapped last sees a request first.
+
+    Filters that do nothing after the response are plain functions, which saves a coroutine for each request.
+    """
     handler, outcomes = endpoints, filters.access_metrics
     # Innermost, so that writing a long response counts towards the request's time and in-flight limits.
     handler = with_long_responses(handler)
@@ -97,10 +100,10 @@ def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
     )
     parse = request_info.parse
 
-    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+    def handle(request: web.BaseRequest) -> Awaitable[web.StreamResponse]:
         audit_id = _audit_id_of_proxy(request) or new_id()
         info = parse(request.method, request.raw_path)
-        return await handler(Exchange(request, info, audit_id, clock, offload, writer))
+        return handler(Exchange(request, info, audit_id, clock, offload, writer))
 
     return handle
 

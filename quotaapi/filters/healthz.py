@@ -1,5 +1,7 @@
 """Answers the health checks without authentication, since probes have no credentials."""
 
+from collections.abc import Awaitable
+
 from aiohttp import web
 
 from quotaapi.endpoints.documents.health import Health
@@ -7,9 +9,12 @@ from quotaapi.endpoints.request.exchange import Exchange, Handler
 
 
 def with_healthz(inner: Handler, health: Health) -> Handler:
-    async def handle(exchange: Exchange) -> web.StreamResponse:
+    async def serve(exchange: Exchange) -> web.StreamResponse:
+        return health.serve(exchange)
+
+    def handle(exchange: Exchange) -> Awaitable[web.StreamResponse]:
         if not exchange.info.resource and health.covers(exchange.info.path):
-            return health.serve(exchange)
-        return await inner(exchange)
+            return serve(exchange)
+        return inner(exchange)
 
     return handle

@@ -5,6 +5,8 @@ takes memory, until it has ended, even if its client has disconnected. Watches d
 system:masters, so that an administrator can reach an overloaded server.
 """
 
+from collections.abc import Awaitable
+
 from aiohttp import web
 
 from apis.meta import errors
@@ -33,16 +35,13 @@ class InFlightLimit:
 def with_max_in_flight_limit(inner: Handler, reads: InFlightLimit, mutations: Mutations) -> Handler:
     writes = InFlightLimit(mutations.limit)
 
-    async def handle(exchange: Exchange) -> web.StreamResponse:
+    def handle(exchange: Exchange) -> Awaitable[web.StreamResponse]:
         info = exchange.info
-        exempt = info.long_running or MASTERS in exchange.user.groups
+        if MASTERS in exchange.user.groups or info.long_running:
+            return inner(exchange)
         if info.mutating:
-            if exempt:
-                return await inner(exchange)
             refuse_when_full(mutations)
-            return await writes.counted(inner, exchange)
-        if exempt:
-            return await inner(exchange)
-        return await reads.counted(inner, exchange)
+            return writes.counted(inner, exchange)
+        return reads.counted(inner, exchange)
 
     return handle

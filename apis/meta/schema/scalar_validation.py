@@ -94,10 +94,10 @@ def _string_checks(node: String) -> tuple[_StringCheck, ...]:
 
 def _check_length(minimum: int, maximum: int | None) -> _StringCheck:
     def check(value: str, parent: str, step: str) -> FieldError | None:
-        path = parent + step
         if maximum is not None and len(value) > maximum:
-            return field_errors.too_long(path, maximum)
+            return field_errors.too_long(parent + step, maximum)
         if len(value) < minimum:
+            path = parent + step
             detail = f"{path} in body should be at least {minimum} chars long"
             return field_errors.invalid(path, value, detail)
         return None

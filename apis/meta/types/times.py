@@ -9,13 +9,22 @@ _RFC3339 = re.compile(
     r"(?:[Zz]|([+-])([0-9]{2}):([0-9]{2}))"
 )
 
-
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _SECONDS = len("2006-01-02T15:04:05")
 
 
 def format_rfc3339(moment: datetime) -> str:
     """Format as metav1.Time: `2006-01-02T15:04:05Z`. `moment` must have a time zone."""
-    return f"{_utc(moment).isoformat()[:_SECONDS]}Z"
+    if moment.tzinfo is None:
+        raise ValueError("the time has no time zone")
+    elapsed = moment - _EPOCH
+    return _formatted(elapsed.days, elapsed.seconds)
+
+
+@lru_cache(maxsize=64)
+def _formatted(days: int, seconds: int) -> str:
+    """Cached, because all writes of one second format the same few times."""
+    return f"{(_EPOCH + timedelta(days, seconds)).isoformat()[:_SECONDS]}Z"
 
 
 @lru_cache(maxsize=1024)
@@ -44,12 +53,6 @@ def _zone(sign: str, hours: str, minutes: str) -> timezone:
         raise ValueError("zone minutes must be in 0..59")
     offset = timedelta(hours=int(hours), minutes=int(minutes))
     return timezone(-offset if sign == "-" else offset)
-
-
-def _utc(moment: datetime) -> datetime:
-    if moment.tzinfo is None:
-        raise ValueError("the time has no time zone")
-    return moment if moment.tzinfo is UTC else moment.astimezone(UTC)
 
 
 def _shown(text: str) -> str:
