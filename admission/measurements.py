@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from admission.interface import ObjectWrite, QuotaAdmission
 from apis.meta.errors import StatusError
-from apis.meta.histogram import ADMISSION_SECONDS, Histogram
+from apis.meta.histogram import ADMISSION_SECONDS, POLICY_SECONDS, Histogram
 from apis.transactions.transaction import Committed
 
 
@@ -14,10 +14,14 @@ class AdmissionDurations:
     """`plugins`: by name, type, operation and whether it was rejected; `steps`: without the name.
 
     The type is `admit` for mutating plugins, `validate` for the others.
+    `policy_checks`: expressions that were false or failed, by policy, binding, type of error and action.
     """
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self.clock = clock
+        self.policy_checks: defaultdict[tuple[str, str, str, str], Histogram] = defaultdict(
+            lambda: Histogram(POLICY_SECONDS)
+        )
         self.plugins: defaultdict[tuple[str, str, str, str], Histogram] = defaultdict(_seconds)
         self.steps: defaultdict[tuple[str, str, str], Histogram] = defaultdict(_seconds)
 

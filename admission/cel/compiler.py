@@ -214,7 +214,8 @@ def _apply(call: Callable[..., Any], arguments: list[Evaluate]) -> Evaluate:
 
 
 _TYPES: Final = {
-    name: _constant(datatypes.TypeValue(name)) for name in datatypes.TYPE_NAMES.values()
+    name: _constant(datatypes.TypeValue(name))
+    for name in (*datatypes.TYPE_NAMES.values(), "net.IP", "net.CIDR")
 }
 
 _SPECIAL_CALLS: Final = {

@@ -7,7 +7,7 @@ from every replica under any load. `python -m hack.bench.policies` shows what th
 from collections.abc import Sized
 from typing import Final
 
-COST_LIMIT: Final = 30_000
+COST_LIMIT: Final = 16_000
 """For one expression."""
 
 CAUGHT_ERROR: Final = 20
@@ -40,7 +40,7 @@ def copying(*values: object) -> int:
 
 def searching(text: Sized, part: Sized, *_: object) -> int:
     """The cost of trying `part` at each position of `text`."""
-    return 4 + len(text) * (8 + len(part)) // 256
+    return 8 + len(text) * (8 + len(part)) // 256
 
 
 def parsing(text: Sized, *_: object) -> int:

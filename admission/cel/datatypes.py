@@ -104,7 +104,7 @@ def map_key(meter: Meter, key: Any) -> Any:
 def equal(meter: Meter, left: Any, right: Any) -> bool:
     """Numbers are compared by value. Other values of different types are not equal."""
     kind = type(left)
-    meter.charge(2 + len(left) // 256 if kind is str or kind is bytes else 2)
+    meter.charge(3 + len(left) // 256 if kind is str or kind is bytes else 3)
     if kind is not type(right):
         return kind in NUMBERS and type(right) in NUMBERS and left == right
     if kind is list or kind is dict:

@@ -20,8 +20,8 @@ _GRAMMAR: Final = r"""
 !?product: unary | product ("*" | "/" | "%") unary -> binary
 !?unary: member | ("!" | "-") unary -> prefix
 ?member: primary
-    | member "." (NAME | QUOTED_NAME) -> select
-    | member "." "?" (NAME | QUOTED_NAME) -> optional_select
+    | member "." NAME -> select
+    | member "." "?" NAME -> optional_select
     | member "." NAME _arguments -> method
     | member "[" start "]" -> index
     | member "[" "?" start "]" -> optional_index
@@ -38,7 +38,6 @@ _arguments: "(" (start ("," start)*)? ")"
 entry: item ":" start
 
 NAME: /[_a-zA-Z][_a-zA-Z0-9]*/
-QUOTED_NAME: /`[-_a-zA-Z0-9.\/ ]+`/
 INTEGER: /(0x[0-9a-fA-F]+|[0-9]+)[uU]?/
 DOUBLE.2: /[0-9]*\.[0-9]+([eE][+-]?[0-9]+)?|[0-9]+[eE][+-]?[0-9]+/
 TEXT.2: /[bB]?[rR]("{3}[\s\S]*?"{3}|'{3}[\s\S]*?'{3}|"[^"\n\r]*"|'[^'\n\r]*')/
@@ -89,10 +88,10 @@ class _ExprBuilder(lark.Transformer[lark.Token, Expr]):
         return self.call(f"{operator}_", operand)
 
     def select(self, operand: Expr, field: str) -> Expr:
-        return Expr("select", field.strip("`"), (operand,))
+        return Expr("select", str(field), (operand,))
 
     def optional_select(self, operand: Expr, field: str) -> Expr:
-        return self.optional_index(operand, Expr("literal", field.strip("`")))
+        return self.optional_index(operand, Expr("literal", str(field)))
 
     def index(self, operand: Expr, key: Expr) -> Expr:
         return self.call("_[_]", operand, key)

@@ -19,10 +19,10 @@ from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 
-COST_BUDGET: Final = 3 * COST_LIMIT
+COST_BUDGET: Final = 5 * COST_LIMIT
 """No further expression starts once those of an activation have cost this much."""
 
-_ACCESS_CHECK_COST: Final = COST_LIMIT // 6
+_ACCESS_CHECK_COST: Final = COST_LIMIT // 8
 """Each check may be a request to the cluster."""
 
 
@@ -35,8 +35,10 @@ class ExpressionError(Exception):
 
 
 class AuthorizerAnswer(Protocol):
-    allowed: bool
-    reason: str
+    @property
+    def allowed(self) -> bool: ...
+    @property
+    def reason(self) -> str: ...
 
 
 class AccessChecker(Protocol):

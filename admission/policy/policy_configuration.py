@@ -16,6 +16,10 @@ class PolicyConfigurationError(Exception):
     """A policy or binding cannot be applied to a request."""
 
 
+class UnknownParamKind(Exception):
+    """The fault of the policy, although a binding comes across it."""
+
+
 class _Matching:
     """What policies and bindings have in common."""
 
@@ -84,11 +88,13 @@ class ParamRef:
     async def collect(
         self, source: ConfigurationSource, kind: ParamKind, request_namespace: str
     ) -> list[Object]:
-        """The parameter objects, by name. Raises PolicyConfigurationError."""
+        """The parameter objects, by name. Raises PolicyConfigurationError, UnknownParamKind."""
         namespace = self._namespace or request_namespace
         try:
             params = await source.params(kind, namespace)
         except StatusError as error:
+            if error.reason == "NotFound":
+                raise UnknownParamKind(error.message) from error
             raise PolicyConfigurationError(error.message) from error
         if params.namespaced and not namespace:
             raise PolicyConfigurationError(

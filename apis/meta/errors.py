@@ -203,6 +203,13 @@ def forbidden(
     return StatusError(403, "Forbidden", message, details=details)
 
 
+def denied_by_policy(resource: Resource, name: str, why: str, reason: str) -> StatusError:
+    """Worded like a 403, with the `reason` of the policy's validation."""
+    code = {"Unauthorized": 401, "Forbidden": 403, "RequestEntityTooLarge": 413}.get(reason, 422)
+    details = {**_details(resource, name), "causes": [{"message": why}]}
+    return StatusError(code, reason, forbidden(resource, name, why).message, details=details)
+
+
 def forbidden_path(why: str) -> StatusError:
     """A request for a path that is not a resource's is forbidden."""
     return StatusError(403, "Forbidden", f"forbidden: {why}", details={})

@@ -6,7 +6,7 @@ own; where that differs from kube-apiserver, the text says so.
 
 from typing import Final
 
-from apis.meta.histogram import ADMISSION_SECONDS, QUEUE_SECONDS, REQUEST_SECONDS
+from apis.meta.histogram import ADMISSION_SECONDS, POLICY_SECONDS, QUEUE_SECONDS, REQUEST_SECONDS
 from quotaapi.metrics.metric import Metric
 
 _WHAT: Final = ("group", "version", "resource", "subresource", "scope")
@@ -140,6 +140,21 @@ AUDIT_LEVELS = Metric(
     "apiserver_audit_level_total", "counter", "Requests by their audit level.", ("level",)
 )
 
+POLICY_CHECKS = Metric(
+    "apiserver_validating_admission_policy_check_total",
+    "counter",
+    "Expressions of policies that were false or failed. The action is allow if the failure was ignored.",
+    ("policy", "policy_binding", "error_type", "enforcement_action"),
+    stability="BETA",
+)
+POLICY_CHECK_DURATION = Metric(
+    "apiserver_validating_admission_policy_check_duration_seconds",
+    "histogram",
+    "Seconds of evaluating a policy's expression that was false or failed.",
+    ("policy", "policy_binding", "error_type", "enforcement_action"),
+    POLICY_SECONDS,
+    stability="BETA",
+)
 ADMISSION_STEP_DURATION = Metric(
     "apiserver_admission_step_admission_duration_seconds",
     "histogram",

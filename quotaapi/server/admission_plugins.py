@@ -19,9 +19,12 @@ from admission.plugins.namespace_lifecycle import NamespaceLifecycle
 from admission.plugins.quota_requests import QuotaRequests
 from admission.plugins.reference_manager import ReferenceManager
 from admission.plugins.unknown_types import UnknownTypeWarnings
+from admission.policy.plugin import ValidatingAdmissionPolicy
+from apis.garden.v1beta1.register import BY_PLURAL
 from quotaapi.auth.access_control import AccessControl
 from quotaapi.newest_records import NewestRecords
 from quotaapi.options.config import Config
+from quotaapi.server.configuration_sources import Sources
 
 T = TypeVar("T")
 
@@ -38,6 +41,7 @@ def build_plugins(
     config: Config,
     newest: NewestRecords,
     access: AccessControl,
+    sources: Sources,
     durations: AdmissionDurations,
     clock: Callable[[], datetime],
 ) -> AdmissionPlugins:
@@ -57,6 +61,16 @@ def build_plugins(
         ranges,
         UnknownTypeWarnings(newest),
     )
+    if config.enables("ValidatingAdmissionPolicy"):
+        validating.append(
+            ValidatingAdmissionPolicy(
+                sources.configuration,
+                sources.namespaces,
+                access.authorizer,
+                list(BY_PLURAL.values()),
+                durations,
+            )
+        )
     return AdmissionPlugins(
         for_clients=Chain(mutating, clients_only + validating, durations),
         for_controllers=Chain(mutating, validating, durations),

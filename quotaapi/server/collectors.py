@@ -60,6 +60,9 @@ class AdmissionCollector:
     durations: AdmissionDurations
 
     def collect(self) -> Iterable[Family]:
+        checks = self.durations.policy_checks
+        yield kubernetes.POLICY_CHECKS.by({labels: each.count for labels, each in checks.items()})
+        yield kubernetes.POLICY_CHECK_DURATION.by(checks)
         yield kubernetes.ADMISSION_STEP_DURATION.by(self.durations.steps)
         yield kubernetes.ADMISSION_CONTROLLER_DURATION.by(self.durations.plugins)
         found, waited = self.evaluator.statistics(), self.evaluator.queue_seconds

@@ -138,7 +138,8 @@ def build(
     evaluator, offload = _quota_evaluator(config, storage, dependencies), ThreadOffload()
     durations = AdmissionDurations()
     newest = NewestRecords(storage.stack.reader, storage.stack.transactor)
-    plugins, queues = build_plugins(config, newest, access, durations, utc_now), WriteQueues()
+    plugins = build_plugins(config, newest, access, sources, durations, utc_now)
+    queues = WriteQueues()
     quota_admission = LimitRangeTracker(MeasuredQuotaAdmission(evaluator, durations), newest)
 
     def fenced_registry(fencing_token: TokenSource) -> Mapping[str, Store]:

@@ -86,6 +86,19 @@ def _integers(kind: type, checked: Callable[[int], int]) -> tuple[Overload, ...]
     )
 
 
+def _ordering(name: str, types: tuple[type, type]) -> Overload:
+    compare = _ORDERINGS[name]
+
+    def compare_doubles(left: float, right: float) -> bool:
+        if math.isnan(left) or math.isnan(right):
+            raise EvaluationError("NaN values cannot be ordered")
+        return bool(compare(float(left), float(right)))
+
+    if float in types:
+        return Overload(name, types, compare_doubles, 2)
+    return Overload(name, types, compare, copying if types[0] in (str, bytes) else 0)
+
+
 def _value(given: OptionalValue) -> Any:
     if given is ABSENT:
         raise EvaluationError("optional.none() dereference")
@@ -103,11 +116,7 @@ _COMPARABLE: Final = {*product(NUMBERS, NUMBERS), *((kind, kind) for kind in ORD
 OVERLOADS: Final = (
     Overload("_==_", (object, object), equal, metered=True),
     Overload("_!=_", (object, object), lambda meter, a, b: not equal(meter, a, b), metered=True),
-    *(
-        Overload(name, pair, compare, copying if pair[0] in (str, bytes) else 0)
-        for name, compare in _ORDERINGS.items()
-        for pair in _COMPARABLE
-    ),
+    *(_ordering(name, pair) for name in _ORDERINGS for pair in _COMPARABLE),
     Overload("!_", (bool,), operator.not_),
     Overload("-_", (int,), lambda number: int64(-number)),
     Overload("-_", (float,), operator.neg),

@@ -19,7 +19,9 @@ _REPETITION: Final = re.compile(r"\{(?:[0-9]+,)?([0-9]{1,4}),?\}")
 _UNICODE_CLASS: Final = re.compile(r"\\[pP]")
 _FOLDS_CASE: Final = re.compile(r"\(\?[msU]*i")
 _WIDE_RANGE: Final = re.compile(r"-(?:\\x|[^\x00-\x7f])")
-_COMPUTED_PATTERN_BYTES: Final = 48 * 1024
+_COMPUTED_PATTERN_BYTES: Final = 12 * 1024
+_LARGEST_PATTERN_COST: Final = 6000
+"""Compiling can take time quadratic in the number of instructions, of which about 1,000 fit into these bytes."""
 
 
 class Regex:
@@ -46,7 +48,7 @@ class Regex:
         data, position, previous_end = text.encode(), 0, -1
         while position <= len(data):
             steps = (len(data) - position + 1) * self.size * (1 + self._groups // 8)
-            meter.charge(40 + steps // 12)
+            meter.charge(60 + steps // 12)
             if (match := self._compiled.search(data, position)) is None:
                 return
             start, end = match.span()
@@ -56,7 +58,7 @@ class Regex:
             position, previous_end = max(end, start + 1), end
 
 
-def _compilation_cost(pattern: str) -> int:
+def _expansion_cost(pattern: str) -> int:
     """RE2 expands repetitions and classes before it applies its memory limit."""
     classes = len(_UNICODE_CLASS.findall(pattern))
     if _FOLDS_CASE.search(pattern):
@@ -70,13 +72,9 @@ def _regex(meter: Meter, pattern: Regex | str) -> Regex:
     if isinstance(paid := meter.patterns.get(pattern), Regex):
         return paid
     meter.charge(200 + 8 * len(pattern))
-    meter.charge(_compilation_cost(pattern))
-    try:
-        regex = meter.patterns[pattern] = Regex(pattern, _COMPUTED_PATTERN_BYTES)
-    except EvaluationError:
-        meter.charge(8000)  # It may have failed at the memory limit.
-        raise
-    meter.charge(4 * regex.size)
+    meter.charge(_expansion_cost(pattern) + _LARGEST_PATTERN_COST)
+    regex = meter.patterns[pattern] = Regex(pattern, _COMPUTED_PATTERN_BYTES)
+    meter.left += max(_LARGEST_PATTERN_COST - 6 * regex.size, 0)  # Only now is the size known.
     return regex
 
 

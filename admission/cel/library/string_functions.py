@@ -104,7 +104,7 @@ def _format(meter: Meter, template: str, arguments: list[Any]) -> str:
 
 def _clause(meter: Meter, verb: str, precision: int, value: Any) -> str:
     kind = type(value)
-    meter.charge(100 if kind is float else 8 * copying(value))
+    meter.charge(150 if kind is float else 8 * copying(value))
     if verb == "s":
         return _text(meter, value)
     if (verb in ("d", "b", "o", "x", "X") and kind in (int, UInt)) or (verb, kind) == ("b", bool):

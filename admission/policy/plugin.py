@@ -1,0 +1,127 @@
+"""Applies ValidatingAdmissionPolicies as k8s.io/apiserver/pkg/admission/plugin/policy/validating does.
+
+A policy is evaluated once for each binding that matches and each parameter object that the binding selects. All of them
+are evaluated, so that every warning and audit annotation appears; the first denial is the answer.
+
+    an expression is false            the binding's validationActions apply
+    an expression has no result       the same, unless the failurePolicy is Ignore
+    parameters cannot be found, or
+    an audit annotation fails         denied whatever the actions, unless the failurePolicy is Ignore
+
+Most policies of a cluster are for other API groups. They are neither compiled nor looked at for a request.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from admission.attributes import Attributes
+from admission.measurements import AdmissionDurations
+from admission.policy.activation import AccessChecker
+from admission.policy.enforcement import Enforcement
+from admission.policy.policy_configuration import (
+    AdmissionPolicy,
+    PolicyBinding,
+    PolicyConfigurationError,
+    UnknownParamKind,
+)
+from admission.policy.policy_validator import PolicyValidator
+from admission.registration.configuration_source import (
+    POLICIES,
+    POLICY_BINDINGS,
+    ConfigurationSource,
+    Namespaces,
+)
+from apis.meta import errors
+from apis.meta.resource import Resource
+from apis.meta.values import Object
+
+_TURN_SECONDS = 0.005
+"""Other requests get a turn after this long. Clients may control the number of parameter objects."""
+
+
+@dataclass(frozen=True, slots=True)
+class _CompiledPolicy:
+    policy: AdmissionPolicy
+    validator: PolicyValidator
+
+
+class ValidatingAdmissionPolicy:
+    def __init__(
+        self,
+        source: ConfigurationSource,
+        namespaces: Namespaces,
+        authorizer: AccessChecker,
+        served: Sequence[Resource],
+        durations: AdmissionDurations,
+    ) -> None:
+        self._source, self._namespaces, self._authorizer = source, namespaces, authorizer
+        self._served, self._durations = served, durations
+        self._policies: dict[str, _CompiledPolicy] | None = None
+        self._bindings: dict[str, list[PolicyBinding]] | None = None
+        source.follow(POLICIES, self._set_policies)
+        source.follow(POLICY_BINDINGS, self._set_bindings)
+
+    def _set_policies(self, objects: Sequence[Object]) -> None:
+        policies = map(AdmissionPolicy, objects)
+        self._policies = {
+            each.name: self._compile(each) for each in policies if each.concerns(self._served)
+        }
+
+    def _compile(self, policy: AdmissionPolicy) -> _CompiledPolicy:
+        known = (self._policies or {}).get(policy.name)
+        if known is not None and known.policy.spec == policy.spec:
+            return known
+        validator = PolicyValidator(policy.spec, self._authorizer, self._durations.clock)
+        return _CompiledPolicy(policy, validator)
+
+    def _set_bindings(self, objects: Sequence[Object]) -> None:
+        self._bindings = {}
+        for binding in map(PolicyBinding, objects):
+            self._bindings.setdefault(binding.policy_name, []).append(binding)
+
+    async def validate(self, attributes: Attributes) -> None:
+        policies, bindings = self._policies, self._bindings
+        if policies is None or bindings is None:
+            raise errors.forbidden(
+                attributes.resource, attributes.name, "not yet ready to handle request"
+            )
+        if not policies:
+            return
+        enforcement = Enforcement(attributes, self._durations)
+        for name, compiled in policies.items():
+            try:
+                if name in bindings and await compiled.policy.matches(attributes, self._namespaces):
+                    for binding in bindings[name]:
+                        await self._apply(compiled, binding, enforcement)
+            except (PolicyConfigurationError, UnknownParamKind) as error:
+                enforcement.misconfigured(compiled.policy, None, error)
+        enforcement.conclude()
+
+    async def _apply(
+        self, compiled: _CompiledPolicy, binding: PolicyBinding, enforcement: Enforcement
+    ) -> None:
+        policy, attributes, clock = compiled.policy, enforcement.attributes, self._durations.clock
+        selected: Sequence[Object | None] = (None,)
+        try:
+            if not await binding.matches(attributes, self._namespaces):
+                return
+            if policy.param_kind is not None and binding.param_ref is not None:
+                selected = await binding.param_ref.collect(
+                    self._source, policy.param_kind, attributes.namespace
+                )
+        except PolicyConfigurationError as error:
+            enforcement.misconfigured(policy, binding, error)
+            return
+        namespace = None
+        if compiled.validator.reads_namespace and attributes.namespace:
+            namespace = await self._namespaces.namespace(attributes.namespace)
+        for params in selected:
+            if clock() - enforcement.turn_began > _TURN_SECONDS:
+                await asyncio.sleep(0)
+                enforcement.turn_began = clock()
+            failures, annotations = await compiled.validator.validate(attributes, params, namespace)
+            for failure in failures:
+                enforcement.failed(policy, binding, failure)
+            for key, value in annotations.items():
+                enforcement.annotate(policy, key, value)

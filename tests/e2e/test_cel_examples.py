@@ -1,0 +1,48 @@
+"""kube-apiserver agrees with the outcomes that the unit tests expect of CEL expressions."""
+
+import re
+from collections.abc import Sequence
+
+import pytest
+
+from apis.meta.encoding.codec import encode
+from apis.meta.values import Object
+from tests.admission_configurations import a_config_map, a_policy, a_policy_binding, a_rule
+from tests.cel_examples import OUTCOMES
+from tests.e2e.cluster import RealCluster
+
+pytestmark = pytest.mark.e2e
+
+
+def errors_of(cluster: RealCluster, objects: Sequence[Object], *command: str) -> str:
+    listed = encode({"apiVersion": "v1", "kind": "List", "items": objects})
+    return cluster.kubectl(*command, "-f", "-", stdin=listed, check=False).stderr.decode()
+
+
+def outcomes_in(cluster: RealCluster, expressions: Sequence[str]) -> dict[str, str]:
+    """Each expression gets a policy for one ConfigMap. The last policy shows when all are in effect."""
+    named = {f"cel-{n}": text for n, text in enumerate([*expressions, "false"])}
+    policies, probes = [], [a_config_map(name, "default") for name in named]
+    for name, text in named.items():
+        rule = a_rule(apiGroups=[""], resources=["configmaps"], resourceNames=[name])
+        policies += [
+            a_policy(name, text, matchConstraints={"resourceRules": [rule]}),
+            a_policy_binding(name),
+        ]
+    try:
+        refused = errors_of(cluster, policies, "create", "--validate=false")
+        dry_run = "create", "--dry-run=server", "--validate=false"
+        cluster.wait(lambda: "denied request" in errors_of(cluster, probes[-1:], *dry_run))
+        denied = errors_of(cluster, probes, *dry_run)
+    finally:
+        errors_of(cluster, policies, "delete", "--wait=false")
+    outcomes = dict.fromkeys(expressions, "true")
+    for name in re.findall(r'"(cel-\d+)" is invalid', refused):
+        outcomes[named[name]] = "invalid"
+    for name, word in re.findall(r"'(cel-\d+)' denied request: (\w+)", denied):
+        outcomes[named[name]] = "false" if word == "failed" else "error"
+    return {text: outcomes[text] for text in expressions}
+
+
+def test_kube_apiserver_has_the_expected_outcomes(cluster) -> None:
+    assert outcomes_in(cluster, list(OUTCOMES)) == OUTCOMES
