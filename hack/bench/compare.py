@@ -3,11 +3,15 @@
 Each variant is a commit, or `.` for the working tree, followed by options of `quotaapi serve`. The first one is the
 baseline. The speed of a machine varies from second to second, and that of a program from process to process. So the
 variants take turns in short rounds, in random order, and their processes are replaced several times.
+
+With --together they run at the same time on one core instead. They then meet the same disturbances, which makes the
+ratios of CPU times more precise on a busy machine. Rates say nothing in this mode, and are left out.
 """
 
 import argparse
 import itertools
 import math
+import os
 import random
 import shlex
 import subprocess
@@ -15,6 +19,7 @@ import tempfile
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from statistics import fmean, median, stdev
@@ -33,6 +38,7 @@ _SHOOTS: Final = f"namespaces/{fixtures.NAMESPACE}/shoots"
 _LOADS: Final = {"create:1": 30, "create:20": 120, "create:100": 300, "get:20": 300}
 """Requests in a round, by verb and number of connections."""
 _CONNECTIONS: Final = 100
+_CPU: Final = "µs of CPU"
 
 Samples = defaultdict[str, defaultdict[int, list[float]]]
 """By what was measured and by the variant's position: one value for each round."""
@@ -60,8 +66,8 @@ class Variant:
             if requests:
                 connection.send(requests.pop())
         return {
-            f"{load}, per second": count / (time.perf_counter() - started),
-            f"{load}, µs of CPU": (self.made.server_cpu() - cpu) / count * 1e6,
+            "per second": count / (time.perf_counter() - started),
+            _CPU: (self.made.server_cpu() - cpu) / count * 1e6,
         }
 
     def _request(self, verb: str) -> bytes:
@@ -78,18 +84,32 @@ def main(arguments: Sequence[str] | None = None) -> None:
     parser.add_argument("--starts", type=int, default=4, help="processes for each variant")
     parser.add_argument("--rounds", type=int, default=10, help="rounds for each process")
     parser.add_argument("--load", action="append", choices=_LOADS, help="VERB:CONNECTIONS")
+    parser.add_argument("--together", action="store_true", help="compare CPU times only")
     options = parser.parse_args(arguments)
     samples: Samples = defaultdict(lambda: defaultdict(list))
     for _ in range(options.starts):
         with ExitStack() as stack:
             running = list(enumerate(stack.enter_context(_served(v)) for v in options.variants))
+            run = _together if options.together else _in_turn
             for load in list(options.load or _LOADS) * options.rounds:
-                for position, variant in random.sample(running, len(running)):
-                    for what, value in variant.round(load).items():
-                        samples[what][position].append(value)
+                positions, variants = zip(*random.sample(running, len(running)), strict=True)
+                for position, found in zip(positions, run(variants, load), strict=True):
+                    for what, value in found.items():
+                        samples[f"{load}, {what}"][position].append(value)
             for position, variant in running:
                 samples["MB at the end"][position].append(resident_mb(variant.made.server.pid))
     print(_table(options.variants, samples))
+
+
+def _in_turn(variants: Sequence[Variant], load: str) -> Sequence[Mapping[str, float]]:
+    return [variant.round(load) for variant in variants]
+
+
+def _together(variants: Sequence[Variant], load: str) -> Sequence[Mapping[str, float]]:
+    for variant in variants:
+        os.sched_setaffinity(variant.made.server.pid, {max(os.sched_getaffinity(0))})
+    with ThreadPoolExecutor(len(variants)) as threads:
+        return list(threads.map(lambda variant: {_CPU: variant.round(load)[_CPU]}, variants))
 
 
 @contextmanager
