@@ -54,6 +54,11 @@ class NewestRecords:
             return cached
         return (await self._reader.list(prefix, ListOptions())).records
 
+    async def count(self, prefix: str) -> int:
+        """An `admission.object_counts.Count`."""
+        page = await self._reader.list(prefix, ListOptions(limit=1))
+        return len(page.records) + (page.remaining or 0)
+
     async def stored_prices(self, namespace: str, name: str) -> Mapping[str, Any] | None:
         record = await self._newest(object_key(SHOOTS, namespace, name))
         return record.header.prices if record is not None else None

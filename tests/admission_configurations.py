@@ -4,6 +4,8 @@ from typing import Any
 
 from apis.meta.values import Object
 
+SHOOT_COUNT = "count/shoots.garden.sapcloud.io"
+
 
 def an_object(api_version: str, kind: str, name: str, namespace: str = "", **fields: Any) -> Object:
     metadata = {"name": name, **({"namespace": namespace} if namespace else {})}
@@ -12,6 +14,12 @@ def an_object(api_version: str, kind: str, name: str, namespace: str = "", **fie
 
 def a_config_map(name: str, namespace: str, **data: Any) -> Object:
     return an_object("v1", "ConfigMap", name, namespace, data=data)
+
+
+def a_resource_quota(namespace: str, shoots: str, name: str = "objects", **spec: Any) -> Object:
+    return an_object(
+        "v1", "ResourceQuota", name, namespace, spec={"hard": {SHOOT_COUNT: shoots}, **spec}
+    )
 
 
 def a_rule(**fields: Any) -> Object:

@@ -88,6 +88,8 @@ class Balances:
         self.views = views
         self.accounts: dict[str, tuple[ChargeTargets, list[QuotaAccount]]] = {}
         """Those that have been opened, by the key of the binding."""
+        self.object_counts: dict[str, int] = {}
+        """By key prefix, for `counted_create`."""
         self._snapshots = snapshots
         self._guarded: set[str] = set()
         self._objects: dict[str, Write] = {}

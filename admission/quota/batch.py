@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from admission.interface import FencingToken
 from admission.quota.balances import Balances
+from admission.quota.counted_create import count_objects
 from admission.quota.dependencies import Dependencies
 from admission.quota.ledger_queues import Waiter
 from admission.quota.view_cache import ViewCache
@@ -98,7 +99,8 @@ class BatchProcessor:
             self._requeue_changed(batch, snapshots)
             if not batch.waiters:
                 return
-            balances, faults = self._evaluate(batch, snapshots)
+            counts = await count_objects(waiter.change for waiter in batch.waiters)
+            balances, faults = self._evaluate(batch, snapshots, counts)
             if await self._fail_faulty(batch, faults, snapshots) and (
                 not batch.waiters or await self._commit(batch, balances)
             ):
@@ -165,7 +167,7 @@ class BatchProcessor:
         batch.waiters = stay
 
     def _evaluate(
-        self, batch: Batch, snapshots: dict[str, Snapshot]
+        self, batch: Batch, snapshots: dict[str, Snapshot], counts: Mapping[str, int]
     ) -> tuple[Balances, dict[Waiter, Exception]]:
         """Apply every change. If one fails unexpectedly, start over without it on fresh balances,
         since it may have been entered by half.
@@ -178,6 +180,7 @@ class BatchProcessor:
         while True:
             batch.waiters = [waiter for waiter in batch.waiters if not waiter.outcome.done()]
             balances = Balances(snapshots, self._views, self._dependencies)
+            balances.object_counts.update(counts)
             for waiter in batch.waiters:
                 if waiter in faults:
                     continue

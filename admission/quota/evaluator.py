@@ -52,12 +52,14 @@ from dataclasses import replace
 
 from admission.attributes import is_terminating
 from admission.interface import FencingToken, ObjectWrite
+from admission.object_counts import COUNT_LIMITS, CountLimits
 from admission.quota.anti_starvation import claimable_objects, holding
 from admission.quota.audit_annotations import note_refusal, note_write
 from admission.quota.balances import Balances
 from admission.quota.batch import AdmissionStatistics, Batch, BatchProcessor
 from admission.quota.binding_change import BindingChange
 from admission.quota.change import Change, RequestedChange
+from admission.quota.counted_create import CountedCreate
 from admission.quota.dependencies import Dependencies, RequiredKeys
 from admission.quota.ledger_queues import LedgerQueues, Waiter
 from admission.quota.object_size import check_size
@@ -164,6 +166,8 @@ class QuotaEvaluator:
             await self._dependencies.references.catch_up()
         seen = Snapshot(write.key, write.stored)
         change = self._change_of(write)
+        if isinstance(limits := attributes.relied_on.get(COUNT_LIMITS), CountLimits):
+            change = CountedCreate(change, attributes, limits)
         # The store would refuse it, but only after other requests have waited for it.
         check_size(write, change.size_bytes, self._max_object_bytes)
         waiter = self._waiter(change, seen=seen, fencing_token=write.fencing_token)

@@ -13,7 +13,13 @@ VALIDATING_WEBHOOKS: Final = "ValidatingWebhookConfiguration"
 POLICIES: Final = "ValidatingAdmissionPolicy"
 POLICY_BINDINGS: Final = "ValidatingAdmissionPolicyBinding"
 
-KINDS: Final = (MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS, POLICIES, POLICY_BINDINGS)
+PLURALS: Final = {
+    MUTATING_WEBHOOKS: "mutatingwebhookconfigurations",
+    VALIDATING_WEBHOOKS: "validatingwebhookconfigurations",
+    POLICIES: "validatingadmissionpolicies",
+    POLICY_BINDINGS: "validatingadmissionpolicybindings",
+}
+KINDS: Final = tuple(PLURALS)
 
 Changed = Callable[[Sequence[Object]], None]
 """Receives all objects of a kind, ordered by name."""

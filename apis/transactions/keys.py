@@ -6,9 +6,12 @@
     .ledger/quotas/{namespace}/{name}                 the number of bindings and grants that refer to a quota
     .internal/lifetimes/{namespace}/{name}            work: a quota's lifetime has to reach its clusters
     .internal/lifetimes/{namespace}/{name}/{resource}/{namespace}/{name}    the same for one binding's clusters
+    .internal/counts/{resource}/{number}              written by each create that a core ResourceQuota counts
 
 Names and namespaces have been validated: they are not empty and contain no slash.
 """
+
+from zlib import crc32
 
 from apis.group import GROUP
 
@@ -36,6 +39,11 @@ def binding_ledger_key(resource: str, namespace: str, name: str) -> str:
 
 def quota_references_key(namespace: str, name: str) -> str:
     return f"{LEDGERS}quotas/{namespace}/{name}"
+
+
+def count_marker_key(resource: str, namespace: str) -> str:
+    """Namespaces share 1024 markers, so that none has to be removed with its namespace."""
+    return f"{INTERNAL}counts/{resource}/{crc32(namespace.encode()) % 1024}"
 
 
 def pending_lifetime_key(quota_key: str, binding_key: str = "") -> str:

@@ -155,6 +155,12 @@ spec:
       protocol: TCP
     - port: 6443
       protocol: TCP
+  # Admission webhooks. These are ports of their pods, not of their services.
+  - ports:
+    - port: 8443
+      protocol: TCP
+    - port: 9443
+      protocol: TCP
 ---
 # When kube-apiserver is overloaded, access reviews of quotaapi go before requests of other service accounts.
 apiVersion: flowcontrol.apiserver.k8s.io/v1

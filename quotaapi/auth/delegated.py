@@ -81,12 +81,21 @@ class AuthDependencies:
 
 
 class DelegatedAuth:
+    """`client`, `health` and `namespaces` are shared with the other parts that read the cluster."""
+
     def __init__(self, clients: Clients, dependencies: AuthDependencies) -> None:
         """Raises OSError, TokenFileError."""
         self._dependencies = dependencies
         self._cluster: ClusterAuthenticationInfo | None = None
         self._client_ca = dependencies.client_ca
         self._peers = PeerVerifier(dependencies.clock)
+        self.client = clients.main
+        self.health = KubeApiserverHealth()
+        self.namespaces = ClusterNamespaces(
+            MonitoredKubeApi(self.client, self.health),
+            monotonic=dependencies.monotonic,
+            spawn=dependencies.spawn,
+        )
         self.access = self._access_control(clients)
         self._trust()
 
@@ -96,7 +105,7 @@ class DelegatedAuth:
         self._trust()
 
     def _access_control(self, clients: Clients) -> AccessControl:
-        health = KubeApiserverHealth()
+        health, namespaces = self.health, self.namespaces
         timing: dict[str, Any] = {
             "monotonic": self._dependencies.monotonic,
             "spawn": self._dependencies.spawn,
@@ -106,7 +115,6 @@ class DelegatedAuth:
         authorization = MonitoredKubeApi(clients.authorization, health)
         main = MonitoredKubeApi(clients.main, health)
         authorizer = SubjectAccessReviewAuthorizer(authorization, **timing)
-        namespaces = ClusterNamespaces(main, **timing)
         return AccessControl(
             authenticators=self._authenticators(
                 info, TokenReviewAuthenticator(authentication, **timing)

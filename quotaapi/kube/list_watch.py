@@ -12,8 +12,16 @@ from quotaapi.kube.retry import RetryPauses
 WATCH_SECONDS: Final = 300
 PAUSE_SECONDS: Final = 1.0
 """After each watch, so that watches that end at once do not become a busy loop."""
+PAGE_OBJECTS: Final = 500
+"""client-go's page size."""
+
+_JSON: Final = "application/json"
 
 Object = Mapping[str, Any]
+
+
+class _NotServed(KubeUnavailable):
+    """The cluster has no such resource."""
 
 
 class ResourceEventHandler(Protocol):
@@ -33,42 +41,58 @@ async def list_and_watch(
     path: str,
     handler: ResourceEventHandler,
     *,
+    metadata_only: bool = True,
+    optional: bool = False,
     sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     watch_seconds: int = WATCH_SECONDS,
 ) -> None:
-    """Runs until it is cancelled. Objects have their metadata only."""
+    """Runs until it is cancelled. `optional`: the collection is empty while the cluster does not serve it."""
+    as_list = f"{METADATA_LIST},{_JSON}" if metadata_only else _JSON
+    as_object = f"{METADATA_ONLY},{_JSON}" if metadata_only else _JSON
     version = ""
     retry = RetryPauses(path)
     while True:
         pause_seconds = PAUSE_SECONDS
         try:
             if not version:
-                version = await _list(client, path, handler)
-            events = _events(client, path, version, watch_seconds)
+                items, version = await _list(client, path, as_list)
+                handler.replace(items)
+                del items  # or they stay in memory as long as the watch lasts
+            query = {"resourceVersion": version, "allowWatchBookmarks": "true"}
+            events = client.watch(path, query=query, accept=as_object, seconds=watch_seconds)
             version = await _apply(events, handler, version, retry.succeeded)
             retry.succeeded()
         except KubeUnavailable as error:
-            handler.disconnected(str(error))
+            if optional and isinstance(error, _NotServed):
+                handler.replace([])
+            else:
+                handler.disconnected(str(error))
             pause_seconds = retry.failed(str(error))
             version = ""
         await sleep(pause_seconds)
 
 
-async def _list(client: KubeClient, path: str, handler: ResourceEventHandler) -> str:
-    response = await client.request("GET", path, accept=f"{METADATA_LIST},application/json")
-    if not response.ok:
-        raise KubeUnavailable(response.message)
-    handler.replace(list(response.body.get("items") or ()))
-    version: str = response.body.get("metadata", {}).get("resourceVersion", "")
-    return version
-
-
-def _events(
-    client: KubeClient, path: str, version: str, seconds: int
-) -> AsyncGenerator[Mapping[str, Any], None]:
-    query = {"resourceVersion": version, "allowWatchBookmarks": "true"}
-    accept = f"{METADATA_ONLY},application/json"
-    return client.watch(path, query=query, accept=accept, seconds=seconds)
+async def _list(client: KubeClient, path: str, accept: str) -> tuple[list[Object], str]:
+    """The objects and their resourceVersion."""
+    items: list[Object] = []
+    query = {"limit": str(PAGE_OBJECTS)}
+    while True:
+        response = await client.request("GET", path, query=query, accept=accept)
+        if not response.ok:
+            raise (_NotServed if response.status == 404 else KubeUnavailable)(response.message)
+        page = response.body
+        if not isinstance(page, Mapping) or "items" not in page:
+            raise KubeUnavailable("the response is not a list")
+        # Items of built-in kinds lack these fields, unlike the objects of a watch.
+        typed = {
+            "apiVersion": page.get("apiVersion"),
+            "kind": page.get("kind", "").removesuffix("List"),
+        }
+        items += (typed | item for item in page["items"] or ())
+        metadata = page.get("metadata", {})
+        if not metadata.get("continue"):
+            return items, metadata.get("resourceVersion", "")
+        query["continue"] = metadata["continue"]
 
 
 async def _apply(

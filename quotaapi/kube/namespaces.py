@@ -14,7 +14,7 @@ from admission.plugins.lookups import NamespacePhase
 from apis.group import GROUP
 from apis.meta.go_format import is_false
 from apis.meta.types.names import dns1123_label
-from apis.meta.values import valueclass
+from apis.meta.values import Object, valueclass
 from quotaapi.kube.kube_api import KubeApi
 from quotaapi.kube.review_cache import ReviewCache
 
@@ -33,14 +33,15 @@ It is on the namespace because the cluster's default roles do not let project me
 
 @valueclass
 class Namespace:
-    """`confirms_deletion`: the value of the annotation; None without one."""
+    """`confirms_deletion`: the value of the annotation; None without one. `obj`: its metadata and phase."""
 
     phase: NamespacePhase
     confirms_deletion: bool | None
+    obj: Object
 
 
 class ClusterNamespaces:
-    """An `admission.plugins.lookups.NamespaceLookup` and a `ResourceEventHandler`."""
+    """An `admission.plugins.lookups.NamespaceLookup`, the `Namespaces` of selectors, and a `ResourceEventHandler`."""
 
     def __init__(
         self,
@@ -72,6 +73,10 @@ class ClusterNamespaces:
     async def confirms_deletion(self, name: str) -> bool | None:
         found = await self._find(name)
         return None if found is None else found.confirms_deletion
+
+    async def namespace(self, name: str) -> Object | None:
+        found = await self._find(name)
+        return None if found is None else found.obj
 
     async def _find(self, name: str) -> Namespace | None:
         cached = self._cached.get(name)
@@ -113,9 +118,17 @@ class ClusterNamespaces:
 
 
 def _namespace(item: Mapping[str, Any]) -> Namespace:
-    value = (item["metadata"].get("annotations") or {}).get(CONFIRMS_DELETION)
+    phase = _phase(item)
+    metadata = {key: value for key, value in item["metadata"].items() if key != "managedFields"}
+    obj = {
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "metadata": metadata,
+        "status": {"phase": phase.value},
+    }
+    value = (metadata.get("annotations") or {}).get(CONFIRMS_DELETION)
     # A value that is neither true nor false protects: the annotation was set for a reason.
-    return Namespace(_phase(item), None if value is None else not is_false(value))
+    return Namespace(phase, None if value is None else not is_false(value), obj)
 
 
 def _phase(namespace: Mapping[str, Any]) -> NamespacePhase:

@@ -54,6 +54,13 @@ CONFLICTS = Metric(
 EXPIRED = Metric(
     "quotaapi_admission_expired_total", "counter", "Writes that waited too long for a batch (504)."
 )
+CLUSTER_WATCH_UP = Metric(
+    "quotaapi_admission_cluster_watch_up",
+    "gauge",
+    "1 while the cluster's webhook configurations, policies, params or ResourceQuotas at this path can be read.",
+    ("path",),
+    across_workers="min",
+)
 MANIFESTS_LOADED = Metric(
     "quotaapi_admission_manifests_loaded",
     "gauge",

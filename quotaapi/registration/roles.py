@@ -7,6 +7,7 @@ A kind that states neither can be read by holders of `view` and written only by 
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from admission.registration.configuration_source import PLURALS
 from apis.garden.v1beta1.register import QUOTA_REQUEST, RESOURCES
 from apis.group import GROUP
 from apis.meta.resource import Resource, Writers
@@ -86,6 +87,18 @@ def _server_rules() -> Sequence[Object]:
         {"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]},
         # To report quotas that are nearly used up, and clusters that expire.
         {"apiGroups": [""], "resources": ["events"], "verbs": ["create"]},
+        # To apply the cluster's webhooks and policies, whose params are mostly ConfigMaps, and its object counts.
+        {
+            "apiGroups": ["admissionregistration.k8s.io"],
+            "resources": list(PLURALS.values()),
+            "verbs": ["list", "watch"],
+        },
+        {
+            "apiGroups": [""],
+            "resources": ["configmaps", "resourcequotas"],
+            "verbs": ["list", "watch"],
+        },
+        {"apiGroups": [""], "resources": ["resourcequotas/status"], "verbs": ["patch"]},
     )
 
 

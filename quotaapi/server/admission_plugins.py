@@ -18,6 +18,7 @@ from admission.plugins.limit_ranger import LimitRanger
 from admission.plugins.namespace_lifecycle import NamespaceLifecycle
 from admission.plugins.quota_requests import QuotaRequests
 from admission.plugins.reference_manager import ReferenceManager
+from admission.plugins.resource_quota import ResourceQuota
 from admission.plugins.unknown_types import UnknownTypeWarnings
 from admission.policy.plugin import ValidatingAdmissionPolicy
 from apis.garden.v1beta1.register import BY_PLURAL
@@ -71,6 +72,8 @@ def build_plugins(
                 durations,
             )
         )
+    if sources.resource_quotas is not None:
+        validating.append(ResourceQuota(sources.resource_quotas, newest.count))
     return AdmissionPlugins(
         for_clients=Chain(mutating, clients_only + validating, durations),
         for_controllers=Chain(mutating, validating, durations),

@@ -45,7 +45,7 @@ class ControllerManager:
     reporting: Sequence[Controller]
     """What creates events in the cluster; nothing on a stand-alone server."""
 
-    async def run(self) -> None:
+    async def run(self, *more: Controller) -> None:
         controllers = [
             self.resync.run,
             self.repricing.run,
@@ -53,6 +53,7 @@ class ControllerManager:
             self.expiration.run,
             self.grant_expiration.run,
             *self.reporting,
+            *more,
         ]
         if self.garbage_collector is not None:
             controllers.append(self.garbage_collector.run)

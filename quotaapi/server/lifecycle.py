@@ -35,7 +35,7 @@ from quotaapi.server.configuration_sources import Sources, build_sources
 from quotaapi.server.heap import HeapTrimmer, find_trim, keep_large_apart
 from quotaapi.server.listener import Listener
 from quotaapi.server.recorders import Recorders, build_recorders
-from quotaapi.server.secure_serving import ReviewTasks, SecureServing, build_secure_serving
+from quotaapi.server.secure_serving import ClusterTasks, SecureServing, build_secure_serving
 from quotaapi.server.storage_backend import Storage, build_storage
 from quotaapi.workers.settings import WorkerSettings, worker_config
 from quotaapi.workers.worker_client import WorkerClient
@@ -90,9 +90,9 @@ async def _run_server(
     async with AsyncExitStack() as at_exit, asyncio.TaskGroup() as tasks:
         # Reports start first, so that the supervisor notices a worker that hangs during its start.
         reports = [tasks.create_task(worker.run(), name="reports")] if worker is not None else []
-        review_tasks = ReviewTasks(tasks)
-        serving = await build_secure_serving(config, utc_now, review_tasks, at_exit)
-        sources = build_sources(config, storage.stack.reader)
+        cluster_tasks = ClusterTasks(tasks)
+        serving = await build_secure_serving(config, utc_now, cluster_tasks, at_exit)
+        sources = build_sources(config, storage.stack.reader, serving.delegated, cluster_tasks)
         gather = worker.gather if worker is not None else None
         shorten_switch_interval()
         keep_large_apart()
@@ -107,7 +107,7 @@ async def _run_server(
         python_gc.begin()
         background = [*reports, *_start(tasks, server, serving, sources, etcd)]
         admission = tasks.create_task(server.evaluator.run(), name="admission")
-        controllers = tasks.create_task(_run_controllers(server), name="controllers")
+        controllers = tasks.create_task(_run_controllers(server, sources), name="controllers")
         try:
             background += await _open(config, server, listener, worker, tasks)
             await stop.wait()
@@ -121,7 +121,7 @@ async def _run_server(
             await _finish_requests(server, listener, config.shutdown_grace_seconds)
             server.evaluator.close()
             await asyncio.wait((admission,), timeout=config.admission_timeout_seconds)
-            review_tasks.cancel()
+            cluster_tasks.cancel()
             for task in (admission, *background):
                 task.cancel()
             # Writes that wait for each other would otherwise still run one after the other.
@@ -172,11 +172,11 @@ def _start(
     return [tasks.create_task(coroutine, name=name) for name, coroutine in running.items()]
 
 
-async def _run_controllers(server: Server) -> None:
+async def _run_controllers(server: Server, sources: Sources) -> None:
     """Start them once the watch cache is filled: the first resync also reads all of etcd, and would
     double the time until the server is ready."""
     await server.storage.stack.reflector.filled.wait()
-    await server.controllers.run()
+    await server.controllers.run(*sources.controllers)
 
 
 async def _finish_requests(server: Server, listener: Listener, grace_seconds: float) -> None:

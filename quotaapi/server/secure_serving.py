@@ -8,7 +8,7 @@ from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from apis.meta import errors
 from quotaapi.auth.access_control import AccessControl
@@ -20,6 +20,9 @@ from quotaapi.options.config import Config
 from quotaapi.server.dynamic_client_ca import DynamicClientCA
 from quotaapi.server.dynamic_serving_certificate import DynamicServingCertificate
 
+if TYPE_CHECKING:
+    from quotaapi.auth.delegated import DelegatedAuth
+
 _log = logging.getLogger(__name__)
 
 RELOAD_SECONDS: Final = 5.0
@@ -28,12 +31,13 @@ RELOAD_SECONDS: Final = 5.0
 
 @dataclass(frozen=True, slots=True)
 class SecureServing:
-    """`trust` is called with the client CAs whenever their files have changed."""
+    """`trust` is called with the client CAs whenever their files have changed. `delegated`: None if stand-alone."""
 
     access: AccessControl
     certificate: DynamicServingCertificate
     client_cas: DynamicClientCA
     trust: Callable[[Authorities], None]
+    delegated: "DelegatedAuth | None" = None
 
     async def run(self) -> None:
         while True:
@@ -50,24 +54,24 @@ class SecureServing:
                 _log.warning("the new client CAs cannot be used for TLS: %s", error)
 
 
-class ReviewTasks:
-    """Tasks that wait for TokenReviews and SubjectAccessReviews. `cancel` ends them at shutdown."""
+class ClusterTasks:
+    """Tasks that wait for kube-apiserver: reviews and watches. `cancel` ends them at shutdown."""
 
     def __init__(self, tasks: asyncio.TaskGroup) -> None:
         self._tasks = tasks
         self._running: set[asyncio.Task[None]] = set()
         self._cancelled = False
 
-    def spawn(self, review: Coroutine[Any, Any, None]) -> None:
+    def spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         """Raises StatusError 503 after `cancel`."""
         if not self._cancelled:
             # RuntimeError: the group accepts no tasks after one of the server's tasks has failed.
             with suppress(RuntimeError):
-                task = self._tasks.create_task(review, name="review")
+                task = self._tasks.create_task(work, name="kube-apiserver")
                 self._running.add(task)
                 task.add_done_callback(self._running.discard)
-                return
-        review.close()
+                return task
+        work.close()
         raise errors.service_unavailable("the server is shutting down")
 
     def cancel(self) -> None:
@@ -79,12 +83,12 @@ class ReviewTasks:
 async def build_secure_serving(
     config: Config,
     clock: Callable[[], datetime],
-    review_tasks: ReviewTasks,
+    cluster_tasks: ClusterTasks,
     at_exit: AsyncExitStack,
 ) -> SecureServing:
     """`at_exit` closes connections to kube-apiserver. Raises OSError, TokenFileError, ClusterAccessError."""
     if config.delegated:
-        return await _delegated(config, clock, review_tasks, at_exit)
+        return await _delegated(config, clock, cluster_tasks, at_exit)
     material = ensure_certificates(config.data_dir, config.bind_address, clock)
     cas = [material.ca_cert, *([config.client_ca_file] if config.client_ca_file else [])]
     pair = _given_pair(config) or (material.server_cert, material.server_key)
@@ -104,7 +108,7 @@ async def build_secure_serving(
 async def _delegated(
     config: Config,
     clock: Callable[[], datetime],
-    review_tasks: ReviewTasks,
+    cluster_tasks: ClusterTasks,
     at_exit: AsyncExitStack,
 ) -> SecureServing:
     # Imported here: the kubernetes client takes 40 MB, and more time to load than everything else together.
@@ -126,13 +130,13 @@ async def _delegated(
     dependencies = AuthDependencies(
         clock=clock,
         monotonic=time.monotonic,
-        spawn=review_tasks.spawn,
+        spawn=cluster_tasks.spawn,
         trust_in_tls=certificate.trust,
         client_ca=client_cas.current,
         token_auth_file=config.token_auth_file,
     )
     delegated = DelegatedAuth(clients, dependencies)
-    return SecureServing(delegated.access, certificate, client_cas, delegated.trust)
+    return SecureServing(delegated.access, certificate, client_cas, delegated.trust, delegated)
 
 
 def _given_pair(config: Config) -> tuple[Path, Path] | None:

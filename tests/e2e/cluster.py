@@ -157,7 +157,6 @@ class RealCluster:
             f"--secure-port={free_port()}",
             "--leader-elect=false",
             "--use-service-account-credentials=true",
-            "--resource-quota-sync-period=10s",
         )
 
 

@@ -10,8 +10,10 @@ import subprocess
 import sys
 from base64 import b64decode
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
+from http.client import HTTPSConnection
 from pathlib import Path
 from uuid import uuid4
 
@@ -61,7 +63,16 @@ class Served(ServerProcess):
         return ssl.get_server_certificate(("127.0.0.1", self.port))
 
     def is_ready(self) -> bool:
-        return "[-]" not in self.log() and "serves https" in self.log()
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+        try:
+            with closing(
+                HTTPSConnection("127.0.0.1", self.port, timeout=10, context=tls)
+            ) as client:
+                client.request("GET", "/readyz")
+                return client.getresponse().status == 200
+        except OSError:
+            return False
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,6 +10,7 @@ from typing import Any
 from aiohttp import web
 
 from apis.meta.encoding.codec import decode_json, encode
+from tests.frontproxy.admission_objects import DISCOVERY, KINDS, Key, key_of, page
 from tests.frontproxy.pki import Authority, Pair
 from tests.harness.ports import free_port
 
@@ -30,6 +31,8 @@ class Cluster:
     may         decides on the spec of a SubjectAccessReview
     applied     path -> the applied object
     events      name -> the created event
+    objects     what `put` has stored
+    refuses     plural -> the status of every response about it
     aggregates  APIs of other servers
     status      the status of every response, unless it is 0
     accepts     valid Authorization headers; None: any
@@ -45,6 +48,8 @@ class Cluster:
         self.config: dict[str, str] = {}
         self.applied: dict[str, Object] = {}
         self.events: dict[str, Object] = {}
+        self.objects: dict[Key, Object] = {}
+        self.refuses: dict[str, int] = {}
         self._applied_at: dict[str, str] = {}
         self.aggregates = True
         self.status = 0
@@ -85,6 +90,19 @@ class Cluster:
             found = self.namespaces.pop(name)
             found["metadata"]["resourceVersion"] = self._next()
             self._tell("namespaces", "DELETED", found)
+
+    def put(self, *objects: Object) -> None:
+        with self._changing:
+            for obj in objects:
+                key, metadata = key_of(obj), {**obj["metadata"], "resourceVersion": self._next()}
+                event = "MODIFIED" if key in self.objects else "ADDED"
+                self.objects[key] = {**obj, "metadata": metadata}
+                self._tell(key[0], event, self.objects[key])
+
+    def remove(self, obj: Object) -> None:
+        with self._changing:
+            self._next()
+            self._tell(key_of(obj)[0], "DELETED", self.objects.pop(key_of(obj)))
 
     def set_config(self, **data: str) -> None:
         """Set keys of the ConfigMap, written with underscores instead of dashes. Other keys stay unchanged."""
@@ -166,7 +184,7 @@ class Cluster:
         what = next(
             (
                 p
-                for p in (TOKEN_REVIEWS, ACCESS_REVIEWS, EVENTS, "secrets", "configmaps")
+                for p in (TOKEN_REVIEWS, ACCESS_REVIEWS, EVENTS, "secrets", "configmaps", *KINDS)
                 if p in parts
             ),
             "namespaces",
@@ -178,13 +196,32 @@ class Cluster:
             await asyncio.sleep(0.02)
         if self.accepts is not None and request.headers.get("Authorization") not in self.accepts:
             return _json({"kind": "Status", "message": "Unauthorized", "code": 401}, 401)
-        if self.status:
-            return _json(
-                {"kind": "Status", "message": "fault on demand", "code": self.status}, self.status
-            )
+        if status := self.status or self.refuses.get(what):
+            return _json({"kind": "Status", "message": "fault on demand", "code": status}, status)
+        if what in KINDS and "watch" not in request.query:
+            return self._admission_objects(request, parts, body)
+        return await self._route(request, what, parts, body)
+
+    def _admission_objects(
+        self, request: web.BaseRequest, parts: list[str], body: bytes
+    ) -> web.Response:
+        if request.method == "PATCH":
+            quota = self.objects[parts[4], parts[3], parts[5]]
+            self.put(quota | {"status": quota["status"] | decode_json(body).value["status"]})
+            return _json(quota)
+        with self._changing:
+            start = int(request.query.get("continue", 0))
+            return _json(page(self.objects, parts, start, str(self._version)))
+
+    async def _route(
+        self, request: web.BaseRequest, what: str, parts: list[str], body: bytes
+    ) -> web.StreamResponse:
         if request.path == AGGREGATION:
             found = {"kind": "APIResourceList", "resources": []}
             return _json(found) if self.aggregates else _missing("page")
+        if parts[0] == "apis" and len(parts) == 3:
+            resources = DISCOVERY.get(request.path)
+            return _json({"resources": resources}) if resources else _missing("page")
         if request.method in ("PATCH", "DELETE") or request.path in self.applied:
             return self._register(request, body)
         if request.query.get("watch") == "true":

@@ -2,10 +2,13 @@
 
 import pytest
 
-from tests.admission_configurations import a_policy, a_policy_binding
+from tests.admission_configurations import a_policy, a_policy_binding, a_rule
+from tests.builders import a_profile, a_quota
 from tests.harness.admission_folder import AdmissionFolder, wait_for_metric
+from tests.harness.api import path_of
 from tests.harness.server import ServerProcess
 
+PROFILES = 'apiserver_resource_objects{group="garden.sapcloud.io",resource="cloudprofiles"}'
 VALID = "quotaapi_admission_manifests_last_reload_successful"
 
 
@@ -21,6 +24,7 @@ def test_a_server_does_not_start_without_its_folder(tmp_path, workers) -> None:
         pass
 
 
+@pytest.mark.slow
 def test_all_workers_follow_the_folder(tmp_path) -> None:
     folder = AdmissionFolder(tmp_path / "admission")
     with ServerProcess(tmp_path / "data", arguments=[*folder.arguments, "--workers=2"]) as server:
@@ -32,3 +36,23 @@ def test_all_workers_follow_the_folder(tmp_path) -> None:
 
         folder.load(server, workers=2)
         wait_for_metric(server, VALID, 1)
+
+
+def test_stored_objects_are_params(tmp_path) -> None:
+    folder, profile, quota = AdmissionFolder(tmp_path / "admission"), a_profile(), a_quota()
+    folder.write(
+        a_policy(
+            paramKind={"apiVersion": profile["apiVersion"], "kind": "CloudProfile"},
+            matchConstraints={"resourceRules": [a_rule(resources=["quotas"])]},
+            validations=[{"expression": "false", "messageExpression": "params.metadata.name"}],
+        ),
+        a_policy_binding(paramRef={"selector": {}, "parameterNotFoundAction": "Allow"}),
+    )
+    with ServerProcess(tmp_path / "data", arguments=folder.arguments) as server:
+        before = server.request("POST", f"{path_of(quota)}?dryRun=All", quota)
+        server.request("POST", path_of(profile), profile)
+        wait_for_metric(server, PROFILES, 1)
+        after = server.request("POST", path_of(quota), quota)
+
+    assert before.status_code == 201
+    assert after.json()["message"].endswith("denied request: aws")

@@ -17,8 +17,9 @@ WITH_OPTIONS = (
     "apiserver_audit_",
     "quotaapi_etcd_client_certificate",
     "quotaapi_admission_manifests_",
+    "quotaapi_admission_cluster_",
 )
-"""Only with workers, an audit log, a client certificate for etcd, or admission manifests."""
+"""Only with workers, an audit log, a client certificate for etcd, admission manifests, or a cluster."""
 
 SHOOTS = 'resource="shoots"'
 

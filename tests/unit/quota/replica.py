@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 
+from admission.interface import ValidatingPlugin
 from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
 from apis.garden.v1beta1.register import BY_KIND, RESOURCES
@@ -29,6 +30,7 @@ class Replica:
     def __init__(self, stack: Stack, evaluator: QuotaEvaluator) -> None:
         self.stack = stack
         self.evaluator = evaluator
+        self.plugins: list[ValidatingPlugin] = []
 
     async def write(
         self, obj: Object | None, kind: str, namespace: str, name: str, *, dry_run: bool = False
@@ -40,6 +42,8 @@ class Replica:
             while True:
                 old = (await transactor.newest([key]))[key].record
                 write = object_write(key, obj, old, dry_run=dry_run)
+                for plugin in self.plugins:
+                    await plugin.validate(write.attributes)
                 try:
                     return await self.evaluator.admit(write)
                 except Conflict:

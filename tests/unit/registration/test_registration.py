@@ -127,13 +127,20 @@ def test_who_may_create_shoots_may_review_them() -> None:
     assert verbs["quotareviews"] == ["create"]
 
 
-def test_the_server_reads_namespaces_and_single_secrets_and_writes_only_events() -> None:
+def test_the_server_lists_no_secrets_and_writes_only_events_and_usage() -> None:
     rules = named(registration(ServiceLocation(), b""), "ClusterRole", "quotaapi")["rules"]
 
     assert {r: tuple(rule["verbs"]) for rule in rules for r in rule["resources"]} == {
         "namespaces": ("get", "list", "watch"),
         "secrets": ("get",),
         "events": ("create",),
+        "resourcequotas/status": ("patch",),
+        "resourcequotas": ("list", "watch"),
+        "configmaps": ("list", "watch"),
+        "mutatingwebhookconfigurations": ("list", "watch"),
+        "validatingwebhookconfigurations": ("list", "watch"),
+        "validatingadmissionpolicies": ("list", "watch"),
+        "validatingadmissionpolicybindings": ("list", "watch"),
     }
 
 

@@ -44,4 +44,12 @@ spec:
       protocol: TCP
     - port: 6443
       protocol: TCP
+  {{- with .Values.webhookPorts }}
+  # Admission webhooks. These are ports of their pods, not of their services.
+  - ports:
+    {{- range . }}
+    - port: {{ . }}
+      protocol: TCP
+    {{- end }}
+  {{- end }}
 {{- end }}

@@ -6,7 +6,7 @@ import pytest
 
 from apis.meta.errors import StatusError
 from quotaapi.kube.review_cache import ReviewCache
-from quotaapi.server.secure_serving import ReviewTasks
+from quotaapi.server.secure_serving import ClusterTasks
 
 
 async def ask() -> int:
@@ -15,10 +15,10 @@ async def ask() -> int:
 
 async def test_a_review_after_the_shutdown_is_refused_without_waiting() -> None:
     async with asyncio.TaskGroup() as tasks:
-        review_tasks = ReviewTasks(tasks)
-        decisions = asked_through(review_tasks)
+        cluster_tasks = ClusterTasks(tasks)
+        decisions = asked_through(cluster_tasks)
         assert await decisions.get("before", ask) == 7
-        review_tasks.cancel()
+        cluster_tasks.cancel()
         for _ in range(2):
             await assert_refused(decisions)
     await assert_refused(decisions)
@@ -27,12 +27,12 @@ async def test_a_review_after_the_shutdown_is_refused_without_waiting() -> None:
 
 async def test_a_review_is_refused_if_the_task_group_has_ended() -> None:
     async with asyncio.TaskGroup() as tasks:
-        review_tasks = ReviewTasks(tasks)
-    await assert_refused(asked_through(review_tasks))
+        cluster_tasks = ClusterTasks(tasks)
+    await assert_refused(asked_through(cluster_tasks))
 
 
-def asked_through(review_tasks: ReviewTasks) -> ReviewCache[str, int]:
-    return ReviewCache(lambda _key: 10.0, size=2, monotonic=lambda: 0.0, spawn=review_tasks.spawn)
+def asked_through(cluster_tasks: ClusterTasks) -> ReviewCache[str, int]:
+    return ReviewCache(lambda _key: 10.0, size=2, monotonic=lambda: 0.0, spawn=cluster_tasks.spawn)
 
 
 async def assert_refused(decisions: ReviewCache[str, int]) -> None:

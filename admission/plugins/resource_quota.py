@@ -1,0 +1,34 @@
+"""Enforces the object counts of the cluster's ResourceQuotas.
+
+kube-apiserver's plugin reserves a place in `status.used`. This one counts the stored objects, and quota admission
+repeats the check in the transaction that stores the new one (`admission.quota.counted_create`).
+"""
+
+from collections.abc import Sequence
+from typing import Protocol
+
+from admission.attributes import Attributes, CreateAttributes
+from admission.object_counts import COUNT_LIMITS, Count, CountLimits
+from apis.meta.resource import Resource
+from apis.transactions.keys import resource_prefix
+
+
+class ResourceQuotas(Protocol):
+    def limits(self, namespace: str, resource: Resource) -> Sequence[tuple[str, str]]:
+        """As `object_counts.hard_counts`. Raises StatusError if they are unknown or may be outdated."""
+        ...
+
+
+class ResourceQuota:
+    def __init__(self, quotas: ResourceQuotas, count: Count) -> None:
+        self._quotas = quotas
+        self._count = count
+
+    async def validate(self, attributes: Attributes) -> None:
+        resource, namespace = attributes.resource, attributes.namespace
+        if not isinstance(attributes, CreateAttributes) or not namespace:
+            return
+        if hard := self._quotas.limits(namespace, resource):
+            limits = CountLimits(hard, resource_prefix(resource.plural, namespace), self._count)
+            limits.check(attributes, await self._count(limits.prefix))
+            attributes.relied_on[COUNT_LIMITS] = limits

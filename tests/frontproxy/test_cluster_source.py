@@ -1,0 +1,150 @@
+"""Configurations, params and ResourceQuotas from a cluster that changes, refuses and disappears."""
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Iterator
+
+import pytest
+
+from admission.registration.configuration_source import PLURALS, POLICIES, ParamKind
+from apis.garden.v1beta1.register import SHOOT
+from apis.meta.errors import StatusError
+from quotaapi.admission_sources.cluster_source import ClusterSource
+from quotaapi.admission_sources.resource_quotas import RESOURCE_QUOTAS, ClusterResourceQuotas
+from quotaapi.kube import retry
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.server.secure_serving import ClusterTasks
+from tests.admission_configurations import a_policy, a_resource_quota, an_object
+from tests.frontproxy.cluster import Cluster
+from tests.frontproxy.scene import eventually, kubeconfig
+
+LIMIT = ParamKind("example.com/v1", "Limit")
+
+
+@pytest.fixture
+def cluster(authorities) -> Iterator[Cluster]:
+    with Cluster(authorities.kube) as running:
+        yield running
+
+
+@pytest.fixture
+async def source(cluster, authorities, tmp_path, monkeypatch) -> AsyncIterator[ClusterSource]:
+    monkeypatch.setattr(retry, "FIRST_PAUSE_SECONDS", 0.02)
+    config = kubeconfig(tmp_path, cluster, authorities.kube)
+    client = await KubeClient.connect(config, time.monotonic)
+    async with asyncio.TaskGroup() as group:
+        tasks = ClusterTasks(group)
+        yield ClusterSource(client, tasks.spawn)
+        tasks.cancel()
+    await client.close()
+
+
+def follow(source: ClusterSource) -> list[str]:
+    """Grows by the names of all policies with each change."""
+    seen: list[str] = []
+    source.follow(
+        POLICIES, lambda found: seen.append("".join(o["metadata"]["name"] for o in found))
+    )
+    return seen
+
+
+def watches(source: ClusterSource) -> dict[str, float]:
+    (family,) = source.collect()
+    return {path.partition("/v1/")[2]: up for (path,), (up,) in family.values.items()}
+
+
+async def test_followers_get_all_pages_and_every_change(cluster, source) -> None:
+    cluster.put(*map(a_policy, "dcb"))
+    seen = follow(source)
+    await eventually(lambda: seen == ["bcd"])
+
+    cluster.put(a_policy("a"))
+    cluster.remove(a_policy("c"))
+
+    await eventually(lambda: seen == ["bcd", "abcd", "abd"])
+
+
+async def test_what_may_not_be_read_is_unknown_and_not_empty(cluster, source) -> None:
+    cluster.refuses[PLURALS[POLICIES]] = 403
+    seen = follow(source)
+
+    await eventually(lambda: "HTTP 403" in source.check())
+    assert not seen
+
+    cluster.refuses.clear()
+    await eventually(lambda: seen == [""] and not source.check())
+
+
+async def test_an_api_that_the_cluster_lacks_is_empty_until_it_appears(cluster, source) -> None:
+    cluster.refuses[PLURALS[POLICIES]] = 404
+    seen = follow(source)
+    await eventually(lambda: seen == [""] and not source.check())
+
+    cluster.put(a_policy("a"))
+    cluster.refuses.clear()
+
+    await eventually(lambda: seen == ["", "a"])
+
+
+async def test_without_the_cluster_policies_stay_and_counted_creates_are_refused(
+    cluster, source
+) -> None:
+    cluster.put(a_policy("a"), a_resource_quota("dev", "5"))
+    seen, quotas = follow(source), ClusterResourceQuotas(source.require(RESOURCE_QUOTAS), str)
+    with pytest.raises(StatusError, match="cannot be read"):
+        quotas.limits("other", SHOOT)
+    await eventually(lambda: not source.check())
+
+    await asyncio.to_thread(cluster.go)
+    await eventually(lambda: not any(watches(source).values()))
+    assert (seen, source.check(), quotas.limits("other", SHOOT)) == (["a"], "", [])
+    with pytest.raises(StatusError, match="cannot be read"):
+        quotas.limits("dev", SHOOT)
+
+    cluster.remove(a_policy("a"))
+    cluster.come()
+    await eventually(lambda: all(watches(source).values()))
+    assert (seen, quotas.limits("dev", SHOOT)) == (["a", ""], [("objects", "5")])
+
+
+async def test_params_take_few_watches_which_end_with_their_policy(cluster, source) -> None:
+    policy = a_policy("a", paramKind={"apiVersion": LIMIT.api_version, "kind": "Limit"})
+    cluster.put(policy, *(an_object(LIMIT.api_version, "Limit", "limit", ns) for ns in "abcde"))
+    seen = follow(source)
+    await eventually(lambda: seen == ["a"])
+
+    for namespace in "abcdea":
+        found = await source.params(LIMIT, namespace)
+        assert list(found.objects) == [cluster.objects["limits", namespace, "limit"]]
+    separate = {f"namespaces/{namespace}/limits" for namespace in "abc"}
+    assert set(watches(source)) == {PLURALS[POLICIES], "limits", *separate}
+
+    cluster.remove(policy)
+    await eventually(lambda: seen == ["a", ""])
+    assert set(watches(source)) == {PLURALS[POLICIES]}
+
+
+async def test_params_without_a_namespace_are_for_every_namespace(cluster, source) -> None:
+    cluster.put(an_object(LIMIT.api_version, "Ceiling", "ceiling"))
+
+    found = await source.params(ParamKind(LIMIT.api_version, "Ceiling"), "dev")
+
+    assert (len(found.objects), found.namespaced) == (1, False)
+
+
+@pytest.mark.parametrize(
+    ("kind", "message"),
+    [
+        (ParamKind("example.com/v2", "Limit"), "failed to find resource"),
+        (ParamKind("example.com/v1", "Other"), "failed to find resource"),
+        (LIMIT, "the right to list and watch limits"),
+    ],
+)
+async def test_unreadable_params_are_an_error_of_their_policy_only(
+    cluster, source, kind, message
+) -> None:
+    cluster.refuses["limits"] = 403
+
+    with pytest.raises(StatusError, match=message):
+        await source.params(kind, "dev")
+    assert not source.check()
