@@ -1,6 +1,7 @@
 """Logs requests, with the keys of kube-apiserver's `httplog`, and slow ones with the duration of each step."""
 
 import logging
+import math
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -15,25 +16,32 @@ _log = logging.getLogger("quotaapi.http")
 SLOW_SECONDS: Final = 0.5
 """kube-apiserver's threshold for traces."""
 
+SLOW_LINE_SECONDS: Final = 0.1
+"""Between two lines about slow requests. On an overloaded server all are slow, and their lines would add to the load."""
+
 
 def with_http_logging(
     inner: Handler, monotonic: Callable[[], float], *, every: bool, writes: bool
 ) -> Handler:
-    """`monotonic` in seconds. `every`: log all requests; `writes`: those that may write. Slow ones are always logged.
+    """`monotonic` in seconds. `every`: log all requests; `writes`: those that may write. Slow ones are logged anyway.
 
     A watch is logged when it ends, and is never slow.
     """
+    next_slow_line = -math.inf
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
+        nonlocal next_slow_line
         steps = trace.begin(monotonic)
         status = 0  # the client has disconnected, or the server shuts down
         try:
             response = await inner(exchange)
             status = response.status
         finally:
-            info = exchange.info
-            is_slow = monotonic() - steps.started > SLOW_SECONDS and not info.long_running
-            if is_slow or every or (writes and info.mutating):
+            info, now = exchange.info, monotonic()
+            is_slow = now - steps.started > SLOW_SECONDS and not info.long_running
+            if (is_slow and now >= next_slow_line) or every or (writes and info.mutating):
+                if is_slow:
+                    next_slow_line = now + SLOW_LINE_SECONDS
                 steps.step("response")
                 _write(exchange, status, steps, is_slow=is_slow)
         return response

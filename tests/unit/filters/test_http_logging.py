@@ -1,5 +1,6 @@
 """Which requests are logged, and what the log says about slow ones."""
 
+import asyncio
 import logging
 from datetime import UTC, datetime
 from itertools import count
@@ -18,6 +19,18 @@ from quotaapi.filters.http_logging import with_http_logging
 PATH = "/apis/garden.sapcloud.io/v1beta1/quotas"
 
 
+def an_exchange(method: str, query: str = "") -> Exchange:
+    offload = ThreadOffload()
+    return Exchange(
+        make_mocked_request(method, PATH),
+        request_info.parse(method, f"{PATH}{query}"),
+        "id",
+        lambda: datetime.now(UTC),
+        offload,
+        ResponseWriter(offload.next_iteration),
+    )
+
+
 async def logged(
     caplog: pytest.LogCaptureFixture,
     method: str,
@@ -30,15 +43,7 @@ async def logged(
     """The records of one request with two steps. Each reading of the clock is `step_seconds` later."""
     caplog.set_level(logging.INFO)
     ticks = count()
-    offload = ThreadOffload()
-    exchange = Exchange(
-        make_mocked_request(method, PATH),
-        request_info.parse(method, f"{PATH}{query}"),
-        "id",
-        lambda: datetime.now(UTC),
-        offload,
-        ResponseWriter(offload.next_iteration),
-    )
+    exchange = an_exchange(method, query)
 
     async def endpoint(_exchange: Exchange) -> web.StreamResponse:
         trace.step("filters")
@@ -74,6 +79,23 @@ async def test_a_fast_request_is_logged_if_that_is_wanted(caplog, method, option
 
     assert [record.levelno for record in records] == [logging.INFO] * lines
     assert all("steps" not in record.fields for record in records)  # type: ignore[attr-defined]
+
+
+async def test_of_slow_requests_that_end_together_one_is_logged(caplog) -> None:
+    now = ends = 0.0
+
+    async def endpoint(_exchange: Exchange) -> web.StreamResponse:
+        nonlocal now
+        await asyncio.sleep(0)  # all have begun
+        now = ends
+        return web.Response()
+
+    handle = with_http_logging(endpoint, lambda: now, every=False, writes=False)
+    for _ in range(2):
+        ends += 1
+        await asyncio.gather(*(handle(an_exchange("GET")) for _ in range(5)))
+
+    assert len(caplog.records) == 2
 
 
 async def test_a_watch_is_never_slow(caplog) -> None:
