@@ -9,6 +9,7 @@ granted     what a decision about a QuotaRequest grants: `cpu=8`, or `nothing`
 """
 
 from collections.abc import Collection, Iterator, Mapping
+from functools import lru_cache
 from typing import Final
 
 from admission.interface import ObjectWrite
@@ -65,7 +66,7 @@ def _note_charge(
 ) -> None:
     """Adds to what is noted already: one request may delete many shoots."""
     record = committed.records.get(write.key)
-    usages = {key: quota for key in ledgers if (quota := _quota_of_usage(key)) is not None}
+    usages = _quotas_by_usage(frozenset(ledgers))
     _note_names(annotations, "quotas", usages.values())
     if write.stored is None and record is not None:
         annotations[_CHARGE] = _join(dict(sorted((record.header.charge or {}).items())))
@@ -77,14 +78,16 @@ def _note_charge(
             total[metric] = total.get(metric, 0) + nanos
         annotations[_CHARGE] = _join(encode(total))
     if record is not None:
-        headers = (committed.records[key].header for key in usages if key in committed.records)
-        _note_names(annotations, "grants", {name for each in headers for name in each.grants or ()})
+        for key in usages:
+            if (usage := committed.records.get(key)) and usage.header.grants:
+                _note_names(annotations, "grants", usage.header.grants)
 
 
 def _note_names(annotations: dict[str, str], key: str, names: Collection[str]) -> None:
-    before = annotations.get(f"{PREFIX}{key}", "")
-    if found := {*names, *filter(None, before.split(","))}:
-        annotations[f"{PREFIX}{key}"] = ",".join(sorted(found))
+    if before := annotations.get(PREFIX + key):
+        names = {*names, *before.split(",")}
+    if names:
+        annotations[PREFIX + key] = ",".join(sorted(names))
 
 
 def _note_grant(annotations: dict[str, str], write: ObjectWrite) -> None:
@@ -99,10 +102,14 @@ def _note_grant(annotations: dict[str, str], write: ObjectWrite) -> None:
     annotations[f"{PREFIX}granted"] = _join(granted) or "nothing"
 
 
-def _quota_of_usage(key: str) -> str | None:
-    """`namespace/name` of the quota of a QuotaUsage, whose name joins the two with a dot."""
-    parsed = parse_object_key(key)
-    return parsed[2].replace(".", "/", 1) if parsed and parsed[0] == "quotausages" else None
+@lru_cache(maxsize=1024)
+def _quotas_by_usage(ledgers: frozenset[str]) -> Mapping[str, str]:
+    """For the key of each QuotaUsage: `namespace/name` of its quota. Its own name joins the two with a dot."""
+    return {
+        key: parsed[2].replace(".", "/", 1)
+        for key in ledgers
+        if (parsed := parse_object_key(key)) and parsed[0] == "quotausages"
+    }
 
 
 def _changed_limits(old: Object | None, new: Object | None) -> Iterator[str]:
@@ -113,7 +120,7 @@ def _changed_limits(old: Object | None, new: Object | None) -> Iterator[str]:
 
 
 def _join(amounts: Mapping[str, str]) -> str:
-    return ",".join(f"{name}={amount}" for name, amount in amounts.items())
+    return ",".join(map("=".join, amounts.items()))
 
 
 def _parse(text: str) -> Usage:

@@ -6,7 +6,7 @@ is written once, together with the objects. Every key that a decision has read i
 revision at which it was read.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any, TypeVar
 
@@ -15,7 +15,7 @@ from admission.quota.charge_targets import ChargeTarget, ChargeTargets
 from admission.quota.dependencies import Dependencies
 from admission.quota.grants import granted_days, granted_hard
 from admission.quota.ledgers import CountLedger, Ledger, QuotaLedger, UsageLedger
-from admission.quota.near_limit import describe, near
+from admission.quota.near_limit import NearMetric, describe
 from admission.quota.refusal import ExceededQuota, exceeded
 from admission.quota.usage import QuotaLimit, Usage, add
 from admission.quota.view_cache import ViewCache
@@ -68,14 +68,17 @@ class QuotaAccount:
         over = exceeded(self.limits, self.used, asked)
         return ExceededQuota(self.quota.namespace, self.quota.name, over) if over else None
 
-    def warn(self, asked: Usage) -> Iterator[str]:
+    def warn(self, asked: Usage) -> str | None:
         """A warning if `asked` raises metrics to the quota's `warnAtPercent` or above."""
-        used = self.used
-        raised = {
-            metric: used.get(metric, 0) + nanos for metric, nanos in asked.items() if nanos > 0
-        }
-        if metrics := near(self.limits, raised, self.quota.warn_at):
-            yield f"quota {self.quota.namespace}/{self.quota.name}: used {describe(metrics)}"
+        used, percent, metrics = self.used, self.quota.warn_at, []
+        for limit in self.limits:
+            nanos = asked.get(limit.metric, 0)
+            raised = used.get(limit.metric, 0) + nanos
+            if nanos > 0 and raised * 100 >= percent * limit.nanos:
+                metrics.append(NearMetric(limit, raised))
+        if not metrics:
+            return None
+        return f"quota {self.quota.namespace}/{self.quota.name}: used {describe(metrics)}"
 
 
 class Balances:

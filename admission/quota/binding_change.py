@@ -10,7 +10,6 @@
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import chain
 
 from admission.attributes import is_terminating
 from admission.interface import ObjectWrite
@@ -128,7 +127,7 @@ class BindingChange:
             if quota is not None:
                 leaving.append(self._account(balances, quota))
         self._check_quotas(entering, moving)
-        self.warnings = [*self.warnings, *chain.from_iterable(a.warn(moving) for a in entering)]
+        self.warnings = [*self.warnings, *filter(None, (a.warn(moving) for a in entering))]
         if not enter:
             return
         for key in self._added:

@@ -53,7 +53,7 @@ class Judgement:
     machines: Sequence[Machine] = ()
 
     def warnings(self) -> list[str]:
-        return [text for account in self.accounts for text in account.warn(self.asked)]
+        return [text for account in self.accounts if (text := account.warn(self.asked))]
 
 
 class ShootChange(ChargedShoot):
@@ -137,11 +137,14 @@ class ShootChange(ChargedShoot):
             targets, accounts = self._open(balances)
             return Judgement(self._header, targets, accounts, {}, {})
         self._check_binding(balances, obj)
-        priced, asked = self._price(balances, obj)
+        priced, at_new_prices = self._price(balances, obj)
+        added = difference(decode(priced.charge), stored)
+        asked = dict(added)
+        for metric, nanos in at_new_prices.items():
+            asked[metric] = max(nanos, asked.get(metric, 0))
         targets, accounts = self._open(balances)
         self._check_lifetimes(accounts)
         refusal = self._refuse(balances, obj, targets, accounts, asked)
-        added = difference(decode(priced.charge), stored)
         header = Header(charge=priced.charge, prices=priced.prices)
         return Judgement(header, targets, accounts, asked, added, refusal, priced.machines)
 
@@ -154,7 +157,7 @@ class ShootChange(ChargedShoot):
             raise self._forbidden(f"its secret binding {binding_of(obj)[1]} is being deleted")
 
     def _price(self, balances: Balances, obj: Object) -> tuple[Charged, Usage]:
-        """The charge, and the usage to check against the quotas."""
+        """The charge. If that is at the old prices: also what the write adds at the new ones."""
         profile, stored = self._profile_of(balances), self._header.prices
         try:
             priced = charge(obj, profile, stored)
@@ -167,10 +170,7 @@ class ShootChange(ChargedShoot):
                     priced = admitted
         except Unpriceable as unknown:
             raise self._invalid(*unknown.errors) from unknown
-        asked = difference(decode(priced.charge), decode(self._header.charge))
-        for metric, nanos in added.items():
-            asked[metric] = max(nanos, asked.get(metric, 0))
-        return priced, asked
+        return priced, added
 
     def _profile_of(self, balances: Balances) -> Record | None:
         """The profile. An existing shoot may outlive it, since its own price list is stored with it."""

@@ -32,7 +32,7 @@ def limits_of(metrics: Mapping[str, str]) -> tuple[QuotaLimit, ...]:
 
 
 def decode(charge: Charge | None) -> Usage:
-    return {metric: nanos_of(quantity) for metric, quantity in (charge or {}).items()}
+    return {metric: nanos_of(quantity) for metric, quantity in charge.items()} if charge else {}
 
 
 def encode(usage: Usage) -> dict[str, str]:
@@ -43,7 +43,8 @@ def encode(usage: Usage) -> dict[str, str]:
 def difference(new: Usage, old: Usage) -> Usage:
     """`new - old`, without metrics that stay the same."""
     changed = {m: n - old.get(m, 0) for m, n in new.items() if n != old.get(m, 0)}
-    changed.update((m, -n) for m, n in old.items() if m not in new and n)
+    if old:
+        changed.update((m, -n) for m, n in old.items() if m not in new and n)
     return changed
 
 

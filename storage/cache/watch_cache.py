@@ -13,6 +13,7 @@ writers need their newest value, but never sent to watches.
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
+from apis.group import GROUP
 from apis.transactions.keys import resource_prefix
 from apis.transactions.record import Record
 from storage.cache.resource_store import CachedObject, ResourceStore
@@ -23,12 +24,13 @@ from storage.versioner import list_version
 WINDOW_EVENTS = 10_000
 """Events kept per resource."""
 
+_RESOURCE_AT = len(f"{GROUP}/")
+
 
 def store_prefix(key: str) -> str:
     """`group/resource/` for an object's key; for other keys, something that is not the prefix of a
     resource."""
-    slash = key.find("/")
-    return key[: key.find("/", slash + 1) + 1]
+    return key[: key.find("/", _RESOURCE_AT) + 1]
 
 
 class WatchCache:
@@ -119,7 +121,7 @@ class WatchCache:
     def entries(self, prefix: str, start_after: str = "") -> list[CachedObject]:
         """A copy of the objects under a resource's or namespace's prefix, in key order."""
         store = self._stores.get(store_prefix(prefix))
-        return store.under(prefix, start_after) if store is not None else []
+        return store.under(prefix, start_after) if store is not None and store.entries else []
 
     def by_index(self, resource: str, index: str, value: str, *, limit: int = 0) -> list[Record]:
         store = self._stores.get(resource_prefix(resource))

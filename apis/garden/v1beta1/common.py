@@ -41,8 +41,12 @@ def at(obj: object, *path: str) -> Any:
 
 
 def text_at(obj: object, *path: str) -> str:
-    found = at(obj, *path)
-    return found if type(found) is str else ""
+    """The string at `path`, or "". Without a call of `at`, because each write uses it ten times."""
+    for step in path:
+        if type(obj) is not dict:
+            return ""
+        obj = obj.get(step)
+    return obj if type(obj) is str else ""
 
 
 def dict_at(obj: object, *path: str) -> Mapping[str, Any]:

@@ -113,7 +113,8 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     cloud = at(new, "spec", "cloud")
     if type(cloud) is dict:
         yield from _provider_errors(cloud)
-        yield from _provider_change_errors(new, old)
+        if old is not None:
+            yield from _provider_change_errors(new, old)
         yield from _worker_errors(new)
 
 
@@ -126,9 +127,9 @@ def _provider_errors(cloud: Object) -> list[FieldError]:
     return [field_errors.forbidden(f"spec.cloud.{other}", detail) for other in others]
 
 
-def _provider_change_errors(new: Object, old: Object | None) -> list[FieldError]:
+def _provider_change_errors(new: Object, old: Object) -> list[FieldError]:
     """Reject a change of the provider."""
-    before = provider_of(old) if old is not None else None
+    before = provider_of(old)
     after = provider_of(new)
     if before is None or after is None or before == after:
         return []

@@ -61,7 +61,8 @@ def default_struct(node: Struct) -> Defaulter:
             if current is ABSENT:
                 if default is ABSENT:
                     continue
-                current = value[name] = deepcopy(default)
+                is_mutable = type(default) in (dict, list)
+                current = value[name] = deepcopy(default) if is_mutable else default
             if convert is not None:
                 kept = convert(current)
                 if kept is not current:

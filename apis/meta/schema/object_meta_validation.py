@@ -66,8 +66,10 @@ def _validate_labels(labels: Mapping[str, str], path: str) -> list[FieldError]:
     for key, value in labels.items():
         if len(errors) >= MAX_ERRORS:
             break
-        errors += [field_errors.invalid(path, key, message) for message in label_key(key)]
-        errors += [field_errors.invalid(path, value, message) for message in label_value(value)]
+        if messages := label_key(key):
+            errors += [field_errors.invalid(path, key, message) for message in messages]
+        if messages := label_value(value):
+            errors += [field_errors.invalid(path, value, message) for message in messages]
     return errors
 
 
@@ -78,15 +80,9 @@ def _validate_annotations(annotations: Mapping[str, str], path: str) -> list[Fie
         for message in label_key(key.lower())
     )
     errors = list(islice(found, MAX_ERRORS))
-    if sum(_bytes(key) + _bytes(value) for key, value in annotations.items()) > (
-        MAX_ANNOTATIONS_BYTES
-    ):
+    if len("".join((*annotations, *annotations.values())).encode()) > MAX_ANNOTATIONS_BYTES:
         errors.append(field_errors.too_long(path, MAX_ANNOTATIONS_BYTES))
     return errors
-
-
-def _bytes(text: str) -> int:
-    return len(text) if text.isascii() else len(text.encode())
 
 
 def _validate_owners(owners: Sequence[Mapping[str, Any]], path: str) -> list[FieldError]:

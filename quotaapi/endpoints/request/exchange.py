@@ -53,10 +53,11 @@ async def read_body(exchange: Exchange) -> bytes:
         return b""
     if request.version == HttpVersion11 and expects_continue(request.headers.get("Expect", "")):
         await _invite(request)
+    content = request.content
+    if content.is_eof() and content.total_bytes <= LARGE_BYTES and content.exception() is None:
+        return content.read_nowait()  # arrived with the head, as most do: no timer is needed
     limit = asyncio.timeout(BODY_SECONDS)
     try:
-        if request.content.is_eof():  # arrived with the head: no timer is needed
-            return await _read(exchange)
         async with limit:
             return await _read(exchange)
     except web.RequestPayloadError as error:
