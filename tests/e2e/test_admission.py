@@ -48,7 +48,7 @@ def a_bound_policy(
     return (
         a_policy(
             paramKind={"apiVersion": api_version, "kind": kind},
-            validations=[{"expression": "false", "messageExpression": message}],
+            validations=[{"expression": "false", "messageExpression": f"string({message})"}],
         ),
         a_policy_binding(paramRef=reference, matchResources=only(namespace)),
     )
