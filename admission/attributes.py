@@ -18,7 +18,7 @@ class OperationOptions(Protocol):
 
 @valueclass
 class _Common:
-    """`subresource` is "" or "status". `dry_run`: decide, but store nothing.
+    """`subresource` is "", "status" or "approval". `dry_run`: decide, but store nothing.
 
     `obj` is the object as it would be stored, `old` the stored one. Only mutating plugins change
     `obj`, in place; nothing changes `old`.
@@ -28,6 +28,8 @@ class _Common:
     not blame the client for it.
     `relied_on`: what a plugin read of other objects before they were guarded, under a key that the
     plugin defines. Quota admission compares it with what is stored when it decides.
+    `unpatched`: `obj` before a webhook changed it; empty if none has. managedFields are computed from
+    it, since what webhooks set has no owner.
     `options`: None for a write that no client has asked for.
     """
 
@@ -42,6 +44,7 @@ class _Common:
     warnings: list[str] = field(default_factory=list, compare=False)
     defaulted: dict[str, str] = field(default_factory=dict, compare=False)
     relied_on: dict[str, object] = field(default_factory=dict, compare=False)
+    unpatched: Object = field(default_factory=dict, compare=False)
     options: OperationOptions | None = None
 
 

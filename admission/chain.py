@@ -10,8 +10,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from admission.attributes import Attributes, WriteAttributes
-from admission.interface import MutatingPlugin, ValidatingPlugin
+from admission.attributes import Attributes
+from admission.interface import DeletePlugin, MutatingPlugin, ValidatingPlugin
 from admission.measurements import AdmissionDurations
 from apis.meta.errors import StatusError
 from apis.meta.histogram import Histogram
@@ -21,29 +21,35 @@ _Run = Callable[[Any], Awaitable[None]]
 
 @dataclass(frozen=True, slots=True)
 class Chain:
-    """After a conflict both steps run again, on the fresh object."""
+    """After a conflict both steps run again, on the fresh object. `before_delete`: the mutating step of a delete."""
 
     mutating: Sequence[MutatingPlugin] = ()
     validating: Sequence[ValidatingPlugin] = ()
     durations: AdmissionDurations = field(default_factory=AdmissionDurations)
+    before_delete: Sequence[DeletePlugin] = ()
     _steps: dict[tuple[str, type], "_Step"] = field(default_factory=dict, init=False, repr=False)
 
-    async def mutate(self, attributes: WriteAttributes) -> None:
+    async def mutate(self, attributes: Attributes) -> None:
         """Change `attributes.obj` in place. Raises StatusError."""
         step = self._steps.get(("admit", type(attributes)))
         if step is None:
-            step = self._step("admit", attributes, [each.admit for each in self.mutating])
+            plugins = self.before_delete if attributes.obj is None else self.mutating
+            step = self._step("admit", attributes, plugins, [each.admit for each in plugins])
         await step.run(attributes)
 
     async def validate(self, attributes: Attributes) -> None:
         """Check `attributes.obj`. Raises StatusError."""
+        if attributes.obj is None and self.before_delete:
+            await self.mutate(attributes)
         step = self._steps.get(("validate", type(attributes)))
         if step is None:
-            step = self._step("validate", attributes, [each.validate for each in self.validating])
+            plugins = self.validating
+            step = self._step("validate", attributes, plugins, [each.validate for each in plugins])
         await step.run(attributes)
 
-    def _step(self, kind: str, attributes: Attributes, runs: Sequence[_Run]) -> "_Step":
-        plugins = self.mutating if kind == "admit" else self.validating
+    def _step(
+        self, kind: str, attributes: Attributes, plugins: Sequence[object], runs: Sequence[_Run]
+    ) -> "_Step":
         names = [type(plugin).__name__ for plugin in plugins]
         step = _Step(
             self.durations, kind, attributes.operation, list(zip(names, runs, strict=True))

@@ -20,6 +20,12 @@ class MutatingPlugin(Protocol):
         ...
 
 
+class DeletePlugin(Protocol):
+    """A mutating plugin that also sees deletes. It has nothing to change in them, but can refuse them."""
+
+    async def admit(self, attributes: Attributes) -> None: ...
+
+
 class ValidatingPlugin(Protocol):
     """Checks the object as it would be stored. Runs after schema validation."""
 

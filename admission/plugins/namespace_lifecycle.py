@@ -4,7 +4,6 @@ from admission.attributes import Attributes, CreateAttributes, DeleteAttributes
 from admission.plugins.lookups import NamespaceLookup, NamespacePhase
 from apis.meta import errors
 from apis.meta.errors import StatusError
-from apis.meta.field_errors import go_quote
 
 
 class NamespaceLifecycle:
@@ -19,12 +18,7 @@ class NamespaceLifecycle:
             return
         phase = await self._namespaces.phase(namespace)
         if phase is None:
-            raise StatusError(
-                404,
-                "NotFound",
-                f"namespaces {go_quote(namespace)} not found",
-                details={"name": namespace, "kind": "namespaces"},
-            )
+            raise errors.namespace_not_found(namespace)
         if phase is NamespacePhase.TERMINATING and isinstance(attributes, CreateAttributes):
             raise _terminating(attributes)
 

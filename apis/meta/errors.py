@@ -94,6 +94,11 @@ def not_found(resource: Resource, name: str) -> StatusError:
     return StatusError(404, "NotFound", message, details=_details(resource, name))
 
 
+def namespace_not_found(name: str) -> StatusError:
+    message = f"namespaces {go_quote(name)} not found"
+    return StatusError(404, "NotFound", message, details={"name": name, "kind": "namespaces"})
+
+
 def no_subresource(
     resource: Resource, name: str, subresource: str, known: Sequence[str]
 ) -> StatusError:

@@ -12,17 +12,19 @@ class Trace:
     """`steps`: the name and end of each step so far, on the clock `now`; a step begins where the one before it ended.
 
     `annotations` are written to the audit event; None if the request is not recorded.
+    `records_body`: the audit level is at least Request, so annotations may quote the object.
     `writes`: a write is running, which continues if the client leaves. `on_written` is called with its error when it
     ends; None: it succeeded.
     """
 
-    __slots__ = ("_now", "annotations", "on_written", "started", "steps", "writes")
+    __slots__ = ("_now", "annotations", "on_written", "records_body", "started", "steps", "writes")
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
         self.started = now()
         self.steps: list[tuple[str, float]] = []
         self.annotations: dict[str, str] | None = None
+        self.records_body = False
         self.writes = False
         self.on_written: Callable[[Exception | None], None] | None = None
 

@@ -131,12 +131,16 @@ class AuditContext:
         self._started = False
 
     @property
+    def keeps_request(self) -> bool:
+        return self._recording.level >= Level.REQUEST
+
+    @property
     def keeps_response(self) -> bool:
         return self._recording.level >= Level.RESPONSE and self._reference is not None
 
     def set_request(self, body: Body, value: Any = None) -> None:
         """`value`: the decoded object. Its metadata complete the reference to the object."""
-        if self._recording.level >= Level.REQUEST:
+        if self.keeps_request:
             self._bodies["requestObject"] = body
         metadata = value.get("metadata") if isinstance(value, dict) else None
         if isinstance(metadata, dict) and self._reference is not None:

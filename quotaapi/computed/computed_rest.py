@@ -12,7 +12,7 @@ from apis.meta.user import UserInfo
 from apis.transactions.record import Record
 from quotaapi.registry import selection
 from quotaapi.registry.request_options import DeleteOptions, Transform, WriteOptions, Written
-from quotaapi.registry.rest import ListQuery
+from quotaapi.registry.rest import DeletedPage, ListQuery
 from storage.interface import Page, Predicate, Subscription
 
 
@@ -71,7 +71,7 @@ class ComputedRest:
 
     async def delete_collection(
         self, user: UserInfo, namespace: str, query: ListQuery, options: DeleteOptions
-    ) -> Page:
+    ) -> DeletedPage:
         raise self._refusal("deletecollection")
 
     async def get(

@@ -42,7 +42,7 @@ def with_audit(inner: Handler, audit: Audit) -> Handler:
             return await inner(exchange)
         exchange.audit = context
         if (noted := trace.current()) is not None:
-            noted.annotations = context.annotations
+            noted.annotations, noted.records_body = context.annotations, context.keeps_request
         context.received()
         try:
             response = await inner(exchange)

@@ -2,7 +2,8 @@
 
 Reads and writes have separate limits, so that neither starves the other. A write counts from its arrival, since its body
 takes memory, until it has ended, even if its client has disconnected. Watches do not count, and neither do requests of
-system:masters, so that an administrator can reach an overloaded server.
+system:masters, so that an administrator can reach an overloaded server. Writes that wait for a slow webhook have a limit
+of their own (`quotaapi.webhooks.caller`).
 """
 
 from collections.abc import Awaitable
@@ -41,6 +42,7 @@ def with_max_in_flight_limit(inner: Handler, reads: InFlightLimit, mutations: Mu
             return inner(exchange)
         if info.mutating:
             refuse_when_full(mutations)
+            writes.limit = mutations.limit
             return writes.counted(inner, exchange)
         return reads.counted(inner, exchange)
 

@@ -236,8 +236,7 @@ def _dry_run(info: RequestInfo) -> str:
 
 
 def _sli(all_series: Iterable[Series]) -> Family:
-    """Derived from the durations, whose first buckets become one. This holds as long as no request waits for a
-    webhook: kube-apiserver subtracts such times."""
+    """Derived from the durations, whose first buckets become one."""
     family = Family(declared.REQUEST_SLI_DURATION)
     skipped = declared.SLI_BOUNDS_SKIPPED + 1
     for s in all_series:

@@ -32,7 +32,8 @@ REQUEST_DURATION = Metric(
 REQUEST_SLI_DURATION = Metric(
     "apiserver_request_sli_duration_seconds",
     "histogram",
-    "As the request duration, without dry runs: the time that service level objectives are about.",
+    "As the request duration, without dry runs: the time that service level objectives are about. "
+    "Unlike in kube-apiserver, it includes the wait for webhooks.",
     ("verb", *_WHAT, "component"),
     REQUEST_SECONDS[SLI_BOUNDS_SKIPPED:],
 )
@@ -170,6 +171,32 @@ ADMISSION_CONTROLLER_DURATION = Metric(
     ("name", "type", "operation", "rejected"),
     ADMISSION_SECONDS,
     stability="STABLE",
+)
+WEBHOOK_DURATION = Metric(
+    "apiserver_admission_webhook_admission_duration_seconds",
+    "histogram",
+    "Seconds of one call of a mutating (admit) or validating webhook.",
+    ("name", "type", "operation", "rejected"),
+    (*ADMISSION_SECONDS, 10.0, 25.0),
+    stability="STABLE",
+)
+WEBHOOK_REQUESTS = Metric(
+    "apiserver_admission_webhook_request_total",
+    "counter",
+    "Calls of webhooks.",
+    ("name", "type", "operation", "code", "rejected"),
+)
+WEBHOOK_REJECTIONS = Metric(
+    "apiserver_admission_webhook_rejection_count",
+    "counter",
+    "Requests that a webhook denied (no_error), or that were refused because its call failed.",
+    ("name", "type", "operation", "error_type", "rejection_code"),
+)
+WEBHOOK_FAIL_OPEN = Metric(
+    "apiserver_admission_webhook_fail_open_count",
+    "counter",
+    "Failed calls of webhooks with failurePolicy Ignore.",
+    ("name", "type"),
 )
 QUEUE_ADDS = Metric(
     "workqueue_adds_total",

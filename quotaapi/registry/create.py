@@ -165,7 +165,7 @@ async def complete(store: StoreOptions, new: NewObject) -> None:
 def _finish(new: NewObject) -> None:
     prepare.after_admission(new.attributes, new.findings)
     obj = new.attributes.obj
-    if entries := new.managed_fields(obj):
+    if entries := new.managed_fields(new.attributes.unpatched or obj):
         obj["metadata"]["managedFields"] = entries
 
 

@@ -21,13 +21,15 @@ from quotaapi.registry.guaranteed_update import Commit, guaranteed_update
 from quotaapi.registry.json_equality import json_equal
 from quotaapi.registry.metadata import PROPAGATION_FINALIZERS
 from quotaapi.registry.request_options import DeleteOptions, WarningsOnFailure, Written
-from quotaapi.registry.rest import ListQuery
+from quotaapi.registry.rest import DeletedPage, ListQuery
 from quotaapi.registry.store_options import StoreOptions
 from quotaapi.registry.write_queues import Turn
-from storage.interface import Page
 
 PAGE_SIZE = 500
 """How many objects of a collection are read at a time."""
+
+MAX_WARNINGS = 500
+"""Of a collection: more than a response has room for."""
 
 AT_ONCE = PartLimit(32, 1024 * 1024)
 """Objects of a collection that are deleted concurrently, so that they share transactions. Only a few if they are large:
@@ -162,12 +164,13 @@ async def delete_collection(
     namespace: str,
     query: ListQuery,
     options: DeleteOptions,
-) -> Page:
+) -> DeletedPage:
     """Page by page, each object through `delete`. Not atomic: the first error ends it.
 
     A client's `limit` bounds how many objects this request deletes; the response then has a continue token.
     """
     deleted: list[Record] = []
+    warnings: list[str] = []
     page_query = query
     if not query.limit:
         # With a limit, a version without a match means exactly that version.
@@ -178,41 +181,49 @@ async def delete_collection(
         page = await reading.list_page(store, namespace, page_query)
         version = version or page.resource_version
         for some in split_records(page.records, AT_ONCE):
-            deleted += await _delete_all(store, user, some, options)
+            with WarningsOnFailure(warnings):
+                deleted += await _delete_all(store, user, some, options, warnings)
         if query.limit or not page.continue_token:
-            return Page(deleted, version, page.continue_token, page.remaining)
+            return DeletedPage(
+                deleted, version, page.continue_token, page.remaining, warnings=tuple(warnings)
+            )
         page_query = replace(
             page_query, continue_token=page.continue_token, resource_version=None, match=""
         )
 
 
 async def _delete_all(
-    store: StoreOptions, user: UserInfo, records: Sequence[Record], options: DeleteOptions
+    store: StoreOptions,
+    user: UserInfo,
+    records: Sequence[Record],
+    options: DeleteOptions,
+    warnings: list[str],
 ) -> list[Record]:
-    """The records that this request deleted. Waits for every deletion, even if one fails."""
+    """The records that this request deleted. Waits for every deletion, even if one fails. Adds to `warnings`."""
     outcomes = await asyncio.gather(
         *(_delete_listed(store, user, record, options) for record in records),
         return_exceptions=True,
     )
+    new = (text for each in outcomes if isinstance(each, Written) for text in each.warnings)
+    warnings[:] = list(dict.fromkeys((*warnings, *new)))[:MAX_WARNINGS]
     for outcome in outcomes:
         if isinstance(outcome, BaseException):
             raise outcome
-    return [record for record, done in zip(records, outcomes, strict=True) if done]
+    return [record for record, done in zip(records, outcomes, strict=True) if done is not None]
 
 
 async def _delete_listed(
     store: StoreOptions, user: UserInfo, record: Record, options: DeleteOptions
-) -> bool:
-    """Whether the listed object was deleted. A newer object of that name is left alone."""
+) -> Written | None:
+    """None if the listed object is gone already. A newer object of that name is left alone."""
     obj = await store.object_of(record)
     metadata = obj["metadata"]
     name, namespace = metadata["name"], metadata.get("namespace", "")
     try:
-        await delete(store, user, namespace, name, options, listed_uid=metadata["uid"])
+        return await delete(store, user, namespace, name, options, listed_uid=metadata["uid"])
     except StatusError as error:
         if error.reason != "NotFound":
             raise
-        return False
+        return None
     except interpret.LOWER_ERRORS as error:
         raise interpret.write_error(error, store.resource, "delete", name) from error
-    return True

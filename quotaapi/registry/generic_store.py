@@ -23,7 +23,7 @@ from quotaapi.registry import (
     update,
 )
 from quotaapi.registry.request_options import DeleteOptions, Transform, WriteOptions, Written
-from quotaapi.registry.rest import ListQuery
+from quotaapi.registry.rest import DeletedPage, ListQuery
 from quotaapi.registry.store_options import StoreOptions
 from storage.interface import Page, Predicate, Subscription
 
@@ -109,7 +109,7 @@ class Store:
 
     async def delete_collection(
         self, user: UserInfo, namespace: str, query: ListQuery, options: DeleteOptions
-    ) -> Page:
+    ) -> DeletedPage:
         return await self._write(
             "deletecollection",
             "",

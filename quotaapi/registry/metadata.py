@@ -61,10 +61,14 @@ def canonicalise(obj: Object) -> list[str]:
     return unknown
 
 
-def begin(metadata: Metadata, *, namespace: str, uid: str, now: datetime) -> None:
-    """Set the server's fields on a new object, whatever the client sent."""
+def wipe_system_fields(metadata: Metadata) -> None:
     for key in _SYSTEM:
         metadata.pop(key, None)
+
+
+def begin(metadata: Metadata, *, namespace: str, uid: str, now: datetime) -> None:
+    """Set the server's fields on a new object, whatever the client sent."""
+    wipe_system_fields(metadata)
     if namespace:
         metadata["namespace"] = namespace
     else:

@@ -1,6 +1,7 @@
 """The verbs of one resource, as the HTTP endpoints see them; implemented by `quotaapi.registry.generic_store`."""
 
 from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass
 from typing import Protocol
 
 from apis.meta.encoding.codec import Decoded
@@ -23,6 +24,13 @@ class ListQuery:
     match: str = ""
     limit: int = 0
     continue_token: str = ""
+
+
+@dataclass(slots=True)
+class DeletedPage(Page):
+    """The objects that a request has deleted, and the warnings of their admission."""
+
+    warnings: tuple[str, ...] = ()
 
 
 class Rest(Protocol):
@@ -78,7 +86,7 @@ class Rest(Protocol):
 
     async def delete_collection(
         self, user: UserInfo, namespace: str, query: ListQuery, options: DeleteOptions
-    ) -> Page:
+    ) -> DeletedPage:
         """The page contains the deleted objects in their last state."""
         ...
 

@@ -214,7 +214,7 @@ def _finish(store: StoreOptions, target: Target, revision: _Revision) -> bool:
     new, old, entries = attributes.obj, attributes.old, revision.desired.entries
     if entries is None:
         entries = store.managed_fields.updated(
-            new,
+            attributes.unpatched or new,
             old,
             manager=target.options.field_manager,
             now=store.now(),

@@ -3,7 +3,7 @@
 A plugin's name is that of its class; `quotaapi.options.plugin_names` lists the names for the command line.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TypeVar
@@ -20,12 +20,18 @@ from admission.plugins.quota_requests import QuotaRequests
 from admission.plugins.reference_manager import ReferenceManager
 from admission.plugins.resource_quota import ResourceQuota
 from admission.plugins.unknown_types import UnknownTypeWarnings
+from admission.policy.conditions import condition_compiler
 from admission.policy.plugin import ValidatingAdmissionPolicy
+from admission.registration.configuration_source import MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS
 from apis.garden.v1beta1.register import BY_PLURAL
 from quotaapi.auth.access_control import AccessControl
 from quotaapi.newest_records import NewestRecords
 from quotaapi.options.config import Config
 from quotaapi.server.configuration_sources import Sources
+from quotaapi.webhooks.caller import WebhookCaller
+from quotaapi.webhooks.configured import ConfiguredWebhooks
+from quotaapi.webhooks.mutating import MutatingAdmissionWebhook
+from quotaapi.webhooks.validating import ValidatingAdmissionWebhook
 
 T = TypeVar("T")
 
@@ -43,6 +49,7 @@ def build_plugins(
     newest: NewestRecords,
     access: AccessControl,
     sources: Sources,
+    caller: WebhookCaller,
     durations: AdmissionDurations,
     clock: Callable[[], datetime],
 ) -> AdmissionPlugins:
@@ -62,22 +69,43 @@ def build_plugins(
         ranges,
         UnknownTypeWarnings(newest),
     )
-    if config.enables("ValidatingAdmissionPolicy"):
-        validating.append(
-            ValidatingAdmissionPolicy(
-                sources.configuration,
-                sources.namespaces,
-                access.authorizer,
-                list(BY_PLURAL.values()),
-                durations,
+    validating += _configured(config, newest, access, sources, caller, durations)
+    webhooks: list[MutatingAdmissionWebhook] = []
+    if config.enables("MutatingAdmissionWebhook"):
+        webhooks.append(
+            MutatingAdmissionWebhook(
+                _webhooks(MUTATING_WEBHOOKS, access, sources), caller, mutating
             )
         )
-    if sources.resource_quotas is not None:
-        validating.append(ResourceQuota(sources.resource_quotas, newest.count))
     return AdmissionPlugins(
-        for_clients=Chain(mutating, clients_only + validating, durations),
-        for_controllers=Chain(mutating, validating, durations),
+        for_clients=Chain([*mutating, *webhooks], clients_only + validating, durations, webhooks),
+        for_controllers=Chain([*mutating, *webhooks], validating, durations, webhooks),
     )
+
+
+def _configured(
+    config: Config,
+    newest: NewestRecords,
+    access: AccessControl,
+    sources: Sources,
+    caller: WebhookCaller,
+    durations: AdmissionDurations,
+) -> Iterator[ValidatingPlugin]:
+    """The validating plugins that operators configure. Constructing one starts the watch of its configuration."""
+    if config.enables("ValidatingAdmissionPolicy"):
+        kinds = list(BY_PLURAL.values())
+        yield ValidatingAdmissionPolicy(
+            sources.configuration, sources.namespaces, access.authorizer, kinds, durations
+        )
+    if config.enables("ValidatingAdmissionWebhook"):
+        yield ValidatingAdmissionWebhook(_webhooks(VALIDATING_WEBHOOKS, access, sources), caller)
+    if sources.resource_quotas is not None:
+        yield ResourceQuota(sources.resource_quotas, newest.count)
+
+
+def _webhooks(kind: str, access: AccessControl, sources: Sources) -> ConfiguredWebhooks:
+    conditions = condition_compiler(access.authorizer)
+    return ConfiguredWebhooks(kind, sources.configuration, sources.namespaces, conditions)
 
 
 def _enabled(config: Config, *plugins: T) -> list[T]:

@@ -87,12 +87,18 @@ from quotaapi.server.listener import WebHandler
 from quotaapi.server.quota_metrics import QuotaMetrics
 from quotaapi.server.recorders import NO_RECORDERS, Recorders
 from quotaapi.server.storage_backend import Storage
+from quotaapi.webhooks.caller import WebhookCaller
+from quotaapi.webhooks.https_client import WebhookClient
 from storage.stack import Stack
 
 _log = logging.getLogger(__name__)
 
 _VIEWS_PER_QUOTA = 10
 """Decoded bindings and charge targets that are cached for each cached quota."""
+
+_WEBHOOK_CALLS = 256
+"""Concurrent calls of one webhook, unless the in-flight limit is higher. A deletecollection makes 32, and controllers
+make some, too."""
 
 
 def utc_now() -> datetime:
@@ -114,6 +120,7 @@ class Server:
     health: Health
     metrics: Collectors
     offload: ThreadOffload
+    webhook_client: WebhookClient
 
 
 def build(
@@ -138,7 +145,10 @@ def build(
     evaluator, offload = _quota_evaluator(config, storage, dependencies), ThreadOffload()
     durations = AdmissionDurations()
     newest = NewestRecords(storage.stack.reader, storage.stack.transactor)
-    plugins = build_plugins(config, newest, access, sources, durations, utc_now)
+    webhook_client = WebhookClient()
+    max_calls = max(_WEBHOOK_CALLS, config.max_mutating_requests_inflight)
+    webhooks = WebhookCaller(webhook_client, offload, max_calls)
+    plugins = build_plugins(config, newest, access, sources, webhooks, durations, utc_now)
     queues = WriteQueues()
     quota_admission = LimitRangeTracker(MeasuredQuotaAdmission(evaluator, durations), newest)
 
@@ -156,7 +166,7 @@ def build(
         limit_ranges=config.enables("LimitRanger"),
     )
     rests: Mapping[str, Rest] = {**stores, **computed}
-    mutations = Mutations(tasks, config.max_mutating_requests_inflight)
+    mutations = Mutations(tasks, config.max_mutating_requests_inflight, webhooks.waiting)
     watches = OpenWatches(
         random.Random(),  # noqa: S311 -- spreads times, keeps no secret
         min_request_timeout_seconds=config.min_request_timeout_seconds,
@@ -185,6 +195,7 @@ def build(
             WatchCacheCollector(storage),
             ControllerCollector(controllers),
             *sources.collectors,
+            webhooks,
             access_metrics,
             event_loop,
             ProcessCollector(),
@@ -213,6 +224,7 @@ def build(
         health,
         collectors,
         offload,
+        webhook_client,
     )
 
 

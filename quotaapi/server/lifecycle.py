@@ -102,6 +102,7 @@ async def _run_server(
         recorders.start()
         at_exit.callback(recorders.close)
         at_exit.callback(server.offload.close)
+        at_exit.push_async_callback(server.webhook_client.close)
         listener = Listener(server.handler, serving.certificate.context)
         server.metrics.collectors.append(TlsCollector(listener, serving.certificate))
         python_gc.begin()

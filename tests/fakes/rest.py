@@ -13,7 +13,7 @@ from apis.meta.values import Object
 from apis.transactions.record import NO_HEADER, POSITIONS, Record, encode_body
 from quotaapi.registry import selection
 from quotaapi.registry.request_options import DeleteOptions, Transform, WriteOptions, Written
-from quotaapi.registry.rest import ListQuery
+from quotaapi.registry.rest import DeletedPage, ListQuery
 from storage.interface import Event, EventHandler, Facts, Page, Predicate, Subscription
 
 CREATED = "2024-01-02T03:04:05Z"
@@ -139,12 +139,12 @@ class FakeRest:
 
     async def delete_collection(
         self, user: UserInfo, namespace: str, query: ListQuery, options: DeleteOptions
-    ) -> Page:
+    ) -> DeletedPage:
         self.options.append(options)
         page = await self.list(namespace, query)
         for record in page.records:
             self._remove(namespace, record.object()["metadata"]["name"])
-        return replace(page, resource_version=self.version)
+        return DeletedPage(page.records, self.version, page.continue_token, page.remaining)
 
     async def get(
         self, namespace: str, name: str, *, resource_version: int | None = None

@@ -45,7 +45,11 @@ async def delete_collection(api: Api, rest: Rest, exchange: Exchange) -> web.Str
     found = await api.mutations.run(
         rest.delete_collection(exchange.user, info.namespace, selection, options)
     )
-    return await transform.list_response(exchange, rest.resource, found, representation)
+    exchange.warnings = found.warnings
+    response = await transform.list_response(exchange, rest.resource, found, representation)
+    if not response.prepared:
+        respond.add_warnings(response, found.warnings)
+    return response
 
 
 async def _options(exchange: Exchange) -> DeleteOptions:

@@ -7,7 +7,7 @@ cancels the waiting, not the write.
 
 import asyncio
 import inspect
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
@@ -20,7 +20,11 @@ T = TypeVar("T")
 class Mutations:
     """Owns every running write. Beyond `limit`, further ones get 429."""
 
-    def __init__(self, tasks: asyncio.TaskGroup, limit: int) -> None:
+    def __init__(
+        self, tasks: asyncio.TaskGroup, limit: int, exempt: Callable[[], int] = lambda: 0
+    ) -> None:
+        """`exempt`: how many of the running writes do not count, because they wait for a webhook."""
+        self._exempt = exempt
         self._tasks = tasks
         self._limit = limit
         self._running = 0
@@ -35,11 +39,11 @@ class Mutations:
 
     @property
     def limit(self) -> int:
-        return self._limit
+        return self._limit + self._exempt()
 
     @property
     def full(self) -> bool:
-        return self._running >= self._limit
+        return self._running >= self.limit
 
     async def run(self, write: Coroutine[Any, Any, T]) -> T:
         """Raises what `write` raises, StatusError 503 once the server takes no more writes.

@@ -24,7 +24,8 @@ BODY_SECONDS = 30.0
 @dataclass(slots=True)
 class Exchange:
     """`user` is anonymous until authentication has run. `clock` is for the ages in tables. `offload` runs what
-    would block the event loop; `writer` sends long responses. `audit`: None if the request is not recorded."""
+    would block the event loop; `writer` sends long responses. `audit`: None if the request is not recorded.
+    `warnings`: for a long response, whose headers are sent before its handler gets it."""
 
     request: web.BaseRequest
     info: RequestInfo
@@ -34,6 +35,7 @@ class Exchange:
     writer: ResponseWriter
     user: UserInfo = ANONYMOUS
     audit: AuditContext | None = None
+    warnings: tuple[str, ...] = ()
 
     def header(self, name: str) -> str:
         return self.request.headers.get(name, "")

@@ -147,6 +147,7 @@ async def long(
         response.headers["Content-Encoding"] = "gzip"
     elif length is not None:
         response.content_length = length
+    add_warnings(response, exchange.warnings)
     await response.prepare(request)
     if request.method != "HEAD":
         if exchange.audit is not None and exchange.audit.keeps_response:
