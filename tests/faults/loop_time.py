@@ -33,9 +33,9 @@ def delayed_seconds(pid: int) -> float:
 
 
 def held_seconds() -> float:
-    """HELD_SECONDS, or the CPU time of a thousand copies of a shoot on a machine that takes longer for them."""
+    """HELD_SECONDS, or the CPU time of 3,000 copies of a shoot on a machine that takes longer for them."""
     shoot, began = a_shoot(), time.thread_time()
-    for _ in range(1_000):
+    for _ in range(3_000):
         copy.deepcopy(shoot)
     return max(HELD_SECONDS, time.thread_time() - began)
 

@@ -100,11 +100,12 @@ class FedBroadcasts(FedCache):
         return Watch(self, encode or Encoder(), form, predicate)
 
     async def rest(self) -> None:
-        """An event, after which the rounds rest for as long as the clock stands still."""
+        """An event, after which the rounds rest for a second: much longer than any `turns`."""
         self.clock.step = 0.001
         self.events()
         await turns()
         self.clock.step = 0.0
+        self.clock.now -= 1
 
 
 async def turns(number: int = 3) -> None:
