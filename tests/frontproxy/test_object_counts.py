@@ -1,5 +1,7 @@
 """A whole server enforces the cluster's ResourceQuotas, and reports their usage."""
 
+import asyncio
+import sys
 from typing import Any
 
 import pytest
@@ -8,12 +10,13 @@ from tests.admission_configurations import SHOOT_COUNT, a_resource_quota
 from tests.builders import a_binding, a_profile, a_shoot, an_object
 from tests.frontproxy.scene import eventually
 from tests.harness.api import path_of
+from tests.harness.server import ROOT
 
 pytestmark = pytest.mark.integration
 
 
 async def test_a_create_its_dry_run_and_its_review_agree(
-    server, cluster, authorities, namespace
+    server, cluster, authorities, namespace, etcd_url
 ) -> None:
     admin = authorities.users.client("root", "system:masters")
     quota = a_resource_quota(namespace, "1")
@@ -42,3 +45,7 @@ async def test_a_create_its_dry_run_and_its_review_agree(
     assert await create(second, "?dryRun=All") == (code, refusal)
     assert (review["status"]["allowed"], review["status"]["reason"]) == (False, refusal["message"])
     await eventually(lambda: used() == {SHOOT_COUNT: "1"})
+    audit = await asyncio.create_subprocess_exec(
+        sys.executable, "-m", "quotaapi", "audit", "--etcd-servers", etcd_url, cwd=ROOT
+    )
+    assert await audit.wait() == 0
