@@ -1,6 +1,7 @@
 """The Helm chart renders what hack/deploy has for Kustomize, and its values do what they say."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -102,16 +103,16 @@ def test_servers_and_audit_use_the_given_etcd() -> None:
 @pytest.mark.parametrize(
     ("values", "told"),
     [
-        ({"replica": 3}, "Additional property replica is not allowed"),
-        ({"etcd": {"servers": ["etcd:2379"]}}, "etcd.servers.0: Does not match pattern"),
-        ({"pod": {"volumes": []}}, "pod: Additional property volumes is not allowed"),
+        ({"replica": 3}, "replica.* not allowed"),
+        ({"etcd": {"servers": ["etcd:2379"]}}, "etcd.servers.0.* not match pattern"),
+        ({"pod": {"volumes": []}}, "pod.*volumes.* not allowed"),
     ],
 )
 def test_unknown_and_unsuitable_values_are_refused(values: Object, told: str) -> None:
     done = helm(values)
 
     assert done.returncode == 1
-    assert told in done.stderr
+    assert re.search(told, done.stderr)  # the words differ between Helm 3 and 4
 
 
 def test_the_documentation_has_every_value() -> None:
