@@ -17,6 +17,7 @@ from apis.meta.errors import StatusError
 from apis.meta.histogram import Histogram
 
 _Run = Callable[[Any], Awaitable[None]]
+OnRefusal = Callable[[Attributes, StatusError], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +28,7 @@ class Chain:
     validating: Sequence[ValidatingPlugin] = ()
     durations: AdmissionDurations = field(default_factory=AdmissionDurations)
     before_delete: Sequence[DeletePlugin] = ()
+    on_refusal: OnRefusal | None = None
     _steps: dict[tuple[str, type], "_Step"] = field(default_factory=dict, init=False, repr=False)
 
     async def mutate(self, attributes: Attributes) -> None:
@@ -52,7 +54,11 @@ class Chain:
     ) -> "_Step":
         names = [type(plugin).__name__ for plugin in plugins]
         step = _Step(
-            self.durations, kind, attributes.operation, list(zip(names, runs, strict=True))
+            self.durations,
+            kind,
+            attributes.operation,
+            list(zip(names, runs, strict=True)),
+            self.on_refusal,
         )
         self._steps[kind, type(attributes)] = step
         return step
@@ -68,7 +74,9 @@ class _Step:
         kind: str,
         operation: str,
         plugins: Sequence[tuple[str, _Run]],
+        on_refusal: OnRefusal | None,
     ) -> None:
+        self._on_refusal = on_refusal
         self._durations = durations
         self._labels = kind, operation
         self._accepted = durations.steps[kind, operation, "false"]
@@ -85,7 +93,9 @@ class _Step:
                 now = clock()
                 seconds.observe(now - before)
                 before = now
-        except StatusError:
+        except StatusError as refusal:
+            if self._on_refusal is not None:
+                self._on_refusal(attributes, refusal)
             now = clock()
             self._durations.plugins[name, *self._labels, "true"].observe(now - before)
             self._durations.steps[*self._labels, "true"].observe(now - started)

@@ -7,13 +7,12 @@ revision at which it was read.
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
 from typing import Any, TypeVar
 
 from admission.lifetimes import QuotaLifetime
 from admission.quota.charge_targets import ChargeTarget, ChargeTargets
 from admission.quota.dependencies import Dependencies
-from admission.quota.grants import granted_days, granted_hard
+from admission.quota.grants import granted_hard, granted_lifetime
 from admission.quota.ledgers import CountLedger, Ledger, QuotaLedger, UsageLedger
 from admission.quota.near_limit import NearMetric, describe
 from admission.quota.refusal import ExceededQuota, exceeded
@@ -55,8 +54,7 @@ class QuotaAccount:
     @property
     def lifetime(self) -> QuotaLifetime | None:
         """None if the quota sets none."""
-        lifetime, days = self.quota.lifetime, granted_days(self.usage.grants)
-        return replace(lifetime, days=lifetime.days + days) if lifetime and days else lifetime
+        return granted_lifetime(self.quota.lifetime, self.usage.grants)
 
     @property
     def used(self) -> Usage:

@@ -8,6 +8,7 @@ one transaction, and no create reads a QuotaRequest.
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from admission.lifetimes import QuotaLifetime
 from admission.quota.usage import QuotaLimit
 from apis.garden.v1beta1.metric_names import canonical_metric, format_of
 from apis.garden.v1beta1.quotarequest import is_granted
@@ -61,3 +62,8 @@ def granted_days(grants: Grants | None) -> int:
 
 def _sum(grants: Grants, metric: str) -> int:
     return sum(nanos_of(grant["metrics"].get(metric, "0")) for grant in grants.values())
+
+
+def granted_lifetime(lifetime: QuotaLifetime | None, grants: Grants) -> QuotaLifetime | None:
+    days = granted_days(grants)
+    return replace(lifetime, days=lifetime.days + days) if lifetime and days else lifetime

@@ -1,14 +1,15 @@
 """A quota's lifetime reaches the clusters that exist: their expiration moves to an earlier time."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Final
 
-from admission.lifetimes import QuotaLifetime, earlier_expiration, expiration_of
+from admission.lifetimes import earlier_expiration, expiration_of
 from admission.quota.balances import Balances
 from admission.quota.charge_targets import ChargeTarget, charge_target
 from admission.quota.charged_shoot import binding_key_of
 from admission.quota.dependencies import RequiredKeys
+from admission.quota.grants import granted_lifetime
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import QuotaView
 from apis.garden.v1beta1.common import at
@@ -30,6 +31,9 @@ class LifetimeChange:
 
     The quota, its grants and the shoot's binding are guarded, so that no shoot is shortened by a lifetime that
     has been extended meanwhile, or by a quota that its binding no longer names.
+
+    It stores only what `propose` has returned, since validating admission has seen that. If the guarded records call for
+    another expiration, it stores nothing and is `outdated`.
     """
 
     goes_alone = False
@@ -47,6 +51,9 @@ class LifetimeChange:
         self._views = views
         self._now = now
         self._not_before = not_before
+        self._expires: str | None = None
+        self._body = record.body
+        self.outdated = False
 
     def required_keys(self, known: Mapping[str, Snapshot]) -> RequiredKeys:
         keys = frozenset((self._quota, self._binding))
@@ -57,28 +64,39 @@ class LifetimeChange:
             keys |= {self._target(self._views.quota(quota)).usage}
         return RequiredKeys(shared=keys)
 
-    def apply(self, balances: Balances, *, enter: bool) -> None:
-        balances.read(self.key)
-        lifetime = self._lifetime(balances)
-        if lifetime is None or not enter:
-            return
-        old = self._record.object()
-        expires = earlier_expiration(old, lifetime, self._not_before)
+    def propose(self, known: Mapping[str, Snapshot]) -> Object | None:
+        """The shoot with its earlier expiration; None if it keeps its own. `known` has the required keys."""
+        expires = self._expires = self._expiration(lambda key: known[key].record)
         if expires is None:
-            return
+            return None
+        old = self._record.object()
         annotations = {**(old["metadata"].get("annotations") or {}), EXPIRATION: expires}
         new = {**old, "metadata": {**old["metadata"], "annotations": annotations}}
         now = format_rfc3339(self._now)
         if entries := _MANAGED_FIELDS.updated(new, old, manager=MANAGER, now=now):
             new["metadata"]["managedFields"] = entries
-        balances.put(self.key, encode_body(new), self._record.header)
+        self._body = encode_body(new)
+        return new
 
-    def _lifetime(self, balances: Balances) -> QuotaLifetime | None:
-        """What the quota allows the clusters of the shoot's namespace, with its grants. None if it does not apply."""
-        quota, binding = balances.quota(self._quota), balances.binding(self._binding)
-        if quota is None or binding is None or self._quota not in binding.quota_keys:
+    def apply(self, balances: Balances, *, enter: bool) -> None:
+        balances.read(self.key)
+        expires = self._expiration(balances.read)
+        self.outdated = expires != self._expires
+        if enter and expires is not None and not self.outdated:
+            balances.put(self.key, self._body, self._record.header)
+
+    def _expiration(self, read: Callable[[str], Record | None]) -> str | None:
+        """By what the quota allows the clusters of the shoot's namespace, with its grants."""
+        quota, binding = read(self._quota), read(self._binding)
+        if quota is None or binding is None:
             return None
-        return balances.account(quota, self._target(quota)).lifetime
+        view = self._views.quota(quota)
+        usage = read(self._target(view).usage)
+        grants = None if usage is None else usage.header.grants
+        lifetime = granted_lifetime(view.lifetime, grants or {})
+        if lifetime is None or self._quota not in self._views.binding(binding).quota_keys:
+            return None
+        return earlier_expiration(self._record.object(), lifetime, self._not_before)
 
     def _target(self, quota: QuotaView) -> ChargeTarget:
         return charge_target(quota, self._namespace)

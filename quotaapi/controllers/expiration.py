@@ -11,6 +11,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
+from functools import partial
 from typing import Final
 
 from admission.lifetimes import expiration_of
@@ -28,6 +29,7 @@ from quotaapi.controllers.due_events import (
     expiration_notice,
     expired_event,
 )
+from quotaapi.controllers.pacer import pacing
 from quotaapi.event_loop.split_records import PartLimit, split_records
 from quotaapi.kube.event_recorder import EventRecorder
 from quotaapi.registry.request_options import DeleteOptions
@@ -82,16 +84,17 @@ class ExpirationController:
         """Deletes expired shoots. Raises StatusError if the shoots cannot be listed."""
         page = await self._shoots.list("", _CACHED)
         now = self._clock()
-        for records in split_records(page.records, _PART):
-            for record in records:
-                expires = _first_expiration(record.body)
-                if expires is None or expires > now + FIRST_NOTICE:
-                    continue
-                if expires <= now:
-                    await self._delete_expired(record, now)
-                elif self._recorder is not None:
-                    await self._give_notice(record, expires, now, self._recorder)
-            await asyncio.sleep(0)
+        async with pacing() as pacer:
+            for records in split_records(page.records, _PART):
+                for record in records:
+                    expires = _first_expiration(record.body)
+                    if expires is None or expires > now + FIRST_NOTICE:
+                        continue
+                    if expires <= now:
+                        await pacer.run(partial(self._delete_expired, record, now))
+                    elif self._recorder is not None:
+                        await self._give_notice(record, expires, now, self._recorder)
+                await asyncio.sleep(0)
         self._announced = {k: at for k, at in self._announced.items() if due_notice(at, now)}
 
     async def _give_notice(

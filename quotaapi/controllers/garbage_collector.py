@@ -14,6 +14,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping
 from enum import Enum, auto
+from functools import partial
 from typing import Any, Final, NoReturn
 
 from apis.meta.errors import StatusError
@@ -28,6 +29,7 @@ from quotaapi.controllers.owner_graph import (
     OwnerGraph,
     OwnerReference,
 )
+from quotaapi.controllers.pacer import pacing
 from quotaapi.event_loop.split_records import PartLimit, split_records
 from quotaapi.registry.request_options import DeleteOptions, Transform, WriteOptions
 from quotaapi.registry.rest import ListQuery, Rest
@@ -111,19 +113,30 @@ class GarbageCollector:
 
     async def _work(self, graph: OwnerGraph, changed: asyncio.Event) -> NoReturn:
         refused: dict[str, None] = {}
-        while True:
-            try:
-                async with asyncio.timeout(self._retry_seconds if refused else None):
-                    await changed.wait()
-            except TimeoutError:
-                graph.due.update(refused)
-                refused.clear()
-            changed.clear()
-            while due := graph.take(CONCURRENT_OBJECTS):
-                processed = await asyncio.gather(*(self._process(graph, node) for node in due))
-                for node, done in zip(due, processed, strict=True):
-                    if not done:
-                        refused[node.uid] = None
+        running: dict[str, bool] = {}  # by uid: whether it has become due again meanwhile
+
+        async def process(node: GraphNode) -> None:
+            if node.uid in running:
+                running[node.uid] = True
+                return
+            running[node.uid] = False
+            if not await self._process(graph, node):
+                refused[node.uid] = None
+            if running.pop(node.uid):
+                graph.due[node.uid] = None
+            changed.set()
+
+        async with pacing() as pacer:
+            while True:
+                try:
+                    async with asyncio.timeout(self._retry_seconds if refused else None):
+                        await changed.wait()
+                except TimeoutError:
+                    graph.due.update(refused)
+                    refused.clear()
+                changed.clear()
+                while due := graph.take(CONCURRENT_OBJECTS):
+                    await pacer.run(*(partial(process, node) for node in due))
 
     async def _process(self, graph: OwnerGraph, node: GraphNode) -> bool:
         """False if it has to be tried again without a further change."""

@@ -7,6 +7,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from datetime import datetime
+from functools import partial
 from typing import Final
 
 from apis.garden.v1beta1.quotarequest import EXPIRED, GRANTED, PENDING
@@ -17,6 +18,7 @@ from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from apis.transactions.record import Record
 from quotaapi.controllers.controller import UNREADABLE, WriteRunner
+from quotaapi.controllers.pacer import pacing
 from quotaapi.registry.request_options import WriteOptions
 from quotaapi.registry.rest import ListQuery, Rest
 
@@ -57,9 +59,10 @@ class GrantExpirationController:
         """Raises StatusError if the requests cannot be listed."""
         page = await self._requests.list("", _CACHED)
         now = self._clock()
-        for record in page.records:
-            if b'"until"' in record.body and _is_over(record.object(), now):
-                await self._end(record, now)
+        async with pacing() as pacer:
+            for record in page.records:
+                if b'"until"' in record.body and _is_over(record.object(), now):
+                    await pacer.run(partial(self._end, record, now))
 
     async def _end(self, record: Record, now: datetime) -> None:
         def ended(request: Object) -> Object:

@@ -9,6 +9,7 @@ leader loses nothing, and a lifetime that nobody changes affects no cluster.
 * If a user has set a later expiration since the lifetime was shortened, it stays: a sponsor wants it. etcd's
   history shows what it was at the revision of the work item. If that revision is compacted, which takes at
   least five minutes, the shoot is treated like the others.
+* If admission refuses to shorten some shoots, the item stays, and this leader tries only those again.
 * The item is removed only at the revision at which it was read. If the lifetime has been shortened again,
   everything starts over.
 """
@@ -17,6 +18,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Final
 
 from admission.interface import FencingToken
@@ -25,24 +27,26 @@ from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.lifetime_change import LifetimeApplied, LifetimeChange, was_extended
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.group import GROUP
+from apis.meta.values import Object
 from apis.transactions.keys import (
     PENDING_LIFETIMES,
     parse_pending_lifetime_key,
     resource_prefix,
 )
 from apis.transactions.record import Record
-from apis.transactions.transaction import Committed, Conflict, Snapshot, TooLarge, Unavailable
-from apis.transactions.transactor import Transactor
+from apis.transactions.transaction import Snapshot, TooLarge
 from quotaapi.controllers.controller import FAILURES, UNREADABLE, WriteRunner
-from quotaapi.event_loop.split_records import DECODED, PartLimit, split_records
-from storage.interface import Backend, Expired, Facts, ListOptions, Reader
+from quotaapi.controllers.expiration import USER
+from quotaapi.controllers.pacer import pacing
+from quotaapi.controllers.shoot_updates import ShootUpdates
+from quotaapi.event_loop.split_records import DECODED, split_records
+from quotaapi.registry.guaranteed_update import Commit
+from quotaapi.registry.store_options import StoreOptions
+from storage.interface import Backend, Expired, Facts, ListOptions
 
 _log = logging.getLogger(__name__)
 
 POLL_SECONDS: Final = 5.0
-CONCURRENT_SHOOTS: Final = PartLimit(64, 256 * 1024)
-"""Shoots that are written at the same time: about one transaction. Clients never wait for more."""
-ATTEMPTS: Final = 5
 
 
 class LifetimeController:
@@ -51,8 +55,7 @@ class LifetimeController:
     def __init__(
         self,
         backend: Backend,
-        reader: Reader,
-        transactor: Transactor,
+        shoots: StoreOptions,
         evaluator: QuotaEvaluator,
         *,
         fencing_token: Callable[[], FencingToken],
@@ -63,15 +66,21 @@ class LifetimeController:
     ) -> None:
         """`grace_seconds`: how long every cluster stays at least after its lifetime was shortened."""
         self._backend = backend
-        self._reader = reader
-        self._transactor = transactor
+        self._reader = shoots.reader
+        self._transactor = shoots.transactor
         self._evaluator = evaluator
         self._fencing_token = fencing_token
         self._run_write = run_write
         self._clock = clock
         self._grace = timedelta(seconds=grace_seconds)
         self._sleep = sleep
-        self.shortened = 0
+        self._updates = ShootUpdates(shoots, USER, run_write)
+        self._left: dict[int, set[str]] = {}
+        """By the version of an unfinished work item: the keys of the shoots that could not be written."""
+
+    @property
+    def shortened(self) -> int:
+        return self._updates.written
 
     async def run(self) -> None:
         while True:
@@ -83,11 +92,18 @@ class LifetimeController:
 
     async def round(self) -> None:
         """Processes all work items. Raises StorageError, TransactionError."""
-        for work in (await self._backend.range(PENDING_LIFETIMES)).records:
-            try:
-                await self._apply(work)
-            except (*FAILURES, *UNREADABLE) as error:
-                _log.warning("cannot apply %s, retrying: %s", work.key, error)
+        items = (await self._backend.range(PENDING_LIFETIMES)).records
+        versions = {work.resource_version for work in items}
+        self._left = {version: keys for version, keys in self._left.items() if version in versions}
+        async with pacing() as pacer:
+            for work in items:
+                await pacer.run(partial(self._attempt, work))
+
+    async def _attempt(self, work: Record) -> None:
+        try:
+            await self._apply(work)
+        except (*FAILURES, *UNREADABLE) as error:
+            _log.warning("cannot apply %s, retrying: %s", work.key, error)
 
     async def _apply(self, work: Record) -> None:
         quota_key, binding_key = parse_pending_lifetime_key(work.key)
@@ -97,8 +113,7 @@ class LifetimeController:
         if lifetime is not None:
             bindings = {binding_key} if binding_key else await self._bindings(quota_key, work)
             outliving = await self._outliving(bindings, lifetime, work)
-            for some in split_records(outliving, CONCURRENT_SHOOTS):
-                await self._shorten(some, quota_key, work)
+            await self._shorten(outliving, quota_key, work)
         await self._run_write(
             self._evaluator.admit_change(
                 LifetimeApplied(work), seen=None, fencing_token=self._fencing_token()
@@ -138,34 +153,35 @@ class LifetimeController:
         return (await self._reader.list(resource_prefix(plural), options)).records
 
     async def _shorten(self, records: Sequence[Record], quota_key: str, work: Record) -> None:
-        outcomes = await asyncio.gather(
-            *(self._run_write(self._shorten_one(r.key, quota_key, work)) for r in records),
-            return_exceptions=True,
-        )
-        self.shortened += sum(isinstance(outcome, Committed) for outcome in outcomes)
-        for record, outcome in zip(records, outcomes, strict=True):
-            if isinstance(outcome, TooLarge):  # trying again would not help, and hold up the others
-                _log.error("cannot shorten the life of %s: %s", record.key, outcome)
-            elif isinstance(outcome, BaseException):
-                raise outcome
+        """Raises the first error that is worth another attempt."""
+        if (left := self._left.get(work.resource_version)) is not None:
+            records = [record for record in records if record.key in left]
+        failures = await self._updates.update(records, partial(self._propose, quota_key, work))
+        for key in [key for key, error in failures.items() if isinstance(error, TooLarge)]:
+            _log.error("cannot shorten the life of %s: %s", key, failures.pop(key))
+        self._left[work.resource_version] = set(failures)
+        if failures:
+            raise next(iter(failures.values()))
 
-    async def _shorten_one(self, key: str, quota_key: str, work: Record) -> Committed | None:
-        async with self._transactor.claim_object(key):
-            for _ in range(ATTEMPTS):
-                record = (await self._transactor.newest((key,)))[key].record
-                if record is None or await self._was_extended(record, work):
-                    return None
-                now = self._clock()
-                change = LifetimeChange(
-                    record, quota_key, self._evaluator.views, now=now, not_before=now + self._grace
-                )
-                try:
-                    return await self._evaluator.admit_change(
-                        change, seen=Snapshot(key, record), fencing_token=self._fencing_token()
-                    )
-                except Conflict:
-                    continue
-        raise Unavailable(f"other replicas keep writing {key}")
+    async def _propose(
+        self, quota_key: str, work: Record, record: Record
+    ) -> tuple[Object | None, Commit[bool]]:
+        if await self._was_extended(record, work):
+            return None, _leave_alone
+        now = self._clock()
+        change = LifetimeChange(
+            record, quota_key, self._evaluator.views, now=now, not_before=now + self._grace
+        )
+        known = await self._transactor.newest(change.required_keys({}).missing)
+        known |= await self._transactor.newest(change.required_keys(known).shared - known.keys())
+
+        async def commit(newest: Record) -> bool | None:
+            committed = await self._evaluator.admit_change(
+                change, seen=Snapshot(newest.key, newest), fencing_token=self._fencing_token()
+            )
+            return None if change.outdated else committed is not None
+
+        return change.propose(known), commit
 
     async def _was_extended(self, record: Record, work: Record) -> bool:
         if record.mod_revision <= work.mod_revision:
@@ -176,3 +192,7 @@ class LifetimeController:
             return False
         before = next((r.object() for r in page.records if r.key == record.key), None)
         return was_extended(record.object(), before)
+
+
+async def _leave_alone(_record: Record) -> bool:
+    return False

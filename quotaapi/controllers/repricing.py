@@ -8,6 +8,9 @@ The writes go through quota admission, like those of clients. Shoots that share 
 one transaction, which changes the ledgers by the difference. So at every revision each shoot is charged
 by either the old or the new prices, and the ledgers match.
 
+Validating admission sees an update that changes no field. A shoot that it refuses keeps its charge until a later
+check.
+
 Shoots that are created in the meantime are not missed. Their transactions are guarded by the profile's
 revision, so they either have the new prices or are stored before the check.
 """
@@ -20,22 +23,24 @@ from typing import Final
 from admission.interface import FencingToken
 from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.repricing import Repricing, repriced_header
+from apis.meta.errors import StatusError
+from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from apis.transactions.keys import object_key, resource_prefix
 from apis.transactions.record import Record
-from apis.transactions.transaction import Committed, Conflict, Snapshot, TooLarge
-from apis.transactions.transactor import Transactor
+from apis.transactions.transaction import Snapshot, TooLarge
 from quotaapi.controllers.controller import FAILURES, UNREADABLE, WriteRunner
-from quotaapi.event_loop.split_records import DECODED, PartLimit, split_records
-from storage.interface import Facts, ListOptions, Reader
+from quotaapi.controllers.shoot_updates import ShootUpdates
+from quotaapi.event_loop.split_records import DECODED, split_records
+from quotaapi.registry.guaranteed_update import Commit
+from quotaapi.registry.store_options import StoreOptions
+from storage.interface import Facts, ListOptions
 
 _log = logging.getLogger(__name__)
 
 SWEEP_SECONDS: Final = 300.0
 RETRY_SECONDS: Final = 5.0
-CONCURRENT_SHOOTS: Final = PartLimit(64, 256 * 1024)
-"""Shoots that are repriced at the same time: about one transaction. Clients never wait for more."""
-ATTEMPTS: Final = 5
+USER: Final = UserInfo("system:quotaapi:repricing", ("system:authenticated",))
 
 PROFILES: Final = resource_prefix("cloudprofiles")
 SHOOTS: Final = resource_prefix("shoots")
@@ -46,8 +51,7 @@ class RepricingController:
 
     def __init__(
         self,
-        reader: Reader,
-        transactor: Transactor,
+        shoots: StoreOptions,
         evaluator: QuotaEvaluator,
         *,
         fencing_token: Callable[[], FencingToken],
@@ -55,14 +59,17 @@ class RepricingController:
         sweep_seconds: float = SWEEP_SECONDS,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
-        self._reader = reader
-        self._transactor = transactor
+        self._reader = shoots.reader
+        self._transactor = shoots.transactor
         self._evaluator = evaluator
         self._fencing_token = fencing_token
-        self._run_write = run_write
         self._sweep_seconds = sweep_seconds
         self._sleep = sleep
-        self.repriced = 0
+        self._updates = ShootUpdates(shoots, USER, run_write)
+
+    @property
+    def repriced(self) -> int:
+        return self._updates.written
 
     async def run(self) -> None:
         """Watches the profiles. All shoots are checked again when the watch ends, and periodically."""
@@ -98,8 +105,12 @@ class RepricingController:
         for some in split_records(page.records, DECODED):
             due += await self._due(some)
             await asyncio.sleep(0)
-        for some in split_records(due, CONCURRENT_SHOOTS):
-            await self._reprice([record.key for record in some])
+        failures = list((await self._updates.update(due, self._propose)).values())
+        for failure in failures:
+            if _is_transient(failure):
+                raise failure
+        if failures:
+            _log.error("cannot reprice a shoot (one of %d): %s", len(failures), failures[0])
 
     async def _due(self, records: Sequence[Record]) -> list[Record]:
         """The shoots whose charge or price list differs from their profile's."""
@@ -111,33 +122,23 @@ class RepricingController:
             if repriced_header(record, obj, profiles[_profile_of(obj)].record) is not None
         ]
 
-    async def _reprice(self, keys: Sequence[str]) -> None:
-        outcomes = await asyncio.gather(
-            *(self._run_write(self._reprice_one(key)) for key in keys), return_exceptions=True
-        )
-        failures = [outcome for outcome in outcomes if isinstance(outcome, BaseException)]
-        self.repriced += sum(isinstance(outcome, Committed) for outcome in outcomes)
-        for failure in failures:
-            # A wrong ledger affects only its own shoots, and only until the resync has repaired it. A shoot that is too
-            # large to be written affects no other.
-            if not isinstance(failure, (ValueError, TooLarge)):
-                raise failure
-            _log.error("cannot reprice a shoot: %s", failure)
+    async def _propose(self, record: Record) -> tuple[Object, Commit[bool]]:
+        return record.object(), self._commit
 
-    async def _reprice_one(self, key: str) -> Committed | None:
-        async with self._transactor.claim_object(key):
-            for _ in range(ATTEMPTS):
-                record = (await self._transactor.newest((key,)))[key].record
-                if record is None:
-                    return None
-                change = Repricing(record, self._evaluator.views)
-                try:
-                    return await self._evaluator.admit_change(
-                        change, seen=Snapshot(key, record), fencing_token=self._fencing_token()
-                    )
-                except Conflict:
-                    continue
-        return None
+    async def _commit(self, record: Record) -> bool:
+        committed = await self._evaluator.admit_change(
+            Repricing(record, self._evaluator.views),
+            seen=Snapshot(record.key, record),
+            fencing_token=self._fencing_token(),
+        )
+        return committed is not None
+
+
+def _is_transient(failure: Exception) -> bool:
+    """Others wait for the next check: a refusal, a shoot that is too large, a ledger that resync has to repair."""
+    if isinstance(failure, StatusError):
+        return failure.retry_after_seconds is not None
+    return not isinstance(failure, (ValueError, TooLarge))
 
 
 def _profile_of(shoot: Object) -> str:

@@ -167,6 +167,12 @@ SHORTENED = Metric(
 SHOOTS_EXPIRED = Metric(
     "quotaapi_shoots_expired_total", "counter", "Shoots deleted at the end of their lifetime."
 )
+CONTROLLER_REFUSALS = Metric(
+    "quotaapi_controller_admission_refusals_total",
+    "counter",
+    "Writes of this server's controllers that a webhook, a policy or another plugin refused. They are tried again.",
+    ("user",),
+)
 COLLECTED = Metric(
     "quotaapi_garbage_collected_total",
     "counter",

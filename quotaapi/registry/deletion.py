@@ -58,7 +58,7 @@ async def delete(
         _check_preconditions(store, name, options, record, old)
         return _removal(resource, user, old, options)
 
-    async def admit(record: Record, turn: Turn) -> Commit:
+    async def admit(record: Record, turn: Turn) -> Commit[Written]:
         attributes = await removal(record)
         with WarningsOnFailure(attributes.warnings):
             await turn.wait_for(store.validate(attributes))

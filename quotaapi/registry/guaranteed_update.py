@@ -18,7 +18,7 @@ The record of step 1 may be outdated, and no transaction guards a refusal. So a 
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final
+from typing import Final, TypeVar
 
 from apis.meta import errors
 from apis.meta.errors import StatusError
@@ -26,24 +26,25 @@ from apis.meta.values import Object
 from apis.transactions.record import Record
 from apis.transactions.transaction import Conflict
 from quotaapi.registry.json_equality import json_equal
-from quotaapi.registry.request_options import Written
 from quotaapi.registry.store_options import ATTEMPTS, StoreOptions
 from quotaapi.registry.write_queues import Turn
+
+T = TypeVar("T")
 
 RETRY_SECONDS: Final = 60.0
 """For how long a write starts over while faster writes keep changing its object."""
 
-Commit = Callable[[Record], Awaitable[Written | None]]
+Commit = Callable[[Record], Awaitable[T | None]]
 """Stores an admitted write in place of a record, under its claim. If that is not the record that was admitted, it has
 the same stable part. Raises Conflict, or returns None, if another replica has written the object."""
 
-Admit = Callable[[Record, Turn], Awaitable[Commit]]
+Admit = Callable[[Record, Turn], Awaitable[Commit[T]]]
 """Runs admission for a write that replaces this record. Raises StatusError to refuse."""
 
 
 async def guaranteed_update(
-    store: StoreOptions, namespace: str, name: str, admit: Admit
-) -> Written | None:
+    store: StoreOptions, namespace: str, name: str, admit: Admit[T]
+) -> T | None:
     """None if there is no such object."""
     key, deadline = store.key(namespace, name), time.monotonic() + RETRY_SECONDS
     conflicts, read_from_etcd = 0, False

@@ -132,7 +132,7 @@ async def _revise_existing(store: StoreOptions, target: Target, build: Build) ->
 async def revise(store: StoreOptions, target: Target, build: Build) -> Written | None:
     """Update the object. None where there is no such object."""
 
-    async def admit(record: Record, turn: Turn) -> Commit:
+    async def admit(record: Record, turn: Turn) -> Commit[Written]:
         attributes, changed = await revised(
             store, target, build, record, lambda each: turn.wait_for(store.mutate(each))
         )

@@ -25,6 +25,7 @@ from admission.policy.plugin import ValidatingAdmissionPolicy
 from admission.registration.configuration_source import MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS
 from apis.garden.v1beta1.register import BY_PLURAL
 from quotaapi.auth.access_control import AccessControl
+from quotaapi.controllers.refusals import ControllerRefusals
 from quotaapi.newest_records import NewestRecords
 from quotaapi.options.config import Config
 from quotaapi.server.configuration_sources import Sources
@@ -42,6 +43,7 @@ class AdmissionPlugins:
 
     for_clients: Chain
     for_controllers: Chain
+    refusals: ControllerRefusals
 
 
 def build_plugins(
@@ -77,9 +79,13 @@ def build_plugins(
                 _webhooks(MUTATING_WEBHOOKS, access, sources), caller, mutating
             )
         )
+    refusals = ControllerRefusals()
     return AdmissionPlugins(
         for_clients=Chain([*mutating, *webhooks], clients_only + validating, durations, webhooks),
-        for_controllers=Chain([*mutating, *webhooks], validating, durations, webhooks),
+        for_controllers=Chain(
+            [*mutating, *webhooks], validating, durations, webhooks, refusals.report
+        ),
+        refusals=refusals,
     )
 
 

@@ -196,6 +196,7 @@ def build(
             ControllerCollector(controllers),
             *sources.collectors,
             webhooks,
+            plugins.refusals,
             access_metrics,
             event_loop,
             ProcessCollector(),

@@ -22,7 +22,7 @@ from quotaapi.kube.event_recorder import EventRecorder
 from quotaapi.kube.kube_api import KubeApi
 from quotaapi.options.config import Config
 from quotaapi.registry import identity
-from quotaapi.registry.rest import Rest
+from quotaapi.registry.generic_store import Store
 from quotaapi.server.storage_backend import Storage
 from storage.etcd.leases import EtcdLeases
 from storage.interface import Reader
@@ -66,7 +66,7 @@ class Writers:
 
     evaluator: QuotaEvaluator
     mutations: Mutations
-    rests: Callable[[TokenSource], Mapping[str, Rest]]
+    rests: Callable[[TokenSource], Mapping[str, Store]]
     clock: Callable[[], datetime]
 
 
@@ -97,9 +97,9 @@ def build_controller_manager(
         run_write=writers.mutations.run,
         interval_seconds=config.resync_interval_seconds,
     )
+    rests = writers.rests(leader.fencing_token)
     repricing = RepricingController(
-        built.reader,
-        built.transactor,
+        rests[SHOOT.plural].options,
         evaluator,
         fencing_token=leader.fencing_token,
         run_write=writers.mutations.run,
@@ -107,15 +107,13 @@ def build_controller_manager(
     )
     lifetimes = LifetimeController(
         storage.store,
-        built.reader,
-        built.transactor,
+        rests[SHOOT.plural].options,
         evaluator,
         fencing_token=leader.fencing_token,
         run_write=writers.mutations.run,
         clock=writers.clock,
         grace_seconds=config.lifetime_grace_seconds,
     )
-    rests = writers.rests(leader.fencing_token)
     recorder = None
     if cluster is not None:
         recorder = EventRecorder(cluster, writers.clock, monotonic=time.monotonic)

@@ -2,9 +2,11 @@
 
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from typing import Any, TypeVar
 
 from admission.interface import FencingToken
+from apis.garden.v1beta1.shoot import SHOOT
 from apis.transactions.record import Header
 from apis.transactions.transaction import Committed, Delete, Put, Transaction
 from quotaapi.controllers.leader_election import KEY
@@ -13,6 +15,7 @@ from quotaapi.ledger_audit.revisions import Span, audit
 from quotaapi.ledger_audit.stored_objects import LedgerViolation
 from tests import builders
 from tests.fakes.memory_backend import MemoryBackend
+from tests.fakes.registry_rig import Rig
 from tests.unit.quota.replica import Replica, replica
 
 T = TypeVar("T")
@@ -35,6 +38,9 @@ class LeaderReplica:
         self.backend = backend
         self.one = one
         self.granted = fencing_token
+        self.shoots = replace(
+            Rig(SHOOT).store.options, reader=one.stack.reader, transactor=one.stack.transactor
+        )
 
     def fencing_token(self) -> FencingToken:
         return self.granted

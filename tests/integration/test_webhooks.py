@@ -235,3 +235,32 @@ async def test_only_its_own_requests_wait_for_a_silent_webhook(
     assert len(hooks.calls) == len(writes)
     wait_for_metric(server, "quotaapi_etcd_failed_compares_total", 0)
     assert_exact(etcd_url)
+
+
+async def test_a_webhook_that_blocks_the_garbage_collector_is_reported(
+    api, server, hooks, configure
+) -> None:
+    other_deleted = threading.Event()
+
+    def block(request: Object) -> Object:
+        if request["name"] == "blocked" and not other_deleted.is_set():
+            return {"allowed": not other_deleted.wait(WAIT_SECONDS)}
+        other_deleted.set()
+        return {"allowed": True}
+
+    deletes = [rule("shoots", operations=("DELETE",))]
+    configure("Mutating", hooks.webhook("a.example.com", block, rules=deletes, timeoutSeconds=30))
+
+    for calls, name in enumerate(("blocked", "other"), 1):
+        shoot = a_shoot(name=name)
+        owner = {"apiVersion": shoot["apiVersion"], "kind": "Shoot", "name": "gone", "uid": "gone"}
+        shoot["metadata"]["ownerReferences"] = [owner]
+        await api.have(shoot)
+        hooks.wait_for_calls(calls)
+
+    user = "system:quotaapi:garbage-collector"
+    wait_for_metric(server, f'quotaapi_controller_admission_refusals_total{{user="{user}"}}', 1)
+    assert (
+        f'{user}: DELETE of Shoot garden-dev/blocked: admission webhook "a.example.com" denied'
+        in server.log()
+    )

@@ -189,3 +189,11 @@ async def test_a_new_leader_deletes_expired_shoots_at_once_and_then_periodically
 
     assert controller.deleted == 2
     assert pauses == [ROUND_SECONDS, ROUND_SECONDS]
+
+
+async def test_the_next_write_begins_while_a_slow_one_waits() -> None:
+    rest = await shoots(first=PAST, second=PAST)
+    both = asyncio.Barrier(2)
+    rest.before_write = lambda: asyncio.wait_for(both.wait(), 60)  # type: ignore[assignment]
+
+    assert (await run_round(rest)).deleted == 2

@@ -67,3 +67,11 @@ async def test_a_grant_that_cannot_be_ended_does_not_protect_the_others() -> Non
     found = await run_round(rest)
 
     assert (found["first"]["phase"], found["second"]["phase"]) == ("Granted", "Expired")
+
+
+async def test_the_next_write_begins_while_a_slow_one_waits() -> None:
+    rest = await requests(first=granted(PAST), second=granted(PAST))
+    both = asyncio.Barrier(2)
+    rest.before_write = lambda: asyncio.wait_for(both.wait(), 60)  # type: ignore[assignment]
+
+    assert {status["phase"] for status in (await run_round(rest)).values()} == {"Expired"}

@@ -2,11 +2,13 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Coroutine, Mapping
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any, TypeVar
 
 import pytest
 
+from admission.attributes import Attributes
 from apis.garden.v1beta1.register import RESOURCES
 from apis.garden.v1beta1.shoot import CREATION_TIME, EXPIRATION
 from apis.meta.values import Object
@@ -16,6 +18,7 @@ from quotaapi.controllers.controller import WriteRunner
 from quotaapi.controllers.lifetimes import LifetimeController
 from quotaapi.registry.selection import extracts
 from tests import builders
+from tests.fakes.blocking_webhook import BlockingWebhook
 from tests.fakes.leader_replica import LeaderReplica, directly, leader_replica
 from tests.unit.quota import replica as replicas
 
@@ -38,8 +41,7 @@ def a_controller(leader: LeaderReplica, *, run_write: WriteRunner = directly) ->
     one = leader.one
     return LifetimeController(
         leader.backend,
-        one.stack.reader,
-        one.stack.transactor,
+        leader.shoots,
         one.evaluator,
         fencing_token=leader.fencing_token,
         run_write=run_write,
@@ -337,3 +339,39 @@ async def test_clients_write_shoots_meanwhile(leader: LeaderReplica) -> None:
     assert {found[f"shoot-{n}"] for n in range(20, 80)} == {"2026-05-11T12:00:00Z"}
     assert await leader.violations(first=first) == []
     assert leader.one.evaluator.statistics().conflicts == 0
+
+
+async def test_a_blocked_shoot_is_tried_again_and_holds_up_no_other(leader: LeaderReplica) -> None:
+    for name in ("blocked", "free"):
+        await leader.one.put(a_shoot(name, days_old=100))
+    await set_lifetime(leader, 10)
+    webhook = BlockingWebhook(others=1)
+    leader.shoots = replace(leader.shoots, validate=webhook.validate)
+    controller = a_controller(leader)
+
+    await controller.round()
+
+    assert await expirations(leader) == {"blocked": None, "free": SOON}
+
+    webhook.blocks = False
+    await controller.round()
+
+    assert await expirations(leader) == {"blocked": SOON, "free": SOON}
+    assert await work_items(leader) == []
+
+
+async def test_only_an_expiration_that_admission_has_seen_is_stored(leader: LeaderReplica) -> None:
+    await leader.one.put(a_shoot("a"))
+    await set_lifetime(leader, 10)
+    seen = []
+
+    async def validate(attributes: Attributes) -> None:
+        assert attributes.obj is not None
+        seen.append(attributes.obj["metadata"]["annotations"][EXPIRATION])
+        await set_lifetime(leader, 20)
+
+    leader.shoots = replace(leader.shoots, validate=validate)
+    await a_controller(leader).round()
+
+    assert seen == ["2026-05-11T12:00:00Z", "2026-05-21T12:00:00Z"]
+    assert await expirations(leader) == {"a": seen[1]}

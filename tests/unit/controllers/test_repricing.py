@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
+from dataclasses import replace
 
 import pytest
 
@@ -10,6 +11,7 @@ from apis.meta.errors import StatusError
 from quotaapi.controllers.repricing import RepricingController
 from quotaapi.registry.selection import extracts
 from tests import builders
+from tests.fakes.blocking_webhook import BlockingWebhook
 from tests.fakes.leader_replica import QUOTA, LeaderReplica, directly, leader_replica
 from tests.unit.quota import replica as replicas
 
@@ -27,8 +29,7 @@ async def leader(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[LeaderReplica
 def a_controller(leader: LeaderReplica) -> RepricingController:
     one = leader.one
     return RepricingController(
-        one.stack.reader,
-        one.stack.transactor,
+        leader.shoots,
         one.evaluator,
         fencing_token=leader.fencing_token,
         run_write=directly,
@@ -200,3 +201,17 @@ async def test_a_changed_profile_is_noticed_by_the_watch(leader: LeaderReplica) 
         await asyncio.wait([running])
 
     assert (await leader.charge(QUOTA))["cpu"] == "3"
+
+
+async def test_a_blocked_shoot_keeps_its_charge_and_holds_up_no_other(
+    leader: LeaderReplica,
+) -> None:
+    for name in ("blocked", *(f"free-{n}" for n in range(70))):
+        await leader.one.put(builders.a_shoot(name=name))
+    await reprice(leader)
+    leader.shoots = replace(leader.shoots, validate=BlockingWebhook(others=70).validate)
+
+    await a_controller(leader).sweep(None)
+
+    assert (await leader.charge(QUOTA))["cpu"] == str(2 + 70 * 3)
+    assert await leader.violations() == []

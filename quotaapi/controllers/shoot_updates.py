@@ -1,0 +1,69 @@
+"""Updates of many shoots that are no ordinary writes, since quota admission computes what is stored.
+
+They pass validating admission all the same, outside of any claim.
+"""
+
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import Final
+
+from admission.attributes import UpdateAttributes
+from apis.meta.user import UserInfo
+from apis.meta.values import Object
+from apis.transactions.record import Record
+from quotaapi.controllers.controller import FAILURES, UNREADABLE, WriteRunner
+from quotaapi.controllers.pacer import pacing
+from quotaapi.event_loop.split_records import PartLimit, split_records
+from quotaapi.registry.guaranteed_update import Commit, guaranteed_update
+from quotaapi.registry.request_options import WriteOptions
+from quotaapi.registry.store_options import StoreOptions
+from quotaapi.registry.write_queues import Turn
+
+CONCURRENT_SHOOTS: Final = PartLimit(64, 256 * 1024)
+"""Shoots that are written at the same time: about one transaction."""
+
+_OPTIONS: Final = WriteOptions(field_manager="quotaapi")
+
+Propose = Callable[[Record], Awaitable[tuple[Object | None, Commit[bool]]]]
+"""The shoot as it would be stored, None if no write is expected, and the commit, which says whether it wrote."""
+
+
+class ShootUpdates:
+    """`written` counts the shoots since the start of the process."""
+
+    def __init__(self, shoots: StoreOptions, user: UserInfo, run_write: WriteRunner) -> None:
+        self._shoots = shoots
+        self._user = user
+        self._run_write = run_write
+        self.written = 0
+
+    async def update(self, records: Sequence[Record], propose: Propose) -> dict[str, Exception]:
+        """Tries every shoot, whatever happens to the others. Returns the errors by key."""
+        failures: dict[str, Exception] = {}
+
+        async def attempt(key: str) -> None:
+            try:
+                if await self._run_write(self._update(key, propose)):
+                    self.written += 1
+            except (*FAILURES, *UNREADABLE) as error:
+                failures[key] = error.with_traceback(None)  # its frames hold the decoded shoot
+
+        async with pacing() as pacer:
+            for some in split_records(records, CONCURRENT_SHOOTS):
+                await pacer.run(*(partial(attempt, record.key) for record in some))
+        return failures
+
+    async def _update(self, key: str, propose: Propose) -> bool | None:
+        shoots, (namespace, name) = self._shoots, key.split("/")[-2:]
+
+        async def admit(record: Record, turn: Turn) -> Commit[bool]:
+            new, commit = await propose(record)
+            if new is not None:
+                old = await shoots.object_of(record)
+                attributes = UpdateAttributes(
+                    shoots.resource, namespace, name, self._user, new, old, options=_OPTIONS
+                )
+                await turn.wait_for(shoots.validate(attributes))
+            return commit
+
+        return await guaranteed_update(shoots, namespace, name, admit)
