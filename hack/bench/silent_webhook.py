@@ -8,7 +8,7 @@ waiting requests and their failure after ten seconds.
 
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from itertools import pairwise
 from pathlib import Path
@@ -25,7 +25,7 @@ from tests.harness.webhooks import WebhookServer, configuration, silent
 
 _NAMESPACE: Final = "garden-silent"
 _CONNECTIONS: Final = 100
-_PHASES: Final = 4
+_PHASES: Final = 3
 _SILENT_SECONDS: Final = 10
 
 
@@ -38,14 +38,15 @@ def main() -> None:
             for _ in range(2)
         )
         load = Variant(made, busy)
-        _rate(load, 1)  # warms up
-        alone, beside = [_rate(load, 3)], []
+        _measure(load, 1)  # warms up
+        alone, beside = [_measure(load, 3)], []
         for _ in range(_PHASES):
             beside.append(_beside(load, waiting))
-            alone.append(_rate(load, 3))
-        print("creates/s alone: ", *map(round, alone))
-        print("creates/s beside:", *map(round, beside))
-        print("ratio:", ratio(beside, [fmean(pair) for pair in pairwise(alone)]))
+            alone.append(_measure(load, 3))
+        for what in alone[0]:
+            values = [each[what] for each in beside]
+            baseline = [fmean(pair) for pair in pairwise(each[what] for each in alone)]
+            print(f"{what}: {fmean(baseline):.0f} alone, ratio {ratio(values, baseline)}")
         made.audit()
         print("every revision is exact")
 
@@ -71,22 +72,25 @@ def _install(stack: ExitStack) -> Installation:
     return made
 
 
-def _beside(load: Variant, waiting: Sequence[Connection]) -> float:
+def _beside(load: Variant, waiting: Sequence[Connection]) -> Mapping[str, float]:
     path, kind = f"namespaces/{_NAMESPACE}/shoots", "Content-Type: application/json\r\n"
     for number, connection in enumerate(waiting):
         body = fixtures.template().replace("NAME", f"shoot-{number}").encode()
         connection.send(head("POST", path, headers=kind, length=len(body)) + body)
-    rate = _rate(load, _SILENT_SECONDS + 0.5)
+    found = _measure(load, _SILENT_SECONDS + 0.5)
     if (statuses := {connection.answer().status for connection in waiting}) != {500}:
         raise RuntimeError(f"unexpected statuses {statuses}")
-    return rate
+    return found
 
 
-def _rate(load: Variant, seconds: float) -> float:
-    rates, end = [], time.monotonic() + seconds
+def _measure(load: Variant, seconds: float) -> Mapping[str, float]:
+    rounds, end = [], time.monotonic() + seconds
     while time.monotonic() < end:
-        rates.append(load.round(f"create:{_CONNECTIONS}")["per second"])
-    return harmonic_mean(rates)
+        rounds.append(load.round(f"create:{_CONNECTIONS}"))
+    return {
+        "creates per second": harmonic_mean([each["per second"] for each in rounds]),
+        "µs of CPU per create": fmean(each["µs of CPU"] for each in rounds),
+    }
 
 
 if __name__ == "__main__":
