@@ -52,7 +52,7 @@ def head(method: str, path: str, *, headers: str = "", length: int = 0) -> bytes
     path = path if path.startswith("/") else f"{GROUP_PATH}/{path}"
     body = f"Content-Length: {length}\r\n" if length else ""
     return (
-        f"{method} {path} HTTP/1.1\r\nHost: 127.0.0.1\r\n"
+        f"{method} {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nUser-Agent: bench\r\n"
         f"Authorization: Bearer {TOKEN}\r\n{headers}{body}\r\n"
     ).encode()
 

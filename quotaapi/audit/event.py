@@ -194,7 +194,9 @@ class AuditContext:
         head = [self._start, _STAGE[stage], self._request]
         if self._reference is not None:
             head += (b',"objectRef":', _encode(self._reference))
-        if code is not None:
+        if code is not None and not self._status:
+            head.append(b',"responseStatus":{"metadata":{},"code":%d}' % code)
+        elif code is not None:
             status = {"metadata": {}, **self._status, "code": code}
             head += (b',"responseStatus":', _encode(status))
         annotations = b""
@@ -214,6 +216,8 @@ class AuditContext:
 
 def present(**fields: Any) -> Object:
     """The fields that are not empty."""
+    if all(fields.values()):
+        return fields
     return {field: value for field, value in fields.items() if value}
 
 

@@ -105,14 +105,14 @@ def _begin(exchange: Exchange, user: UserInfo, audit: Audit) -> AuditContext | N
 
 def _reference(info: RequestInfo) -> Object:
     """The object of a request, as far as its path names it."""
-    return present(
-        resource=info.resource,
-        namespace=info.namespace,
-        name=info.name,
-        apiGroup=info.group,
-        apiVersion=info.version,
-        subresource=info.subresource,
-    )
+    reference = {"resource": info.resource, "apiGroup": info.group, "apiVersion": info.version}
+    if info.namespace:
+        reference["namespace"] = info.namespace
+    if info.name:
+        reference["name"] = info.name
+    if info.subresource:
+        reference["subresource"] = info.subresource
+    return reference
 
 
 def _when_written(complete: Callable[[Exception | None], None]) -> None:

@@ -124,7 +124,8 @@ async def test_what_quotas_do_not_count_is_stored_as_it_comes(api: Api) -> None:
 async def test_an_exported_shoot_keeps_its_age_and_its_status(api: Api) -> None:
     await prepare(api)
     creation = {"quota.garden.sapcloud.io/creationTime": "2024-01-02T03:04:05Z"}
-    exported = a_shoot() | {"status": {"lastOperation": {"state": "Succeeded", "progress": 100}}}
+    exported = a_shoot()
+    exported["status"] = {"lastOperation": {"state": "Succeeded", "progress": 100}}
     exported["metadata"]["annotations"] = creation
     await api.have(exported)
     path = "namespaces/garden-dev/shoots/shoot"

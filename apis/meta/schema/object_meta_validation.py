@@ -68,8 +68,8 @@ def _validate_labels(labels: Mapping[str, str], path: str) -> list[FieldError]:
             break
         if messages := label_key(key):
             errors += [field_errors.invalid(path, key, message) for message in messages]
-        if messages := label_value(value):
-            errors += [field_errors.invalid(path, value, message) for message in messages]
+        if faults := label_value(value):
+            errors += [field_errors.invalid(path, value, message) for message in faults]
     return errors
 
 
