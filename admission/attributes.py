@@ -1,6 +1,7 @@
 """What admission sees of one operation on one object, with a type for each operation."""
 
-from dataclasses import field
+from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import ClassVar, Protocol
 
 from apis.meta.resource import Resource
@@ -16,6 +17,17 @@ class OperationOptions(Protocol):
         ...
 
 
+@dataclass(slots=True)
+class FieldOwners:
+    """The managedFields of a write. They are `final` once a webhook has changed the object: what it sets has no owner."""
+
+    compute: Callable[[Object], list[Object]]
+    final: list[Object] | None = None
+
+    def of(self, obj: Object) -> list[Object]:
+        return self.compute(obj) if self.final is None else self.final
+
+
 @valueclass
 class _Common:
     """`subresource` is "", "status" or "approval". `dry_run`: decide, but store nothing.
@@ -28,8 +40,9 @@ class _Common:
     not blame the client for it.
     `relied_on`: what a plugin read of other objects before they were guarded, under a key that the
     plugin defines. Quota admission compares it with what is stored when it decides.
-    `unpatched`: `obj` before a webhook changed it; empty if none has. managedFields are computed from
-    it, since what webhooks set has no owner.
+    `sent`: a shallow copy of the client's object, from before the server overwrote the fields that
+    it controls. Only mutating webhooks see it.
+    `owners`: None for a write that leaves managedFields as they are.
     `options`: None for a write that no client has asked for.
     """
 
@@ -44,15 +57,19 @@ class _Common:
     warnings: list[str] = field(default_factory=list, compare=False)
     defaulted: dict[str, str] = field(default_factory=dict, compare=False)
     relied_on: dict[str, object] = field(default_factory=dict, compare=False)
-    unpatched: Object = field(default_factory=dict, compare=False)
+    sent: Object | None = field(default=None, compare=False)
+    owners: FieldOwners | None = field(default=None, compare=False)
     options: OperationOptions | None = None
 
 
 @valueclass
 class CreateAttributes(_Common):
+    """`name_suffix`: the random part of a generated name; empty if the client has chosen the name."""
+
     operation: ClassVar[str] = "CREATE"
     obj: Object
     old: None = field(default=None, init=False)
+    name_suffix: str = ""
 
 
 @valueclass

@@ -152,8 +152,8 @@ class ShootReview:
             new = await store.offload.run_if_large(
                 size, create.decode, store, user, namespace, body, options
             )
-            await create.complete(store, replace(new, managed_fields=lambda _obj: []))
-            return new.attributes
+            untracked = replace(new.attributes, owners=None)
+            return await create.complete(store, replace(new, attributes=untracked))
         target = update.Target(user, namespace, name, options, size=size)
         build = await update.replacement(store, target, body)
 

@@ -2,17 +2,16 @@
 
     decode            the object with the server's metadata and defaults; types
     store.mutate      mutating admission
-    _finish           defaults, validation, managedFields
+    after_admission   defaults, validation, managedFields
     store.validate    validating admission, if the name is free
     _store            under the claim: the name is still free; quota admission
 
-`decode` and `_finish` are pure and run in a thread for a large object.
+`decode` and `after_admission` are pure and run in a thread for a large object.
 """
 
-from collections.abc import Callable
 from dataclasses import replace
 
-from admission.attributes import CreateAttributes
+from admission.attributes import CreateAttributes, FieldOwners
 from admission.interface import ObjectWrite
 from apis.meta import errors
 from apis.meta.encoding import codec
@@ -39,14 +38,10 @@ class NameTakenError(Exception):
 
 @valueclass
 class NewObject:
-    """An object on its way into mutating admission.
-
-    `managed_fields` computes its entries from the object that is to be stored. `size`: bytes of the request's body.
-    """
+    """An object on its way into mutating admission. `size`: bytes of the request's body."""
 
     attributes: CreateAttributes
     findings: prepare.SchemaFindings
-    managed_fields: Callable[[Object], Entries]
     size: int
 
 
@@ -66,7 +61,7 @@ async def create(
         except NameTakenError as taken:
             if attempt < attempts:
                 continue
-            name = new.attributes.name
+            name = new.attributes.obj["metadata"]["name"]
             refusal = errors.already_exists(store.resource, name, terminating=taken.terminating)
             raise (_no_unique_name(refusal) if attempts > 1 else refusal) from None
     raise AssertionError("the last attempt returns or raises")
@@ -88,15 +83,15 @@ def decode(
     warnings = decoding.shape_body(resource, body, options.field_validation)
     check_namespace(obj, namespace)
     _check_version(obj)
-    if not obj["metadata"].get("name") and (base := obj["metadata"].get("generateName")):
-        obj["metadata"]["name"] = generated_name(base, store.random_suffix())
 
     def managed_fields(final: Object) -> Entries:
         manager, now = options.field_manager, store.now()
         return store.managed_fields.created(final, manager=manager, now=now, given=given)
 
-    attributes = new_attributes(store, user, namespace, obj, options, warnings)
-    return NewObject(attributes, prepare.before_admission(attributes), managed_fields, body.size)
+    attributes = new_attributes(
+        store, user, namespace, obj, options, warnings, FieldOwners(managed_fields)
+    )
+    return NewObject(attributes, prepare.before_admission(attributes), body.size)
 
 
 def new_attributes(
@@ -106,11 +101,15 @@ def new_attributes(
     obj: Object,
     options: WriteOptions,
     warnings: list[str],
+    owners: FieldOwners,
 ) -> CreateAttributes:
     """`obj` with the metadata that the server sets. `warnings`: from decoding."""
-    resource = store.resource
+    resource, sent = store.resource, metadata.shallow_copy(obj)
     if resource.has_status:
         obj.pop("status", None)
+    suffix = store.random_suffix() if _generates_name(obj) else ""
+    if suffix:
+        obj["metadata"]["name"] = generated_name(obj["metadata"]["generateName"], suffix)
     metadata.begin(obj["metadata"], namespace=namespace, uid=store.new_uid(), now=store.clock())
     return CreateAttributes(
         resource,
@@ -120,15 +119,17 @@ def new_attributes(
         obj,
         dry_run=options.dry_run,
         warnings=warnings,
+        sent=sent,
+        owners=owners,
         options=options,
+        name_suffix=suffix,
     )
 
 
 async def create_object(store: StoreOptions, new: NewObject) -> Written:
     """Admit and store one object. Raises NameTakenError."""
-    attributes = new.attributes
-    with WarningsOnFailure(attributes.warnings):
-        await complete(store, new)
+    with WarningsOnFailure(new.attributes.warnings):
+        attributes = await complete(store, new)
         key = store.key(attributes.namespace, attributes.name)
         await _check_name(store, key)
         await store.validate(attributes)
@@ -156,17 +157,13 @@ async def _store(store: StoreOptions, key: str, attributes: CreateAttributes) ->
     raise errors.server_timeout(store.resource, "create", 1)
 
 
-async def complete(store: StoreOptions, new: NewObject) -> None:
-    """Make the object what would be stored. Raises StatusError if it is invalid."""
-    await store.mutate(new.attributes)
-    await store.offload.run_if_large(new.size, _finish, new)
-
-
-def _finish(new: NewObject) -> None:
-    prepare.after_admission(new.attributes, new.findings)
-    obj = new.attributes.obj
-    if entries := new.managed_fields(new.attributes.unpatched or obj):
-        obj["metadata"]["managedFields"] = entries
+async def complete(store: StoreOptions, new: NewObject) -> CreateAttributes:
+    """Make the object what would be stored; a webhook may rename it. Raises StatusError if it is invalid."""
+    attributes = new.attributes
+    await store.mutate(attributes)
+    await store.offload.run_if_large(new.size, prepare.after_admission, attributes, new.findings)
+    name = attributes.obj["metadata"]["name"]
+    return attributes if name == attributes.name else replace(attributes, name=name)
 
 
 def _created(key: str, obj: Object, committed: Committed | None) -> Written:

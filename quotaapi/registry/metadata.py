@@ -61,9 +61,21 @@ def canonicalise(obj: Object) -> list[str]:
     return unknown
 
 
+def shallow_copy(obj: Object) -> Object:
+    """A copy whose top-level fields and fields of metadata can be replaced."""
+    return {**obj, "metadata": dict(obj["metadata"])}
+
+
 def wipe_system_fields(metadata: Metadata) -> None:
     for key in _SYSTEM:
         metadata.pop(key, None)
+
+
+def set_managed_fields(metadata: Metadata, entries: list[Object]) -> None:
+    if entries:
+        metadata["managedFields"] = entries
+    else:
+        metadata.pop("managedFields", None)
 
 
 def begin(metadata: Metadata, *, namespace: str, uid: str, now: datetime) -> None:
@@ -96,7 +108,7 @@ def carry_over(new: Metadata, old: Metadata) -> None:
 
 
 def update_errors(new: Metadata, old: Metadata) -> list[FieldError]:
-    """Forbidden changes to metadata. The name has been checked against the path before."""
+    """Forbidden changes to metadata. Only a webhook can have changed the name."""
     found = []
     if "deletionTimestamp" in old:
         stored = frozenset(old.get("finalizers", ()))
@@ -108,13 +120,15 @@ def update_errors(new: Metadata, old: Metadata) -> list[FieldError]:
                 "no new finalizers can be added if the object is being deleted, "
                 f"found new finalizers []string{{{listed}}}",
             )
-            # kube-apiserver reports it twice for a custom resource, whose metadata is validated
-            # by the generic update and by the kind's own strategy.
-            found += [error, error]
-    for key in ("uid", "deletionTimestamp", "deletionGracePeriodSeconds"):
-        if new.get(key) != old.get(key):
-            found.append(field_errors.invalid(f"metadata.{key}", new.get(key), _IMMUTABLE))
-    return found
+            found.append(error)
+    found += [
+        field_errors.invalid(f"metadata.{key}", new.get(key), _IMMUTABLE)
+        for key in ("name", "uid", "deletionTimestamp", "deletionGracePeriodSeconds")
+        if new.get(key) != old.get(key)
+    ]
+    # kube-apiserver reports them twice for a custom resource, whose metadata is validated by the generic
+    # update and by the kind's own strategy.
+    return found * 2
 
 
 def advance_generation(new: Object, old: Object) -> None:

@@ -2,7 +2,7 @@
 
     before_admission:  schema defaults -> types
     mutating admission
-    after_admission:   the kind's defaults -> schema defaults -> generation -> validation
+    after_admission:   the kind's defaults -> schema defaults -> generation -> validation -> managedFields
 
 Types are checked first, so that plugins, defaults and rules can rely on them. Schema defaults and schema validation
 run a second time only where admission changed something besides metadata. Comparing two encodings finds that out in a
@@ -38,7 +38,7 @@ def before_admission(attributes: WriteAttributes) -> SchemaFindings:
 
 
 def after_admission(attributes: WriteAttributes, findings: SchemaFindings) -> None:
-    """Make `attributes.obj` ready to be stored, but for its managedFields. Raises 422 with every fault."""
+    """Make `attributes.obj` ready to be stored. Raises 422 with every fault."""
     resource, new, old = attributes.resource, attributes.obj, attributes.old
     resource.defaults(new)
     schema_errors, content = findings.schema_errors, _content(new)
@@ -54,6 +54,8 @@ def after_admission(attributes: WriteAttributes, findings: SchemaFindings) -> No
     attributes.warnings.extend(resource.warnings(new, old))
     old_metadata = None if old is None else old["metadata"]
     attributes.warnings.extend(metadata.finalizer_warnings(new["metadata"], old_metadata))
+    if attributes.owners is not None:
+        metadata.set_managed_fields(new["metadata"], attributes.owners.of(new))
 
 
 def _too_large(resource: Resource, size: int, old: Object | None) -> list[FieldError]:

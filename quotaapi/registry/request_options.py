@@ -1,7 +1,7 @@
 """Options of writes, decoded from query parameters and bodies; and the result of a write."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import field, replace
 
 from apis.meta.errors import StatusError
 from apis.meta.values import Object, valueclass
@@ -11,17 +11,18 @@ from apis.transactions.record import Header, Record, splice_version
 @valueclass
 class WriteOptions:
     """`field_validation`: Ignore, Warn or Strict. `field_manager`: the owner of the fields that are written; empty if
-    the client sent neither fieldManager nor User-Agent. `force`: an apply takes fields that others own."""
+    the client sent neither fieldManager nor User-Agent. `force`: an apply takes fields that others own.
+    `sent`: the parameters fieldManager and fieldValidation without defaults, as admission sees them."""
 
     dry_run: bool = False
     field_manager: str = ""
     field_validation: str = "Warn"
     force: bool = False
+    sent: Object = field(default_factory=dict, compare=False)
 
     def to_object(self, operation: str) -> Object:
         """See `admission.attributes.OperationOptions`."""
-        fields = {"fieldManager": self.field_manager, "fieldValidation": self.field_validation}
-        return _options_object(operation, self.dry_run, fields)
+        return _options_object(operation, self.dry_run, self.sent)
 
 
 @valueclass

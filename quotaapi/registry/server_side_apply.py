@@ -3,6 +3,7 @@
 Another request may create or delete the object meanwhile; then the apply starts again as the other of the two.
 """
 
+from admission.attributes import FieldOwners
 from apis.meta import errors
 from apis.meta.encoding import codec
 from apis.meta.encoding.codec import Decoded
@@ -55,11 +56,12 @@ def _new_object(store: StoreOptions, target: Target, config: Decoded) -> NewObje
     _shape(store.resource, obj)
     create.check_namespace(obj, target.namespace)
     update.check_identity(obj, target)
+    owners = FieldOwners(lambda _final: applied.entries)
     attributes = create.new_attributes(
-        store, target.user, target.namespace, obj, target.options, warnings
+        store, target.user, target.namespace, obj, target.options, warnings, owners
     )
     findings = prepare.before_admission(attributes)
-    return NewObject(attributes, findings, lambda _final: applied.entries, config.size)
+    return NewObject(attributes, findings, config.size)
 
 
 def _applied(store: StoreOptions, target: Target, live: Object | None, config: Decoded) -> Applied:

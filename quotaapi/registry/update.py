@@ -15,7 +15,7 @@ from collections.abc import Callable
 from dataclasses import field, replace
 from typing import Any
 
-from admission.attributes import UpdateAttributes
+from admission.attributes import FieldOwners, UpdateAttributes
 from admission.interface import ObjectWrite
 from apis.meta import errors, field_errors
 from apis.meta.encoding import codec
@@ -73,7 +73,6 @@ class _Revision:
 
     attributes: UpdateAttributes
     findings: prepare.SchemaFindings
-    desired: Desired
 
 
 async def update(store: StoreOptions, target: Target, body: Decoded) -> Written:
@@ -171,21 +170,21 @@ async def revised(
     revision = await store.offload.run_if_large(size, _begin, store, target, build, record)
     with WarningsOnFailure(revision.attributes.warnings):
         await mutate(revision.attributes)
-        changed = await store.offload.run_if_large(size, _finish, store, target, revision)
+        changed = await store.offload.run_if_large(size, _finish, revision)
     return revision.attributes, changed
 
 
 def _begin(store: StoreOptions, target: Target, build: Build, record: Record) -> _Revision:
-    desired = build(record)
-    attributes = _attributes(store.resource, target, record, desired)
-    return _Revision(attributes, prepare.before_admission(attributes), desired)
+    attributes = _attributes(store, target, record, build(record))
+    return _Revision(attributes, prepare.before_admission(attributes))
 
 
 def _attributes(
-    resource: Resource, target: Target, record: Record, desired: Desired
+    store: StoreOptions, target: Target, record: Record, desired: Desired
 ) -> UpdateAttributes:
-    old, new = record.object(), desired.obj
+    resource, old, new = store.resource, record.object(), desired.obj
     _check_version(resource, new, target.name, record)
+    sent = metadata.shallow_copy(new)
     if target.subresource:
         new = status.with_status(old, new)
     else:
@@ -193,6 +192,18 @@ def _attributes(
         metadata.carry_over(new["metadata"], old["metadata"])
     if target.subresource in ("", status.STATUS):
         status.keep_server_status(resource, new, old)
+
+    def managed_fields(final: Object) -> Entries:
+        return store.managed_fields.updated(
+            final,
+            old,
+            manager=target.options.field_manager,
+            now=store.now(),
+            # What another subresource writes is the server's own status, which has no manager.
+            subresource=status.STATUS if target.subresource else "",
+            given=desired.given,
+        )
+
     return UpdateAttributes(
         resource,
         target.namespace,
@@ -203,29 +214,17 @@ def _attributes(
         subresource=target.subresource,
         dry_run=target.options.dry_run,
         warnings=list(desired.warnings),
+        sent=sent,
+        owners=FieldOwners(managed_fields, desired.entries),
         options=target.options,
     )
 
 
-def _finish(store: StoreOptions, target: Target, revision: _Revision) -> bool:
+def _finish(revision: _Revision) -> bool:
     """Validate, and set managedFields on the final object. Whether it differs from the stored one."""
     attributes = revision.attributes
     prepare.after_admission(attributes, revision.findings)
-    new, old, entries = attributes.obj, attributes.old, revision.desired.entries
-    if entries is None:
-        entries = store.managed_fields.updated(
-            attributes.unpatched or new,
-            old,
-            manager=target.options.field_manager,
-            now=store.now(),
-            # What another subresource writes is the server's own status, which has no manager.
-            subresource=status.STATUS if target.subresource else "",
-            given=revision.desired.given,
-        )
-    if entries:
-        new["metadata"]["managedFields"] = entries
-    else:
-        new["metadata"].pop("managedFields", None)
+    new, old = attributes.obj, attributes.old
     keep_times(new, old)
     return not json_equal(new, old)
 

@@ -56,7 +56,7 @@ class WebhookCaller:
         otherwise a flood of requests would get past the webhook."""
         self._max_calls = max_calls
         self._client = client
-        self._offload = offload
+        self.offload = offload
         self._unanswered: Counter[tuple[str, str]] = Counter()
         self._seconds: defaultdict[Labels, Histogram] = defaultdict(
             lambda: Histogram(kubernetes.WEBHOOK_DURATION.buckets)
@@ -123,7 +123,7 @@ class WebhookCaller:
         finally:
             self._unanswered -= Counter([key])  # removes the key at zero
             trace.step(f"webhook {webhook.name}")
-        response = await self._offload.run_if_large(
+        response = await self.offload.run_if_large(
             len(body), parse_response, body, review, webhook.name, mutating=webhook.mutating
         )
         return response, len(request)
@@ -147,10 +147,12 @@ class WebhookCaller:
                 f"admission webhook {go_quote(name)} attempted to modify the object, "
                 "which is not supported for this operation"
             )
+        new = await self.offload.run_if_large(size + patch.size, patched, attributes, patch, name)
         if (noted := trace.current()) is not None and noted.records_body:
-            value = invocation.annotation_value(patch=response.operations, patchType=JSON_PATCH)
+            operations = [dict(sorted(each.items())) for each in response.operations]
+            value = invocation.annotation_value(patch=operations, patchType=JSON_PATCH)
             trace.annotate(invocation.annotation_key("patch"), value)
-        return await self._offload.run_if_large(size + patch.size, patched, attributes, patch, name)
+        return new
 
     def _count(
         self, invocation: Invocation, started: float, code: int, error_type: str = ""

@@ -72,8 +72,8 @@ class ConfiguredWebhooks:
             )
         return self._webhooks
 
-    async def matches(self, webhook: Webhook, attributes: Attributes) -> bool:
-        """Raises StatusError if that cannot be decided."""
+    async def selects(self, webhook: Webhook, attributes: Attributes) -> bool:
+        """Whether its rules and selectors match. Raises StatusError if that cannot be decided."""
         criteria = webhook.criteria
         if not criteria.matches(attributes):
             return False
@@ -85,8 +85,13 @@ class ConfiguredWebhooks:
             namespace = await self._namespaces.namespace(attributes.namespace)
             if namespace is None:
                 raise errors.namespace_not_found(attributes.namespace)
-            if not criteria.matches_namespace(namespace):
-                return False
+            return criteria.matches_namespace(namespace)
+        return True
+
+    async def matches(self, webhook: Webhook, attributes: Attributes) -> bool:
+        """Whether it `selects` the request, and its matchConditions hold. Raises StatusError."""
+        if not await self.selects(webhook, attributes):
+            return False
         try:
             return webhook.conditions is None or await webhook.conditions.hold(attributes)
         except MatchConditionError as error:

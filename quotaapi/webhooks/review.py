@@ -1,6 +1,7 @@
 """The AdmissionReview that a webhook gets, and the checks of the one that it returns."""
 
 import base64
+import re
 from collections.abc import Mapping, Sequence
 from itertools import islice
 from typing import Any, Final, TypeVar
@@ -20,6 +21,8 @@ _KIND: Final = "AdmissionReview"
 _V1: Final = "admission.k8s.io/v1"
 _MAX_REMARKS: Final = 256
 """Warnings, and audit annotations, that are taken from one response."""
+_CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
+"""kube-apiserver drops a warning with one of these characters."""
 
 
 class CallError(Exception):
@@ -63,9 +66,9 @@ def parse_response(body: bytes, sent: Object, webhook: str, *, mutating: bool) -
     if sent["apiVersion"] == _V1:
         _verify_v1(review, sent["request"]["uid"], mutating=mutating)
     warnings = [
-        _typed(each, str, "a warning")
+        each
         for each in _field(response, "warnings", list)[:_MAX_REMARKS]
-        if each
+        if _typed(each, str, "a warning") and not _CONTROL.search(each)
     ]
     given = _field(response, "auditAnnotations", dict)
     annotations = {key: _field(given, key, str) for key in islice(given, _MAX_REMARKS)}

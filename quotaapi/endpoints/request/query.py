@@ -120,6 +120,7 @@ def _decoded(kind: str, text: str, user_agent: str, applies: bool) -> WriteOptio
         field_manager=default_field_manager(manager, user_agent),
         field_validation=validation or "Warn",
         force=bool(force),
+        sent={"fieldManager": manager, "fieldValidation": validation},
     )
 
 

@@ -21,6 +21,8 @@ Headers = CIMultiDict[str]
 NO_CACHE: Final = "no-cache, private"
 _MAX_WARNING_BYTES: Final = 4096
 """kube-apiserver's limit for all warnings of one response."""
+_SHORT_WARNING: Final = 256
+"""Characters to which kube-apiserver cuts each warning if they exceed that limit."""
 
 
 def headers(exchange: Exchange, content_type: str = JSON) -> Headers:
@@ -116,9 +118,12 @@ def wants_pretty_safely(exchange: Exchange) -> bool:
 
 def add_warnings(response: web.StreamResponse, warnings: Sequence[str]) -> None:
     """Warning headers with code 299 (RFC 7234), which kubectl prints; those beyond the limit are dropped."""
-    size = 0
-    for warning in dict.fromkeys(warnings):
-        line = f'299 - "{_quoted(warning)}"'
+    if not warnings:
+        return
+    size, distinct = 0, dict.fromkeys(warnings)
+    length = _SHORT_WARNING if sum(map(len, distinct)) > _MAX_WARNING_BYTES else None
+    for warning in distinct:
+        line = f'299 - "{_quoted(warning[:length])}"'
         size += len(line.encode())
         if size > _MAX_WARNING_BYTES:
             return

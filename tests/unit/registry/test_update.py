@@ -224,7 +224,9 @@ async def test_a_patch_of_the_uid_is_invalid() -> None:
     with pytest.raises(StatusError) as caught:
         await rig.patch("a", merging({"metadata": {"uid": "other"}}))
 
-    assert causes(caught.value) == [("metadata.uid", 'Invalid value: "other": field is immutable')]
+    assert causes(caught.value) == 2 * [
+        ("metadata.uid", 'Invalid value: "other": field is immutable')
+    ]
 
 
 async def test_a_client_cannot_mark_an_object_as_being_deleted() -> None:
@@ -233,7 +235,7 @@ async def test_a_client_cannot_mark_an_object_as_being_deleted() -> None:
     with pytest.raises(StatusError) as caught:
         await rig.patch("a", merging({"metadata": {"deletionTimestamp": "2030-01-01T00:00:00Z"}}))
 
-    assert [field for field, _ in causes(caught.value)] == ["metadata.deletionTimestamp"]
+    assert [field for field, _ in causes(caught.value)] == 2 * ["metadata.deletionTimestamp"]
 
 
 async def test_another_kind_is_invalid() -> None:
