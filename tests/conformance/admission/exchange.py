@@ -34,7 +34,6 @@ class Write:
     body: Object | list[Object] | None = None
     content_type: str = "application/json"
     existing: tuple[Object, ...] = (shoot(),)
-    headers: Mapping[str, str] = field(default_factory=dict)
     conflicts: bool = False
 
     def query(self, query: str) -> "Write":

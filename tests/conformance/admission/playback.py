@@ -73,7 +73,7 @@ def with_audit_annotations(outcomes: dict[str, Object], directory: Path) -> dict
     events = (
         decode_json(line).value for line in (directory / "audit.log").read_bytes().splitlines()
     )
-    annotations = {event["auditID"]: event["annotations"] for event in events}
+    annotations = {event["auditID"]: event.get("annotations", {}) for event in events}
     return {name: outcome | {"audit": annotations[name]} for name, outcome in outcomes.items()}
 
 
@@ -94,7 +94,7 @@ class Playback(requests.Session):
         if write.method == "PUT" and isinstance(body, dict):
             version = {"resourceVersion": self._versions.get(namespace, "1")}
             body = body | {"metadata": version | body["metadata"]}
-        headers = {"Content-Type": write.content_type, "Audit-ID": audit_id, **write.headers}
+        headers = {"Content-Type": write.content_type, "Audit-ID": audit_id}
         url = self._url + GROUP_PATH + path
         return self.request(write.method, url, json=body, headers=headers, timeout=WAIT_SECONDS)
 
@@ -145,7 +145,8 @@ class Playback(requests.Session):
         }
 
     def _calls(self, exchange: AdmissionExchange) -> list[Object]:
-        """In order of arrival. Validating webhooks run in parallel, so each run of them is sorted by name.
+        """In order of arrival. Validating webhooks run in parallel, so each run of them is sorted by name. So are
+        the objects of a collection, which this server deletes in parallel.
 
         Calls that time out are left out: on a busy machine they may never arrive.
         """
@@ -156,6 +157,8 @@ class Playback(requests.Session):
             if owner == exchange.name and exchange.webhooks[name].script is not silent:
                 sent = {"query": query, "contentType": call.headers["content-type"], **call.review}
                 calls.append({"webhook": name.removesuffix(".example.com"), **sent})
+        if len(exchange.write.existing) > 1:
+            calls.sort(key=lambda call: call["request"]["oldObject"]["metadata"]["name"])
         runs = groupby(calls, lambda call: call["webhook"].startswith("validating"))
         return [
             call

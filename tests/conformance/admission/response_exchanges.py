@@ -14,6 +14,8 @@ from tests.conformance.admission.exchange import (
     UPDATE,
     ScriptedWebhook,
     create,
+    create_profile,
+    labelled,
     mutating,
     sets,
     shoot,
@@ -39,6 +41,11 @@ def _allow_in(
 
 def _removes(path: str, **fields: object) -> ScriptedWebhook:
     return mutating(mutate({"op": "remove", "path": path}), **fields)
+
+
+def _on_profile(name: str) -> Object:
+    """For schema errors. About a Shoot, kube-apiserver would add that it has skipped the CEL rules of its CRD."""
+    return {"rules": [rule("cloudprofiles")], "objectSelector": labelled(profile=name)}
 
 
 _V1: Final = {"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview"}
@@ -89,10 +96,27 @@ _PATCHES: Final = (
     Case("mutate-status", STATUS, sets("/status/seed", "us", rules=_ON_STATUS)),
     Case("mutate-spec-on-status", STATUS, sets("/spec/purpose", "demo", rules=_ON_STATUS)),
     Case("mutate-delete", DELETE, mutating(mutate(_PURPOSE), **_IGNORE)),
-    Case("mutate-required", CREATE, _removes("/spec/kubernetes/version"), _WITNESS),
-    Case("mutate-wrong-type", CREATE, sets("/spec/kubernetes/version", 1)),
+    Case("mutate-required", create_profile("a"), _removes("/spec", **_on_profile("a"))),
+    Case(
+        "mutate-wrong-type",
+        create_profile("b"),
+        sets("/spec/aws/constraints", 1, **_on_profile("b")),
+    ),
     Case("mutate-immutable", PATCH, sets("/spec/cloud/region", "us-east-1"), _WITNESS),
     Case("mutate-name-on-create", CREATE, sets("/metadata/name", "other"), _WITNESS),
+    Case(
+        "mutate-name-to-existing",
+        replace(CREATE, existing=(shoot("two"),)),
+        sets("/metadata/name", "two"),
+    ),
+    Case("mutate-name-away", create_profile("c"), _removes("/metadata/name", **_on_profile("c"))),
+    Case(
+        "mutate-generate-name",
+        create(shoot("", generateName="a-")),
+        sets("/metadata/generateName", "generated-"),
+        _WITNESS,
+    ),
+    Case("mutate-managed-fields-away", PATCH, _removes("/metadata/managedFields")),
     Case("mutate-name", PATCH, sets("/metadata/name", "other")),
     Case("mutate-namespace", CREATE, sets("/metadata/namespace", "params")),
     Case("mutate-namespace-away", CREATE, _removes("/metadata/namespace")),

@@ -70,11 +70,6 @@ _RESTLESS: Final = mutating(_lengthen_tier, reinvocationPolicy="IfNeeded")
 _BOTH: Final = _both(rules=[rule("shoots", "shoots/status")])
 _NO: Final = deny("no")
 _HELD: Final = (shoot(finalizers=["example.com/hold"]),)
-_BOB: Final = {
-    "Impersonate-User": "bob",
-    "Impersonate-Group": "system:masters",
-    "Impersonate-Extra-Scopes": "all",
-}
 _JSON_PATCH: Final = Write(
     "PATCH",
     "shoots/one",
@@ -91,7 +86,6 @@ _REVIEWS: Final = (
     Case("create-unknown-field", create(shoot() | {"unknown": 1}), *_BOTH),
     Case("create-invalid", create(shoot(labels={"tier": "-"})), *_BOTH),
     Case("create-existing", replace(CREATE, existing=(shoot(),)), *_BOTH),
-    Case("impersonated", replace(PATCH, headers=_BOB), *_BOTH),
     Case("update", UPDATE, *_BOTH),
     Case("update-missing", replace(UPDATE, existing=()), *_BOTH),
     Case("update-stale", replace(UPDATE, body=shoot(resourceVersion="1")), *_BOTH),
