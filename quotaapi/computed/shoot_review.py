@@ -153,7 +153,11 @@ class ShootReview:
                 size, create.decode, store, user, namespace, body, options
             )
             untracked = replace(new.attributes, owners=None)
-            return await create.complete(store, replace(new, attributes=untracked))
+            created = await create.complete(store, replace(new, attributes=untracked))
+            renamed = created.name != untracked.name
+            if renamed and await store.newest(store.key(namespace, created.name)) is not None:
+                raise errors.already_exists(store.resource, created.name)
+            return created
         target = update.Target(user, namespace, name, options, size=size)
         build = await update.replacement(store, target, body)
 

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Any, Final, Literal, Self
+from typing import Any, ClassVar, Final, Literal, Self
 from urllib.parse import urlsplit
 
 from apis.meta.encoding.codec import decode_json, encode
@@ -145,10 +145,9 @@ class WebhookServer(ThreadingHTTPServer):
 
 
 class _ReviewHandler(BaseHTTPRequestHandler):
-    server: WebhookServer
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
-    timeout = 10 * WAIT_SECONDS
+    timeout: ClassVar[float | None] = 10 * WAIT_SECONDS
 
     def handle(self) -> None:
         with suppress(OSError):  # the caller timed out or did not trust the certificate
@@ -157,6 +156,7 @@ class _ReviewHandler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         review = decode_json(self.rfile.read(int(self.headers["Content-Length"]))).value
         headers = {key.lower(): value for key, value in self.headers.items()}
+        assert isinstance(self.server, WebhookServer)
         response = self.server.respond(WebhookCall(self.path, headers, review))
         if response is None:
             return

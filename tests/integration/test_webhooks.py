@@ -97,6 +97,21 @@ async def test_the_patched_shoot_is_charged_and_reviewed(api, hooks, configure) 
     assert [call.review["request"]["dryRun"] for call in hooks.calls] == [False, True, True]
 
 
+async def test_a_shoot_is_stored_and_reviewed_under_the_name_that_a_webhook_gives(
+    api, hooks, configure
+) -> None:
+    configure("Mutating", hooks.webhook("a.example.com", mutate(add("/metadata/name", "given"))))
+
+    await api.have(a_shoot())
+    review = await api.create(
+        an_object("QuotaReview", name="r", namespace="garden-dev", spec={"shoot": a_shoot()})
+    )
+
+    assert review.body["status"]["reason"].endswith('"given" already exists')
+    assert (await api.get("Shoot", "garden-dev", "given")).status == 200
+    assert await api.used("garden-trial", "quota") == {"cpu": "2"}
+
+
 async def test_even_a_reinvoked_webhook_cannot_change_what_the_server_sets(
     member, hooks, configure
 ) -> None:

@@ -150,7 +150,6 @@ async def test_a_legacy_webhook_is_not_called_and_not_ignored(admit, hooks, fiel
 @pytest.mark.parametrize(
     ("path", "value", "code"),
     [
-        ("/metadata/name", "other", 400),
         ("/metadata/namespace", "other", 400),
         ("/spec/cloud/aws/workers/0/autoScalerMax", "many", 422),
         ("", [], 500),
