@@ -5,10 +5,12 @@ a deadline, and is repeated once if the connection breaks before a response: all
 """
 
 import asyncio
+import copy
 import logging
 import ssl
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
 from dataclasses import dataclass
+from email.utils import unquote
 from pathlib import Path
 from typing import Any, Final
 
@@ -42,7 +44,14 @@ RELOAD_SECONDS: Final = 10.0
 
 
 class KubeUnavailable(Exception):
-    """kube-apiserver did not respond, or only with a temporary error: 401, 429 or 5xx."""
+    """kube-apiserver did not respond, or only with a temporary error: 401, 429 or 5xx.
+
+    `status`: that of the response; 0 without one.
+    """
+
+    def __init__(self, message: str, status: int = 0) -> None:
+        super().__init__(message)
+        self.status = status
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +61,7 @@ class _KubeRequest:
     headers: Mapping[str, str]
     timeout_seconds: float
     query: Mapping[str, str]
-    body: Mapping[str, Any] | None = None
+    body: object = None
 
 
 class KubeClient:
@@ -71,6 +80,7 @@ class KubeClient:
         self._monotonic = monotonic
         self._loaded = monotonic()
         self._loading = asyncio.Lock()
+        self._bearer: Mapping[str, str] = {}
 
     @classmethod
     async def connect(
@@ -81,6 +91,24 @@ class KubeClient:
         `context`: one of the kubeconfig's, instead of the current one. Raises ClusterAccessError.
         """
         return cls(kubeconfig, context, await _load(kubeconfig, context), monotonic)
+
+    @classmethod
+    def anonymous(cls, server: str, ca_file: Path, monotonic: Callable[[], float]) -> "KubeClient":
+        """A client without credentials, for `with_token`. The caller limits the number of requests.
+
+        Raises OSError if `ca_file` cannot be used.
+        """
+        configuration = _configuration(connections=0)
+        configuration.host, configuration.ssl_ca_cert = server, str(ca_file)
+        client = ApiClient(configuration)
+        client.user_agent = "quotaapi"
+        return cls(None, "", client, monotonic)
+
+    def with_token(self, token: str) -> "KubeClient":
+        """A client that sends this bearer token over the connections of an anonymous one. Do not close it."""
+        client = copy.copy(self)
+        client._bearer = {"Authorization": f"Bearer {token}"}
+        return client
 
     @property
     def server(self) -> str:
@@ -94,7 +122,7 @@ class KubeClient:
         self,
         method: str,
         path: str,
-        body: Mapping[str, Any] | None = None,
+        body: object = None,
         *,
         query: Mapping[str, str] | None = None,
         accept: str = "application/json",
@@ -110,7 +138,7 @@ class KubeClient:
         except TimeoutError:
             raise KubeUnavailable(f"no response within {timeout_seconds:g} s") from None
         if response.status >= 500 or response.status in (401, 429):
-            raise KubeUnavailable(response.message)
+            raise KubeUnavailable(response.message, response.status)
         return response
 
     async def watch(
@@ -129,7 +157,7 @@ class KubeClient:
             try:
                 if response.status != 200:
                     refusal = KubeResponse(response.status, await _body(response))
-                    raise KubeUnavailable(refusal.message)
+                    raise KubeUnavailable(refusal.message, refusal.status)
                 async for line in _lines(response):
                     yield _decode(line)
             finally:
@@ -157,7 +185,9 @@ class KubeClient:
     async def _exchange(self, request: _KubeRequest) -> KubeResponse:
         response = await self._send(request)
         try:
-            return KubeResponse(response.status, await _body(response))
+            lines = response.headers.getall("Warning", ())
+            warnings = tuple(unquote(line.split(" ", 2)[-1]) for line in lines)  # 299 - "text"
+            return KubeResponse(response.status, await _body(response), warnings)
         finally:
             response.release()
 
@@ -167,7 +197,7 @@ class KubeClient:
             request.method,
             request.path,
             query_params=list(request.query.items()),
-            header_params=dict(request.headers),
+            header_params={**request.headers, **self._bearer},
             body=request.body,
             auth_settings=["BearerToken"],
         )
@@ -181,7 +211,7 @@ class KubeClient:
     async def _reload(self) -> bool:
         """Reload the credentials. False where they were loaded moments ago, or cannot be loaded."""
         async with self._loading:
-            if self._monotonic() - self._loaded < RELOAD_SECONDS:
+            if self._bearer or self._monotonic() - self._loaded < RELOAD_SECONDS:
                 return False
             self._loaded = self._monotonic()
             try:
@@ -214,12 +244,22 @@ def namespace_of_context(kubeconfig: Path, context: str = "") -> str:
     return chosen["context"].get("namespace") or "default"
 
 
-async def _load(kubeconfig: Path | None, context: str) -> ApiClient:
-    configuration = Configuration(
-        connection_pool_maxsize=CONNECTIONS,
-        # HTTPS_PROXY and the like are for traffic that leaves the cluster. A kubeconfig has proxy-url.
-        client_session_kwargs={"trust_env": False, "read_bufsize": 256 * 1024},
+def _configuration(connections: int) -> Configuration:
+    """`connections` 0: any number."""
+    return Configuration(
+        connection_pool_maxsize=connections,
+        client_session_kwargs={
+            # HTTPS_PROXY and the like are for traffic that leaves the cluster. A kubeconfig has proxy-url.
+            "trust_env": False,
+            "read_bufsize": 256 * 1024,
+            # Several users may share the connections.
+            "cookie_jar": aiohttp.DummyCookieJar(),
+        },
     )
+
+
+async def _load(kubeconfig: Path | None, context: str) -> ApiClient:
+    configuration = _configuration(CONNECTIONS)
     where = kubeconfig or "the pod's service account"
     if kubeconfig is not None:
         _require_file(kubeconfig)

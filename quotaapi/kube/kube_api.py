@@ -23,10 +23,11 @@ class ClusterAccessError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class KubeResponse:
-    """`body`: the decoded JSON."""
+    """`body`: the decoded JSON. `warnings`: the texts of the Warning headers."""
 
     status: int
     body: Any
+    warnings: tuple[str, ...] = ()
 
     @property
     def ok(self) -> bool:
