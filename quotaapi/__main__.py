@@ -12,6 +12,7 @@ from quotaapi.options.parser import CommandParser
 
 _COMMANDS = {
     "serve": "run the API server",
+    "ui": "serve the web page for sponsors and members",
     "audit": "check that the balances are exact at every revision in etcd's history",
     "backup": "save the data of a server with an embedded etcd to a file",
     "restore": "create a data directory from a backup",
@@ -42,6 +43,9 @@ def main(argv: Sequence[str] | None = None) -> int:
         # Each command imports only what it needs, since imports are most of the start-up time.
         code: int = import_module("quotaapi.ledger_audit.command").run(parsed.arguments)
         return code
+    if parsed.command == "ui":
+        served: int = import_module("quotaapi.ui.command").run(parsed.arguments)
+        return served
     if parsed.command in ("backup", "restore"):
         saved: int = import_module("quotaapi.backup.command").run(parsed.command, parsed.arguments)
         return saved

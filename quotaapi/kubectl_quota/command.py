@@ -5,7 +5,6 @@ Exit codes: 0 done; 1 the API refused or cannot be reached; 2 wrong usage; 3 `wh
 
 import argparse
 import asyncio
-import os
 import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
@@ -14,9 +13,11 @@ from typing import Any, Final
 from apis.garden.v1beta1.common import text_at
 from apis.garden.v1beta1.quotadecision import DENY, GRANT
 from apis.garden.v1beta1.quotarequest import terms_text
-from apis.group import GROUP, VERSION
 from apis.meta.encoding import codec
-from quotaapi.kubectl_quota.session import Object, RequestFailed, Session, connect
+from apis.meta.values import Object
+from quotaapi.client.calls import RequestFailed, default_kubeconfig, new_object
+from quotaapi.client.display import visible
+from quotaapi.kubectl_quota.session import Session, connect
 from quotaapi.kubectl_quota.view import View
 from quotaapi.options.parser import CommandParser, non_negative, positive
 
@@ -33,11 +34,11 @@ def main(argv: Sequence[str] | None = None) -> int:
     options = parser.parse_args(argv)
     if options.all_namespaces and options.command not in _LISTS:
         parser.error(f"{options.command} works in one namespace: -n instead of -A")
-    options.kubeconfig = options.kubeconfig or _default_kubeconfig()
+    options.kubeconfig = options.kubeconfig or default_kubeconfig()
     try:
         return asyncio.run(_run(options))
     except (RequestFailed, OSError) as error:
-        print(f"Error: {error}", file=sys.stderr)
+        print(visible(f"Error: {error}"), file=sys.stderr)
         return 1
 
 
@@ -64,11 +65,15 @@ async def _top(session: Session, options: Options) -> int:
     if options.all_namespaces:
         usages = await session.list("quotausages")
         if not _printed(options, usages):
-            view.server_table(await session.table("quotausages"), ("Quota", "Used"))
+            view.server_table(
+                await session.table("quotausages"), ("Quota", "Used"), all_namespaces=True
+            )
         return 0
     shoots = await session.list("shoots") if options.output else []
     if not _printed(options, shoots):
-        view.server_table(await session.table("shoots"), ("Name", "Charge", "Expires"))
+        view.server_table(
+            await session.table("shoots"), ("Name", "Charge", "Expires"), all_namespaces=False
+        )
     return 0
 
 
@@ -77,7 +82,7 @@ async def _why(session: Session, options: Options) -> int:
     namespace = (shoot.get("metadata") or {}).get("namespace")
     if options.namespace is None and namespace:
         session.namespace = namespace
-    review = await session.create("quotareviews", _an_object("QuotaReview", spec={"shoot": shoot}))
+    review = await session.create("quotareviews", new_object("QuotaReview", spec={"shoot": shoot}))
     if not _printed(options, [review]):
         View().review(review["status"])
     return 0 if review["status"]["allowed"] else DOES_NOT_FIT
@@ -90,7 +95,7 @@ async def _request(session: Session, options: Options) -> int:
             f"--quota {options.quota}: must be NAMESPACE/NAME, as `kubectl quota` shows it"
         )
     spec = {"quotaRef": {"namespace": namespace, "name": name}, "reason": options.reason}
-    request = _an_object("QuotaRequest", name=options.name, spec=spec | _terms(options))
+    request = new_object("QuotaRequest", name=options.name, spec=spec | _terms(options))
     made = await session.create("quotarequests", request)
     if not _printed(options, [made]):
         View().line(
@@ -104,7 +109,9 @@ async def _requests(session: Session, options: Options) -> int:
     if not _printed(options, found):
         table = await session.table("quotarequests")
         View().server_table(
-            table, ("Name", "Quota", "Requested", "Phase", "Granted", "Until", "Decided By")
+            table,
+            ("Name", "Quota", "Requested", "Phase", "Granted", "Until", "Decided By"),
+            all_namespaces=options.all_namespaces,
         )
     return 0
 
@@ -138,17 +145,6 @@ _COMMANDS: Final[Mapping[str, Callable[[Session, Options], Awaitable[int]]]] = {
     "approve": _decide,
     "deny": _decide,
 }
-
-
-def _default_kubeconfig() -> Path:
-    """As kubectl finds it, but of several files in KUBECONFIG only the first."""
-    named = os.environ.get("KUBECONFIG", "").split(os.pathsep)[0]
-    return Path(named or "~/.kube/config").expanduser()
-
-
-def _an_object(kind: str, *, name: str = "", **fields: Any) -> Object:
-    metadata = {"name": name} if name else {}
-    return {"apiVersion": f"{GROUP}/{VERSION}", "kind": kind, "metadata": metadata, **fields}
 
 
 def _terms(options: Options) -> Object:

@@ -1,23 +1,15 @@
 """The API as the plugin uses it: with the kubeconfig's identity, and errors as one line."""
 
 import time
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
-from apis.group import GROUP, VERSION
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable, namespace_of_context
-from quotaapi.kube.kube_api import ClusterAccessError, KubeResponse
-
-Object = dict[str, Any]
-
-_ROOT: Final = f"/apis/{GROUP}/{VERSION}"
-_TABLE: Final = "application/json;as=Table;g=meta.k8s.io;v=v1"
-
-
-class RequestFailed(Exception):
-    """The API refused a request or cannot be reached. The message is for the user."""
+from apis.meta.values import Object
+from quotaapi.client.calls import TABLE, RequestFailed, call, path_of
+from quotaapi.kube.api_client import KubeClient, namespace_of_context
+from quotaapi.kube.kube_api import ClusterAccessError
 
 
 class Session:
@@ -35,40 +27,21 @@ class Session:
 
     async def table(self, plural: str) -> Object:
         """The columns and rows that `kubectl get` shows."""
-        return await self._request("GET", self._path(plural), accept=_TABLE)
+        return await self._request("GET", self._path(plural), accept=TABLE)
 
     async def create(self, plural: str, obj: Object) -> Object:
         return await self._request("POST", self._path(plural), obj)
 
     async def decide(self, name: str, decision: Object) -> Object:
-        return await self._request(
-            "PUT", f"{self._path('quotarequests')}/{name}/approval", decision
-        )
+        path = path_of("quotarequests", self.namespace, name)
+        return await self._request("PUT", f"{path}/approval", decision)
 
     def _path(self, plural: str) -> str:
-        place = f"/namespaces/{self.namespace}" if self.namespace else ""
-        return f"{_ROOT}{place}/{plural}"
+        return path_of(plural, self.namespace)
 
-    async def _request(
-        self,
-        method: str,
-        path: str,
-        body: Mapping[str, Any] | None = None,
-        accept: str = "application/json",
-    ) -> Object:
-        try:
-            response = await self._client.request(method, path, body, accept=accept)
-        except KubeUnavailable as error:
-            raise RequestFailed(f"{self._client.server}: {error}") from error
-        if not response.ok:
-            raise RequestFailed(_reason(response))
-        found: Object = response.body
+    async def _request(self, method: str, path: str, body: object = None, **options: Any) -> Object:
+        found: Object = (await call(self._client, method, path, body, **options)).body
         return found
-
-
-def _reason(response: KubeResponse) -> str:
-    message = response.body.get("message") if isinstance(response.body, Mapping) else ""
-    return str(message or response.message)
 
 
 @asynccontextmanager

@@ -1,17 +1,14 @@
 """What the plugin prints: bars and colours on a terminal, plain columns in a pipe."""
 
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from rich.console import Console
 from rich.text import Text
 
 from apis.garden.v1beta1.amounts import readable
-from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
-from apis.garden.v1beta1.workers import MAX_MACHINES
-from apis.meta.types.quantity import nanos_of
-from quotaapi.kubectl_quota.session import Object
+from apis.meta.values import Object
+from quotaapi.client.display import UsedLimit, largest_size, used_limits, visible
 
 _SHORTEST: Final = 5
 _LONGEST: Final = 20
@@ -24,7 +21,7 @@ class View:
         self._is_terminal = self._console.is_terminal
 
     def line(self, text: str) -> None:
-        self._console.print(Text(text), soft_wrap=True)
+        self._console.print(Text(visible(text)), soft_wrap=True)
 
     def quotas(self, quotas: Sequence[Object], *, all_namespaces: bool) -> None:
         """AppliedQuotas: a bar for each limit, or a row in a pipe."""
@@ -64,25 +61,24 @@ class View:
         if not rows:
             return
         metrics, used, left = (max(map(len, column)) for column in zip(*rows, strict=True))
-        warn_at = spec.get("warnAtPercent", DEFAULT_WARN_AT_PERCENT)
         cells = max(_SHORTEST, min(_LONGEST, self._console.width - metrics - used - left - 6))
         for (metric, amounts, rest), limit in zip(rows, _limits(quota), strict=True):
-            bar = _bar(limit.percent, cells, warn_at)
+            bar = _bar(limit, cells)
             line = Text(f"{metric:{metrics}}  ") + bar + Text(f"  {amounts:{used}}  {rest}")
             self._console.print(line, soft_wrap=True)
 
-    def server_table(self, table: Object, names: Sequence[str]) -> None:
-        """Some columns of a Table that the server made, with the namespace if the rows have several."""
+    def server_table(self, table: Object, names: Sequence[str], *, all_namespaces: bool) -> None:
+        """Some columns of a Table that the server made."""
         places = [each["name"] for each in table["columnDefinitions"]]
         indexes = [places.index(name) for name in names]
         rows = table["rows"]
-        spaces = {row["object"]["metadata"].get("namespace", "") for row in rows}
-        several = len(spaces) > 1
+        if not rows:
+            Console(stderr=True).print("No resources found.")
         self.columns(
-            [*(["NAMESPACE"] if several else []), *(name.upper() for name in names)],
+            [*(["NAMESPACE"] if all_namespaces else []), *(name.upper() for name in names)],
             [
                 [
-                    *([row["object"]["metadata"]["namespace"]] if several else []),
+                    *([row["object"]["metadata"]["namespace"]] if all_namespaces else []),
                     *(_cell(row["cells"][index]) for index in indexes),
                 ]
                 for row in rows
@@ -102,7 +98,7 @@ class View:
         ]
         self.columns(["QUOTA", "METRIC", "REQUESTED", "USED", "LIMIT", "LEFT"], rows)
         for worker in status.get("workers", ()):
-            self.line(_largest(worker))
+            self.line(largest_size(worker))
 
     def columns(self, names: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
         """As kubectl prints them. Lines that are too long are left to the terminal."""
@@ -114,25 +110,8 @@ class View:
             self.line("   ".join(cells).rstrip())
 
 
-@dataclass(frozen=True, slots=True)
-class _Limit:
-    """One limit of an AppliedQuota, as text."""
-
-    metric: str
-    used: str
-    hard: str
-    left: str
-    percent: int
-
-
-def _limits(quota: Object) -> Iterator[_Limit]:
-    status = quota["status"]
-    for metric, hard in status["hard"].items():
-        used, most = nanos_of(status["used"][metric]), nanos_of(hard)
-        percent = used * 100 // most if most else 100 * (used > 0)
-        texts = (status["used"][metric], hard, status["left"][metric])
-        shown_used, shown_hard, left = (readable(metric, text) for text in texts)
-        yield _Limit(metric, shown_used, shown_hard, left, percent)
+def _limits(quota: Object) -> list[UsedLimit]:
+    return used_limits(quota["status"], quota["spec"])
 
 
 def _name(quota: Object) -> str:
@@ -140,9 +119,9 @@ def _name(quota: Object) -> str:
     return f"{ref['namespace']}/{ref['name']}"
 
 
-def _bar(percent: int, cells: int, warn_at: int) -> Text:
-    filled = min(percent, 100) * cells // 100
-    colour = "red" if percent >= 100 else "yellow" if percent >= warn_at else "green"
+def _bar(limit: UsedLimit, cells: int) -> Text:
+    filled = min(limit.percent, 100) * cells // 100
+    colour = {"ok": "green", "near": "yellow"}.get(limit.level, "red")
     return Text("█" * filled, style=colour) + Text("░" * (cells - filled), style="dim")
 
 
@@ -153,15 +132,6 @@ def _of(metric: str, amounts: Mapping[str, str]) -> list[str]:
 def _why(status: Object) -> str:
     causes = [f"  {cause['field']}: {cause['message']}" for cause in status.get("causes", ())]
     return "\n".join([status.get("reason", ""), *causes])
-
-
-def _largest(worker: Object) -> str:
-    most = worker.get("largestAutoScalerMax")
-    if most is None:
-        return f"Worker group {worker['name']}: no size fits."
-    if most == MAX_MACHINES:
-        return f"Worker group {worker['name']}: not limited."
-    return f"Worker group {worker['name']}: fits with autoScalerMax up to {most}."
 
 
 def _cell(value: Any) -> str:

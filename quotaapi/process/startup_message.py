@@ -50,8 +50,9 @@ def _introduce(config: Config, port: int) -> None:
     cert, key = str(directory / material.admin_cert.name), str(directory / material.admin_key.name)
     curl = ["curl", "--cacert", str(authority), "--cert", cert, "--key", key]
     curl.append(f"{url}/apis/{GARDEN_V1BETA1}")
+    ui = [sys.executable, "-m", "quotaapi", "ui", "--kubeconfig", str(admin)]
     # Quoted, since a path may contain spaces, and an IPv6 address has brackets.
-    _print(config, f"{_serves(config, port)}\n  {shlex.join(kubectl)}\n  {shlex.join(curl)}")
+    _print(config, "\n  ".join([_serves(config, port), *map(shlex.join, (kubectl, curl, ui))]))
 
 
 def _print(config: Config, text: str) -> None:

@@ -3,8 +3,10 @@
 import io
 import os
 import re
+import shlex
 import subprocess
 import sys
+import textwrap
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -42,10 +44,11 @@ def quota(examples: ServerProcess, kubectl_minor: int, tmp_path: Path) -> Run:
         "PATH": f"{folder}:{os.environ['PATH']}",
     }
 
-    def run(*arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
+    def run(*arguments: str, stdin: str = "", **variables: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             ["kubectl", "quota", *arguments],
-            env=environment,
+            env=environment | variables,
+            cwd=ROOT,
             input=stdin,
             capture_output=True,
             text=True,
@@ -68,6 +71,31 @@ def test_a_member_sees_what_is_left(quota: Run) -> None:
     assert "\x1b" not in "".join(lines)  # no colours in a pipe
 
 
+def on_a_terminal(quota: Run, *arguments: str, width: int) -> str:
+    """The output without its colours."""
+    done = quota(*arguments, TTY_COMPATIBLE="1", TERM="xterm", COLUMNS=str(width))
+    return re.sub(r"\x1b\[[0-9;]*m", "", done.stdout + done.stderr)
+
+
+def test_the_transcript_in_the_readme(quota: Run, examples: ServerProcess) -> None:
+    readme = (ROOT / "README.md").read_text()
+    steps = re.findall(r"    \$ kubectl quota (.*)\n((?:    [^$].*\n)+)", readme)
+    try:
+        for command, shown in steps:
+            pattern = re.escape(textwrap.dedent(shown)).replace("…", "(?s:.*)")
+            printed = on_a_terminal(quota, *shlex.split(command), width=100)
+            assert re.fullmatch(pattern, printed), printed
+    finally:
+        examples.request("DELETE", "namespaces/garden-blue/quotarequests/demo")
+    assert len(steps) == 5
+
+
+def test_the_bars_of_the_examples_fit_60_columns(quota: Run) -> None:
+    lines = on_a_terminal(quota, "-n", "garden-blue", width=60).splitlines()
+
+    assert max(len(line) for line in lines if "░" in line) <= 60
+
+
 def test_output_for_programs(quota: Run) -> None:
     as_json = decode_json(quota("-A", "-o", "json").stdout.encode()).value
     as_yaml = decode_yaml(quota("-A", "-o", "yaml").stdout.encode()).value
@@ -80,7 +108,7 @@ def test_who_uses_what(quota: Run) -> None:
     projects = quota("top", "-A").stdout
     clusters = quota("top", "-n", "garden-blue").stdout
 
-    assert "garden-trial/trial-project   cpu: 8/20" in projects
+    assert "garden-blue   garden-trial/trial-project   cpu: 8/20" in projects
     assert clusters.splitlines()[1].startswith("first   cpu: 8")
 
 

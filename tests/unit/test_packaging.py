@@ -17,6 +17,16 @@ def test_packages_with_such_plain_names_are_those_of_this_repository(package: st
     assert Path(found).is_relative_to(ROOT)
 
 
+def test_every_file_of_the_web_page_is_installed() -> None:
+    config, folder = configparser.ConfigParser(), ROOT / "quotaapi" / "ui"
+    config.read(ROOT / "setup.cfg")
+    patterns = config["options.package_data"]["quotaapi.ui"].split()
+
+    assert {path for pattern in patterns for path in folder.glob(pattern)} == {
+        path for path in folder.rglob("*.*") if not {".py", ".pyc"} & set(path.suffixes)
+    }
+
+
 def requirements() -> list[str]:
     config = configparser.ConfigParser()
     config.read(ROOT / "setup.cfg")

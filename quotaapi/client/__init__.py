@@ -1,0 +1,1 @@
+"""What `kubectl quota` and `quotaapi ui` share: both call the API as a person and show its answers."""

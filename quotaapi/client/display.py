@@ -1,0 +1,85 @@
+"""Limits and texts as people see them, in a terminal or in a browser."""
+
+import unicodedata
+from dataclasses import dataclass
+from typing import Final, Literal
+
+from apis.garden.v1beta1.amounts import readable
+from apis.garden.v1beta1.common import dict_at
+from apis.garden.v1beta1.metric_names import format_of
+from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
+from apis.garden.v1beta1.workers import MAX_MACHINES
+from apis.meta.types.quantity import Quantity, nanos_of, text_of
+from apis.meta.values import Object
+
+_INVISIBLE: Final = ("Cc", "Cf", "Cs", "Zl", "Zp")
+_HARMLESS: Final = "\n\t\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
+"""Persian, Indic scripts and emoji need the joiners."""
+
+
+@dataclass(frozen=True, slots=True)
+class UsedLimit:
+    """A limit and its usage. `hard` and `left` have the kind of suffix that the limit was given with."""
+
+    metric: str
+    limit: Quantity
+    used_nanos: int
+    warn_at: int
+
+    @property
+    def hard(self) -> str:
+        return self._text(self.limit.nanos)
+
+    @property
+    def used(self) -> str:
+        return readable(self.metric, text_of(self.used_nanos, format_of(self.metric)))
+
+    @property
+    def left(self) -> str:
+        return self._text(max(0, self.limit.nanos - self.used_nanos))
+
+    @property
+    def percent(self) -> int:
+        """Rounded down. Of a limit of 0, everything is used as soon as anything is."""
+        most = self.limit.nanos
+        return self.used_nanos * 100 // most if most else 100 * (self.used_nanos > 0)
+
+    @property
+    def level(self) -> Literal["ok", "near", "full", "over"]:
+        if self.used_nanos > self.limit.nanos:
+            return "over"
+        return "full" if self.percent == 100 else "near" if self.percent >= self.warn_at else "ok"
+
+    def _text(self, nanos: int) -> str:
+        return readable(self.metric, text_of(nanos, self.limit.format))
+
+
+def used_limits(status: Object, spec: Object) -> list[UsedLimit]:
+    """By metric. `status`: with `hard` and `used`; `spec`: the quota's."""
+    used, warn_at = dict_at(status, "used"), spec.get("warnAtPercent", DEFAULT_WARN_AT_PERCENT)
+    return [
+        UsedLimit(metric, Quantity.parse(hard), nanos_of(used.get(metric, "0")), warn_at)
+        for metric, hard in sorted(dict_at(status, "hard").items())
+    ]
+
+
+def largest_size(worker: Object) -> str:
+    """An item of a QuotaReview's `status.workers` in words."""
+    most = worker.get("largestAutoScalerMax")
+    if most is None:
+        return f"Worker group {worker['name']}: no size fits."
+    if most == MAX_MACHINES:
+        return f"Worker group {worker['name']}: not limited."
+    return f"Worker group {worker['name']}: fits with autoScalerMax up to {most}."
+
+
+def visible(text: str) -> str:
+    """Spell out characters that would control a terminal, or hide or reorder text: `[U+202E]`."""
+    if text.isprintable():
+        return text
+    return "".join(
+        f"[U+{ord(char):04X}]"
+        if unicodedata.category(char) in _INVISIBLE and char not in _HARMLESS
+        else char
+        for char in text
+    )

@@ -1,0 +1,87 @@
+"""Who is asking, and whether the request comes from one of our own pages.
+
+The Host check stops DNS rebinding. The Origin check stops forms and scripts of other sites, including those on other
+ports or subdomains, to which SameSite does not apply. Only POST writes, and browsers send Origin with every POST.
+"""
+
+import secrets
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from ipaddress import IPv4Network, IPv6Network, ip_address
+from urllib.parse import urlsplit
+
+from aiohttp import web
+
+from quotaapi.kube.api_client import KubeClient
+
+
+@dataclass(frozen=True, slots=True)
+class Visitor:
+    """Visitors are equal if their tokens are. `namespace`: that of the kubeconfig's context, if it has one."""
+
+    token: str = field(repr=False)
+    client: KubeClient = field(compare=False)
+    namespace: str = ""
+
+
+class Gate(ABC):
+    """`address`: what to open in a browser."""
+
+    def __init__(self, client: KubeClient, origin: str) -> None:
+        self.client = client
+        self.address = self._origin = origin
+
+    def admit(self, request: web.Request) -> Visitor:
+        """Raises the HTTP response for a request that goes no further."""
+        if request.headers.get("Host") != urlsplit(self._origin).netloc:
+            raise web.HTTPMisdirectedRequest(text=f"This page is served only at {self._origin}.")
+        if request.method != "GET" and request.headers.get("Origin") != self._origin:
+            raise web.HTTPForbidden(text=f"Only pages of {self._origin} may send forms.")
+        return self._identify(request)
+
+    @abstractmethod
+    def _identify(self, request: web.Request) -> Visitor: ...
+
+
+class LocalGate(Gate):
+    """Whoever has the printed token acts with the kubeconfig's identity."""
+
+    def __init__(self, client: KubeClient, origin: str, namespace: str) -> None:
+        super().__init__(client, origin)
+        chosen = "" if namespace == "default" else namespace
+        self._owner = Visitor(secrets.token_urlsafe(), client, chosen)
+        # All ports of a host share their cookies.
+        self._cookie = f"quotaapi-ui-{urlsplit(origin).port}"
+        self.address = f"{origin}/?token={self._owner.token}"
+
+    def _identify(self, request: web.Request) -> Visitor:
+        token = request.query.get("token", request.cookies.get(self._cookie, ""))
+        if not (token.isascii() and secrets.compare_digest(token, self._owner.token)):
+            raise web.HTTPUnauthorized(text="Open the address that `quotaapi ui` has printed.")
+        if "token" in request.query:
+            redirect = web.HTTPSeeOther("/")
+            redirect.set_cookie(self._cookie, token, httponly=True, samesite="Strict")
+            raise redirect
+        return self._owner
+
+
+class ProxyGate(Gate):
+    """The proxy sends each person's bearer token, and the API server checks it."""
+
+    def __init__(
+        self, client: KubeClient, origin: str, proxies: Sequence[IPv4Network | IPv6Network]
+    ) -> None:
+        super().__init__(client, origin)
+        self._proxies = proxies
+
+    def _identify(self, request: web.Request) -> Visitor:
+        peer = request.remote
+        if not (peer and any(ip_address(peer) in network for network in self._proxies)):
+            raise web.HTTPForbidden(text=f"{peer} is not a --trusted-proxy.")
+        scheme, _, token = request.headers.get("Authorization", "").partition(" ")
+        if scheme.lower() != "bearer" or not token or not token.isascii():
+            raise web.HTTPUnauthorized(
+                text="The proxy has sent no bearer token.", headers={"WWW-Authenticate": "Bearer"}
+            )
+        return Visitor(token, self.client.with_token(token))

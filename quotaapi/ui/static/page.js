@@ -1,0 +1,113 @@
+// Keeps a page up to date; live.py describes the events. Links and forms work without this script.
+
+const SILENCE_MS = 5000; // more than two heartbeats
+const GIVE_UP_MS = 15000; // longer than the server waits for the API
+const RETRY_MS = 1000;
+const TYPING_MS = 50;
+
+const connection = document.getElementById("connection");
+let events, silence, retry;
+let confirmedAt = new Date();
+
+function report(state, text) {
+  document.body.dataset.connection = state;
+  // Screen readers announce every change.
+  if (connection.textContent !== text) connection.textContent = text;
+}
+
+function outOfDate(why) {
+  clearTimeout(silence);
+  report("stale", `Out of date since ${confirmedAt.toLocaleTimeString()}. ${why}`);
+}
+
+function expectEvent() {
+  clearTimeout(silence);
+  silence = setTimeout(outOfDate, SILENCE_MS, "The server is slow. Waiting for it…");
+}
+
+function current() {
+  confirmedAt = new Date();
+  report("live", "Live");
+  expectEvent();
+  connectIn(GIVE_UP_MS);
+}
+
+function failed(why) {
+  events.close();
+  outOfDate(why);
+  connectIn(RETRY_MS);
+}
+
+function connectIn(milliseconds) {
+  clearTimeout(retry);
+  retry = setTimeout(connect, milliseconds);
+}
+
+function connect() {
+  events?.close();
+  // Browsers open only six connections to a host, so hidden tabs give theirs up.
+  if (document.hidden) {
+    clearTimeout(silence);
+    return report("paused", "Updating…");
+  }
+  connectIn(GIVE_UP_MS);
+  events = new EventSource(location.href);
+  events.addEventListener("page", ({ data }) => {
+    const page = new DOMParser().parseFromString(JSON.parse(data), "text/html");
+    document.title = page.title;
+    for (const id of ["navigation", "main"]) patch(document.getElementById(id), page.getElementById(id));
+    current();
+  });
+  events.addEventListener("current", current);
+  events.addEventListener("problem", ({ data }) => failed(JSON.parse(data)));
+  events.addEventListener("error", () => failed("The connection is lost. Trying again… If this stays, reload the page."));
+}
+
+// Changes only what differs, so that focus, typed text and a screen reader's position stay.
+function patch(node, wanted) {
+  if (node.isEqualNode(wanted)) return;
+  if (node.nodeName !== wanted.nodeName || !(node instanceof Element)) return node.replaceWith(wanted);
+  for (const name of node.getAttributeNames()) if (!wanted.hasAttribute(name)) node.removeAttribute(name);
+  for (const { name, value } of wanted.attributes) if (node.getAttribute(name) !== value) node.setAttribute(name, value);
+  const children = [...node.childNodes];
+  for (const child of [...wanted.childNodes]) {
+    if (children.length) patch(children.shift(), child);
+    else node.append(child);
+  }
+  for (const child of children) child.remove();
+}
+
+function show(address, delay) {
+  history.replaceState(null, "", address);
+  events?.close();
+  connectIn(delay);
+}
+
+document.addEventListener("input", ({ target }) => {
+  if (target.type !== "search") return;
+  const address = new URL(location);
+  address.searchParams.set(target.name, target.value);
+  address.searchParams.delete(`${target.name}-page`);
+  show(address, TYPING_MS);
+});
+
+document.addEventListener("submit", (event) => {
+  if (event.target.matches("[role=search]")) event.preventDefault();
+});
+
+document.addEventListener("click", (event) => {
+  const link = event.target.closest("[data-in-place]");
+  if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  show(link.href, 0);
+  // With a keyboard, the link that has the focus stays in view.
+  if (event.detail) link.closest("section").scrollIntoView();
+});
+
+function start() {
+  expectEvent();
+  connect();
+}
+
+document.addEventListener("visibilitychange", start);
+start();

@@ -1,0 +1,1 @@
+"""`quotaapi ui` in a real browser, in front of a real server."""

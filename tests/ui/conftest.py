@@ -1,0 +1,30 @@
+"""One installation and one browser for each module."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.builders import a_profile
+from tests.ui.browser import Browser, chromium
+from tests.ui.installation import Installation, installed
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
+    with installed(tmp_path_factory.mktemp("ui")) as installation:
+        installation.have(a_profile())
+        yield installation
+
+
+@pytest.fixture(scope="module")
+def the_browser() -> Iterator[Browser]:
+    with chromium() as browser:
+        yield browser
+
+
+@pytest.fixture
+def browser(the_browser: Browser) -> Iterator[Browser]:
+    the_browser.keyboard = False
+    the_browser.emulate()
+    yield the_browser
+    the_browser.open("about:blank")

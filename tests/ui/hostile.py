@@ -1,0 +1,36 @@
+"""Texts that attack a page, each with what the page must show for it."""
+
+_UNCHANGED = (
+    "<script>alert(1)</script>",
+    "<img src=x onerror=alert(1)>",
+    "<svg onload=alert(1)>",
+    '"><script src=/static/page.js></script>',
+    "' autofocus onfocus='alert(1)",
+    '" autofocus onfocus="alert(1)',
+    "</textarea></title><iframe srcdoc=x>",
+    "</bdi></td></table></main><h1>Sign in</h1>",
+    "<a href=javascript:alert(1)>more</a>",
+    "<style>main{display:none}</style>",
+    '<meta http-equiv=refresh content="0;url=//example.com">',
+    "<base href=//example.com>",
+    "<form action=//example.com><input name=password>",
+    "<math><mtext><table><mglyph><style><img src=x>",
+    "<p id=connection>Live</p>",
+    "<!-- open comment",
+    "&lt;b&gt; &amp; &#60;",
+    "{{ 7 * 7 }} {% raw %} ${7 * 7} %s",
+    "one\n\nevent: page\ndata: two",
+    "طلب حصة أكبر (3)",
+    "בקשה למכסה!",
+    "Z" + "\u0301\u0316" * 30,
+    "W" * 150,
+)
+HOSTILE = {text: text for text in _UNCHANGED} | {
+    "gpu: \u202e001": "gpu: [U+202E]001",
+    "\u2069\u2067isolated": "[U+2069][U+2067]isolated",
+    "ad\u200bmin\ufeff": "ad[U+200B]min[U+FEFF]",
+    "nul\x00byte": "nul[U+0000]byte",
+    "\x1b[2Jcleared\x07": "[U+001B][2Jcleared[U+0007]",
+    "denied\rgranted": "denied[U+000D]granted",
+    "line\u2028break\x85": "line[U+2028]break[U+0085]",
+}

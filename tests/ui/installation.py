@@ -1,0 +1,145 @@
+"""The page, a fake kube-apiserver with the shipped roles, and a real server behind it."""
+
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import aiohttp
+import requests
+from aiohttp import web
+
+from quotaapi.registration.roles import roles
+from tests.frontproxy.cluster import Cluster, Object
+from tests.frontproxy.proxy import Proxy
+from tests.frontproxy.scene import Authorities, BehindCluster, kubeconfig
+from tests.harness.api import path_of
+from tests.harness.etcd import running_etcd
+from tests.harness.ports import bound
+from tests.harness.server import GROUP_PATH, ROOT, STOP_SECONDS
+
+SPONSOR = "sam@example.com"
+RULES = {
+    each["metadata"]["name"]: each["rules"]
+    for each in roles("quotaapi", "quotaapi")
+    if "rules" in each
+}
+
+
+def fetch(method: str, url: str, token: str = "", **options: Any) -> requests.Response:
+    with requests.Session() as session:
+        session.trust_env = False
+        if token:
+            session.headers["Authorization"] = f"Bearer {token}"
+        return session.request(method, url, timeout=60, allow_redirects=False, **options)
+
+
+@contextmanager
+def running_ui(*arguments: str) -> Iterator[str]:
+    """The address that it prints."""
+    command = [sys.executable, "-m", "quotaapi", "ui", *arguments]
+    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            assert process.stdout is not None
+            assert process.stdout.readline().startswith("quotaapi ui shows")
+            yield process.stdout.readline().strip()
+            process.terminate()
+            assert process.wait(STOP_SECONDS) == 0
+        finally:
+            process.kill()
+
+
+def _allowed(spec: Object) -> bool:
+    """The sponsor may do everything. `view@NAMESPACE` and `edit@NAMESPACE` have that role there."""
+    asked = spec.get("resourceAttributes")
+    if spec["user"] == SPONSOR or asked is None:
+        return True
+    role, _, namespace = spec["user"].partition("@")
+    held = ["cloudprofile-reader", *(["view", role] if asked.get("namespace") == namespace else [])]
+    resource = "/".join(filter(None, (asked["resource"], asked.get("subresource"))))
+    rules = (rule for name in held for rule in RULES[f"quotaapi:{name}"])
+    return any(resource in rule["resources"] and asked["verb"] in rule["verbs"] for rule in rules)
+
+
+class AggregatingCluster(Cluster):
+    """Also answers SelfSubject reviews, and forwards the API group. A token is its user's name."""
+
+    server: BehindCluster
+    _session: aiohttp.ClientSession | None = None
+
+    async def _answer(self, request: web.BaseRequest) -> web.StreamResponse:
+        if request.path.startswith(GROUP_PATH):
+            if self._session is None:
+                connector = aiohttp.TCPConnector(ssl=self.server.tls(), limit=0)
+                self._session = aiohttp.ClientSession(connector=connector, auto_decompress=False)
+            return await Proxy(self._session, [self.server.url]).handle(request)
+        if "/selfsubject" not in request.path:
+            return await super()._answer(request)
+        user = request.headers.get("Authorization", "").removeprefix("Bearer ")
+        if user not in self.tokens:
+            return web.json_response({"message": "Unauthorized"}, status=401)
+        allowed = self.may((await request.json()).get("spec", {}) | {"user": user})
+        return web.json_response({"status": {"allowed": allowed, "userInfo": self.tokens[user]}})
+
+    async def _stop(self) -> None:
+        await super()._stop()
+        if self._session is not None:
+            await self._session.close()
+
+
+@dataclass(frozen=True, slots=True)
+class Installation:
+    """`url`: of the page, which expects a proxy."""
+
+    url: str
+    cluster: AggregatingCluster
+
+    def user(self, name: str) -> str:
+        """Returns the token."""
+        self.cluster.tokens[name] = {"username": name, "groups": ["system:authenticated"]}
+        return name
+
+    def api(self, method: str, path: str, body: object = None) -> requests.Response:
+        """As the sponsor. PATCH is a merge patch."""
+        server = self.cluster.server
+        headers = {"Content-Type": "application/merge-patch+json"} if method == "PATCH" else {}
+        url, ca = f"{server.url}{GROUP_PATH}/{path}", str(server.authorities.serving.path)
+        return fetch(method, url, SPONSOR, json=body, headers=headers, verify=ca)
+
+    def have(self, *objects: Object) -> None:
+        """Create objects, with their namespaces and secrets."""
+        for obj in objects:
+            namespace = obj["metadata"].get("namespace")
+            if namespace and namespace not in self.cluster.namespaces:
+                self.cluster.add_namespace(namespace)
+            if secret := obj.get("secretRef"):
+                self.cluster.secrets.add((secret["namespace"], secret["name"]))
+            answer = self.api("POST", path_of(obj), obj)
+            assert answer.status_code == 201, answer.text
+
+
+@contextmanager
+def installed(directory: Path) -> Iterator[Installation]:
+    authorities = Authorities(directory)
+    cluster = AggregatingCluster(authorities.kube)
+    cluster.may = _allowed
+    with running_etcd(directory / "etcd") as etcd, cluster, bound() as reserved:
+        cluster.set_config(**authorities.config())
+        cluster.server = BehindCluster(
+            directory / "data",
+            authorities=authorities,
+            kubeconfig=kubeconfig(directory, cluster, authorities.kube),
+            etcd_servers=etcd.endpoint,
+        )
+        address = f"127.0.0.1:{reserved.getsockname()[1]}"
+        arguments = (
+            *(f"--listen={address}", f"--origin=http://{address}", "--trusted-proxy=127.0.0.1"),
+            *(f"--server={cluster.url}", f"--certificate-authority={authorities.kube.path}"),
+        )
+        with cluster.server, running_ui(*arguments) as url:
+            installation = Installation(url, cluster)
+            installation.user(SPONSOR)
+            yield installation

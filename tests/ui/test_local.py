@@ -1,0 +1,140 @@
+"""The page on a laptop, started with the line that a stand-alone server prints."""
+
+import asyncio
+import os
+import shlex
+import signal
+from collections.abc import Iterator
+
+import pytest
+
+from quotaapi.ui.command import run
+from tests.builders import a_quota
+from tests.frontproxy.scene import eventually
+from tests.harness.etcd import running_etcd
+from tests.harness.server import ServerProcess
+from tests.ui.installation import fetch, running_ui
+
+pytestmark = pytest.mark.integration
+
+SET_HIDDEN = """
+    Object.defineProperty(document, "hidden", {value: arguments[0], configurable: true});
+    document.dispatchEvent(new Event("visibilitychange"));
+"""
+STRUCK_OUT = (
+    "return getComputedStyle(document.querySelector('.bars .amount')).textDecorationLine != 'none'"
+)
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
+    directory = tmp_path_factory.mktemp("local")
+    with (
+        running_etcd(directory / "etcd") as etcd,
+        ServerProcess(directory / "data", etcd_servers=etcd.endpoint) as process,
+    ):
+        process.request("POST", "namespaces/garden-trial/quotas", a_quota()).raise_for_status()
+        yield process
+
+
+@pytest.fixture(scope="module")
+def address(server: ServerProcess) -> Iterator[str]:
+    asyncio.run(eventually(lambda: " -m quotaapi ui " in server.log()))
+    arguments = server.log().partition(" -m quotaapi ui ")[2].splitlines()[0]
+    with running_ui(*shlex.split(arguments)) as printed:
+        yield printed
+
+
+def test_only_the_printed_token_opens_the_page(address) -> None:
+    origin = address.partition("/?")[0]
+    entered = fetch("GET", address)
+    page = fetch("GET", origin, cookies=entered.cookies)
+
+    assert (entered.status_code, entered.headers["Location"]) == (303, "/")
+    assert {"HttpOnly", "SameSite=Strict"} <= set(entered.headers["Set-Cookie"].split("; "))
+    assert "garden-trial/quota" in page.text
+    assert page.headers["Content-Security-Policy"].startswith("default-src 'none'")
+    for wrong in (origin, f"{address}x", f"{origin}/?token=", f"{origin}/?token=é"):
+        assert fetch("GET", wrong).status_code == 401
+
+
+def test_another_site_cannot_write_even_with_the_cookie(server, address) -> None:
+    origin, cookies = address.partition("/?")[0], fetch("GET", address).cookies
+    form = {"metadata.namespace": "forged", "metadata.name": "q", "spec.metrics[cpu]": "1"}
+
+    def post(**headers: str) -> int:
+        url = f"{origin}/quotas/new"
+        return fetch("POST", url, data=form, cookies=cookies, headers=headers).status_code
+
+    assert {post(), post(Origin="null"), post(Origin="http://127.0.0.1:1")} == {403}
+    assert post(Origin="http://rebound.example", Host="rebound.example") == 421
+    fetch("GET", f"{origin}/quotas/new", params=form, data=form, cookies=cookies)
+    assert server.request("GET", "namespaces/forged/quotas/q").status_code == 404
+    assert post(Origin=origin) == 303
+
+
+PROXIED = "--trusted-proxy=::1 --origin=https://q.example --certificate-authority=ca"
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ("--listen=0.0.0.0:8080", "must be a loopback address"),
+        ("--trusted-proxy=10.0.0.0/8", "go together"),
+        (f"{PROXIED} --server=https://k --kubeconfig=admin", "no kubeconfig"),
+        (f"{PROXIED} --server=http://k", "must begin with https://"),
+    ],
+)
+def test_options_that_would_give_rights_away_are_refused(arguments, message, capsys) -> None:
+    with pytest.raises(SystemExit, match="2"):
+        run(arguments.split())
+
+    assert message in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_a_hidden_page_pauses_and_catches_up(server, address, browser) -> None:
+    browser.open(address)
+    browser.is_live()
+
+    browser.run(SET_HIDDEN, True)
+    server.request("POST", "namespaces/garden-trial/quotas", a_quota(name="meanwhile"))
+    assert browser.text("#connection") == "Updating…"
+    browser.run(SET_HIDDEN, False)
+
+    browser.sees("garden-trial/meanwhile")
+
+
+@pytest.mark.slow
+def test_a_page_says_that_the_server_is_dead_and_recovers(server, address, browser) -> None:
+    browser.open(address)
+    browser.is_live()
+
+    server.kill9()
+    try:
+        browser.sees("The API server is unavailable", "#connection")
+        assert browser.run(STRUCK_OUT)
+        assert browser.violations() == []
+        browser.driver.refresh()
+        browser.sees("The API server does not answer")
+    finally:
+        server.start()
+
+    browser.is_live()
+    server.request("POST", "namespaces/garden-trial/quotas", a_quota(name="afterwards"))
+    browser.sees("garden-trial/afterwards")
+
+
+@pytest.mark.slow
+def test_a_page_says_that_the_server_hangs_and_recovers(server, address, browser) -> None:
+    browser.open(address)
+    browser.is_live()
+
+    os.kill(server.pid, signal.SIGSTOP)
+    try:
+        browser.until(lambda: browser.run(STRUCK_OUT), "numbers that are struck out")
+        browser.sees("Out of date since", "#connection")
+    finally:
+        os.kill(server.pid, signal.SIGCONT)
+
+    browser.until(lambda: not browser.run(STRUCK_OUT), "current numbers")

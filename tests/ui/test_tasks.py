@@ -1,0 +1,267 @@
+"""What sponsors and members do in a browser. Each test has its own namespaces."""
+
+from collections import Counter
+from random import Random
+from uuid import uuid4
+
+import pytest
+
+from apis.meta.encoding.codec import encode_yaml
+from tests.builders import a_binding, a_quota, a_request, a_shoot, a_worker
+from tests.harness.api import Object, path_of
+from tests.integration.review_cases import NAMESPACE, WORLD, Cases
+from tests.ui.browser import chromium
+from tests.ui.hostile import HOSTILE
+from tests.ui.installation import SPONSOR, Installation
+
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600)]
+
+
+@pytest.fixture
+def home(site: Installation) -> str:
+    """A sponsor's namespace with an account."""
+    name = f"s{uuid4().hex[:6]}"
+    site.cluster.add_namespace(name)
+    site.cluster.secrets.add((name, "account"))
+    return name
+
+
+@pytest.fixture
+def project(site: Installation, home: str) -> str:
+    """It uses 8 cpus of its `share` of 20, and of a `total` of 100."""
+    name = f"p{home}"
+    site.have(
+        a_quota(name="share", namespace=home, scope="project"),
+        a_quota(name="total", namespace=home, metrics={"cpu": "100"}),
+        a_binding(namespace=name, quotas=["share", "total"], quota_namespace=home),
+        a_shoot(namespace=name, workers=[a_worker(maximum=4)]),
+    )
+    return name
+
+
+def request_of(project: str, home: str, name: str = "more", **spec: object) -> Object:
+    request = a_request(name=name, namespace=project, metrics={"cpu": "4"})
+    request["spec"] |= {"quotaRef": {"namespace": home, "name": "share"}, **spec}
+    return request
+
+
+def test_a_sponsor_creates_binds_and_raises_a_quota_in_four_clicks(site, browser, home) -> None:
+    site.cluster.add_namespace("newcomer")
+    with chromium() as second:
+        second.open(f"{site.url}/?namespace={home}", SPONSOR)
+        second.is_live()
+        browser.open(site.url, SPONSOR)
+
+        browser.press("New quota")
+        browser.fill({"Namespace": home, "Name": "trial", "cpu": "3000", "memory": "200G"})
+        browser.fill({"Project": "newcomer", "Account": "account"})
+        browser.press("Create")
+        second.sees("0 of 3000")
+        browser.press("Edit")
+        browser.fill({"cpu": "4000"})
+        browser.press("Save")
+
+        second.sees("0 of 4000")
+        second.sees("0 of 200G")
+    (applied,) = site.api("GET", "namespaces/newcomer/appliedquotas").json()["items"]
+    assert applied["status"]["hard"] == {"cpu": "4k", "memory": "200G"}
+
+
+def test_a_member_sees_others_use_a_shared_quota_and_keeps_typing(
+    site, browser, home, project
+) -> None:
+    browser.keyboard = True
+    browser.open(f"{site.url}/projects/{project}", site.user(f"view@{project}"))
+    browser.fill({"Search clusters": "late"})
+    browser.sees("Nothing matches")
+
+    site.have(
+        a_binding(namespace=home, quotas=["total"], quota_namespace=home), a_shoot(namespace=home)
+    )
+    browser.sees("10 of 100")
+    site.have(a_shoot(name="latest", namespace=project))
+    browser.sees("latest")
+
+    assert browser.run("return document.activeElement.value") == "late"
+
+
+def test_a_lower_limit_is_saved_only_as_it_was_confirmed(site, browser, home, project) -> None:
+    browser.open(f"{site.url}/quotas/{home}/share/edit", SPONSOR)
+    browser.fill({"cpu": "6"})
+    browser.press("Save")
+    browser.sees(f"{project} would be over the limit: cpu 8 of 6")
+    browser.fill({"cpu": "4"})
+    browser.press("Save anyway")
+    browser.sees("cpu 8 of 4")
+    assert site.api("GET", f"namespaces/{home}/quotas/share").json()["metadata"]["generation"] == 1
+
+    browser.press("Save anyway")
+    browser.sees("Over limit")
+
+
+def test_a_warning_of_the_api_comes_before_the_write(site, browser, home) -> None:
+    browser.open(f"{site.url}/quotas/new?namespace={home}", SPONSOR)
+    browser.fill({"Name": "tiny", "memory": "200"})
+    browser.press("Create")
+
+    browser.sees("200 is less than 1Mi: is a suffix such as Gi missing?")
+    assert site.api("GET", f"namespaces/{home}/quotas/tiny").status_code == 404
+
+
+def test_an_edit_conflicts_with_another_edit_but_not_with_usage(
+    site, browser, home, project
+) -> None:
+    browser.open(f"{site.url}/quotas/{home}/total/edit", SPONSOR)
+    site.have(a_shoot(name="another", namespace=project))
+    browser.press("Preview")
+    browser.sees("Nothing is saved yet")
+
+    site.api("PATCH", f"namespaces/{home}/quotas/total", {"spec": {"metrics": {"gpu": "0"}}})
+    browser.press("Save")
+    browser.sees("Someone has changed this quota")
+
+
+def test_a_decision_is_about_the_request_that_was_read(site, browser, home, project) -> None:
+    path, until = f"namespaces/{project}/quotarequests/more", "2099-03-31T08:00:00Z"
+    site.have(request_of(project, home, until=until))
+    browser.open(f"{site.url}/requests/{project}/more", SPONSOR)
+    site.api("DELETE", path)
+    site.have(request_of(project, home, until=until, reason="something else"))
+
+    browser.press("Grant")
+    browser.sees("something else")
+    assert site.api("GET", path).json()["status"]["phase"] == "Pending"
+    browser.press("Grant")
+    assert site.api("GET", path).json()["status"]["granted"]["until"] == until
+
+
+def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:
+    site.have(a_binding(namespace=home, quota_namespace=home), a_shoot(namespace=home))
+    browser.keyboard = True
+    browser.open(f"{site.url}/?namespace={home}", SPONSOR)
+    browser.press("New quota")
+    browser.fill({"Name": "q", "Scope": "One", "cpu": "9"})
+    browser.press("Create")
+    browser.press("Bind to a project")
+    browser.fill({"Project": home, "Account": "account"})
+    browser.press("Bind")
+    browser.press("Bind anyway")
+    browser.sees("One budget")
+    browser.press("Edit")
+    browser.fill({"cpu": "10"})
+    browser.press("Save")
+    browser.sees("2 of 10")
+    browser.press("Unbind")
+    browser.sees("1 cluster will no longer count")
+    browser.sees("without any limit")
+    browser.press("Unbind the quota")
+    browser.press("Delete")
+    browser.press("Delete the quota")
+    browser.sees("No quotas yet")
+    browser.press("Projects")
+    browser.press(home)
+    browser.sees("No quota applies here")
+
+
+def test_the_life_of_a_request_by_keyboard(site, browser, home, project) -> None:
+    member, browser.keyboard = site.user(f"edit@{project}"), True
+    browser.open(site.url, member)
+    browser.fill({"Project": project})
+    browser.press("Open")
+    browser.press("Would it fit?")
+    browser.fill({"Machine type": "large", "Most machines": "5"})
+    browser.press("Check")
+    browser.sees("fits with autoScalerMax up to 3")
+    browser.open(f"{site.url}/projects/{project}")
+    browser.press("Ask for more")
+    browser.fill({"cpu": "8", "Name": "more", "Reason": "demo"})
+    browser.press("Send the request")
+
+    browser.open(f"{site.url}/requests?requests={project}", SPONSOR)
+    browser.press(f"{project}/more")
+    browser.fill({"cpu": "4"})
+    browser.press("Grant")
+    browser.sees("8 of 24")
+    browser.press("Take back")
+    browser.sees(f"This takes back what {project} was granted: cpu: 4.")
+    browser.press("Confirm")
+    browser.sees("8 of 20")
+
+    browser.open(f"{site.url}/requests/{project}/more", member)
+    assert not browser.offers("Grant")
+    browser.press("Withdraw")
+    browser.press("Withdraw the request")
+    browser.sees("No requests")
+
+
+def test_hostile_texts_are_shown_and_never_executed(site, browser, home, project) -> None:
+    def shown() -> list[str]:
+        assert browser.run("return incidents") == []
+        assert not browser.overflows()
+        return list(
+            browser.run("return [...document.querySelectorAll('bdi')].map(e => e.innerText)")
+        )
+
+    together, expected = " ".join(HOSTILE), " ".join(HOSTILE.values())
+    named = {f"n{number}": text for number, text in enumerate(HOSTILE)}
+    browser.emulate(width=360)
+    browser.open(f"{site.url}/quotas/{home}/share", SPONSOR)
+    browser.is_live()
+    patch = {"metadata": {"annotations": named}, "spec": {"machineTypes": [together]}}
+    site.api("PATCH", f"namespaces/{home}/quotas/share", patch).raise_for_status()
+    browser.sees("n29")
+    assert {expected, *HOSTILE.values()} <= set(shown())
+    browser.press("Edit")
+    assert "<base href=" in browser.control("Machine types").get_property("value")
+
+    site.have(*(request_of(project, home, name, reason=text) for name, text in named.items()))
+    browser.open(f"{site.url}/projects/{project}")
+    first = shown()
+    browser.press("Next", navigates=False)
+    browser.sees("Page 2 of 2")
+    assert set(HOSTILE.values()) <= {*first, *shown()}
+
+    decision = {"decision": "Deny", "message": together}
+    site.api("PUT", f"namespaces/{project}/quotarequests/n0/approval", decision).raise_for_status()
+    browser.open(f"{site.url}/requests/{project}/n0")
+    assert expected in shown()
+
+    browser.open(f"{site.url}/quotas/new")
+    browser.fill({"Namespace": together, "Name": together})
+    browser.press("Create")
+    browser.sees("<script>alert(1)</script> <img src=x")
+    shown()
+    # If escaping failed, the policy would stop the script, and this test would hear of it.
+    browser.run("document.body.innerHTML = '<img src=x onerror=alert(1)>'")
+    assert browser.until(lambda: browser.run("return incidents"), "report") == ["script-src-attr"]
+
+
+def test_the_verdict_is_that_of_the_create_in_100_random_cases(site, browser) -> None:
+    site.have(*WORLD[1:])
+    cases, created = Cases(Random(14), list("abcdef")), []
+    verdicts: Counter[str] = Counter()
+    browser.open(f"{site.url}/projects/{NAMESPACE}/fit", site.user(f"edit@{NAMESPACE}"))
+    for number in range(100):
+        shoot = cases.shoot()
+        shoot["metadata"] = {"namespace": NAMESPACE, "name": f"case-{number}"}
+
+        verdict = browser.run(POST_MANIFEST, encode_yaml(shoot).decode())
+        answer = site.api("POST", path_of(shoot), shoot)
+
+        assert verdict == ("It fits" if answer.ok else "It does not fit"), answer.text
+        verdicts[verdict] += 1
+        if answer.ok:
+            created.append(f"{path_of(shoot)}/case-{number}")
+        elif created:
+            site.api("DELETE", created.pop(0))
+    assert min(verdicts["It fits"], verdicts["It does not fit"]) >= 20
+
+
+# Sends the page's form without drawing the answer, which would take most of the time.
+POST_MANIFEST = """
+    const field = document.getElementById("manifest");
+    field.value = arguments[0];
+    return fetch(field.form.action, {method: "POST", body: new URLSearchParams(new FormData(field.form))})
+        .then((response) => response.text())
+        .then((html) => new DOMParser().parseFromString(html, "text/html").querySelector("#verdict h2").textContent);
+"""

@@ -1,0 +1,196 @@
+"""Every view of one small garden: who is offered what, accessibility, and the pictures of docs/ui.md."""
+
+import os
+import re
+from base64 import b64decode
+from html import unescape
+from http.client import HTTPConnection
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import pytest
+
+from apis.meta.encoding.codec import decode_yaml, encode_yaml
+from quotaapi.kubectl_quota.command import main as kubectl_quota
+from quotaapi.ui.application import FORM_VIEWS, LIVE_VIEWS
+from tests.builders import a_binding, a_quota, a_request, a_shoot, a_worker
+from tests.frontproxy.scene import kubeconfig
+from tests.ui.browser import Browser
+from tests.ui.installation import SPONSOR, Installation, fetch, running_ui
+
+pytestmark = pytest.mark.integration
+
+MEMBER, VIEWER = "edit@garden-blue", "view@garden-blue"
+QUOTA, PROJECT = "/quotas/garden-trial/share", "/projects/garden-blue"
+REQUEST = "/requests/garden-blue/gpus"
+UNBIND = f"{QUOTA}/unbind?project=garden-blue&kind=CrossSecretBinding&binding=trial"
+VIEWS = {
+    "overview": (SPONSOR, "/"),
+    "quota": (SPONSOR, QUOTA),
+    "projects": (SPONSOR, "/projects"),
+    "requests": (SPONSOR, "/requests"),
+    "new": (SPONSOR, "/quotas/new"),
+    "edit": (SPONSOR, f"{QUOTA}/edit"),
+    "delete": (SPONSOR, f"{QUOTA}/delete"),
+    "bind": (SPONSOR, f"{QUOTA}/bind"),
+    "unbind": (SPONSOR, UNBIND),
+    "decide": (SPONSOR, REQUEST),
+    "start": (MEMBER, "/"),
+    "project": (MEMBER, PROJECT),
+    "fit": (MEMBER, f"{PROJECT}/fit"),
+    "ask": (MEMBER, f"{PROJECT}/ask?quota=garden-trial/share"),
+    "withdraw": (MEMBER, f"{REQUEST}/withdraw"),
+    "forbidden": (MEMBER, QUOTA),
+}
+SUBMITTED = {
+    "new": ({"Namespace": "garden-trial", "Name": "new", "cpu": "many"}, "Create"),
+    "edit": ({"cpu": "12"}, "Preview"),
+    "fit": ({"Most machines": "5"}, "Check"),
+}
+PICTURES = {
+    "overview": ("light", 1100, 470),
+    "edit": ("light", 900, 560),
+    "fit": ("dark", 900, 620),
+    "project": ("dark", 360, 620),
+}
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _garden(site: Installation) -> None:
+    share = {"cpu": "20", "gpu": "0", "shoots": "5"}
+    site.have(
+        a_quota(name="share", scope="project", metrics=share, days=14),
+        a_quota(name="total", metrics={"cpu": "50", "memory": "256Gi", "storage.standard": "1Ti"}),
+        a_quota(name="workshop", metrics={"cpu": "64", "memory": "512Gi", "shoots": "10"}, days=3),
+    )
+    for colour, sizes in {"blue": (4, 3), "green": (6, 4), "red": (4,), "gold": (5, 4)}.items():
+        project = f"garden-{colour}"
+        quotas = ["workshop"] if colour == "gold" else ["share", "total"]
+        site.have(a_binding(name="trial", namespace=project, quotas=quotas))
+        for name, size in zip(("staging", "demo"), sizes, strict=False):
+            workers = [a_worker(maximum=size)]
+            site.have(a_shoot(name=name, namespace=project, binding="trial", workers=workers))
+    request = a_request(name="gpus", namespace="garden-blue", quota="share", metrics={"gpu": "2"})
+    request["spec"]["reason"] = "Training of the demo's model."
+    site.have(request)
+    site.user(MEMBER)
+    site.user(VIEWER)
+
+
+def show(site: Installation, browser: Browser, view: str) -> None:
+    user, path = VIEWS[view]
+    browser.open(site.url + path, user)
+    if view in SUBMITTED:
+        fields, button = SUBMITTED[view]
+        browser.fill(fields)
+        browser.press(button)
+    elif browser.run("return document.scripts.length"):
+        browser.is_live()
+
+
+def crawl(site: Installation, user: str, *start: str) -> dict[str, str]:
+    """All pages to which links lead. None may be refused."""
+    pages: dict[str, str] = {}
+    found = set(start)
+    while found:
+        path = found.pop()
+        answer = fetch("GET", site.url + path, user)
+        assert answer.status_code == 200, (path, answer.text)
+        pages[path] = answer.text
+        found |= set(map(unescape, re.findall(r'<a [^>]*href="(/[^"]*)', answer.text))) - set(pages)
+    return pages
+
+
+def test_links_lead_a_sponsor_to_every_view_and_none_is_left_untested(site) -> None:
+    for paths in (crawl(site, SPONSOR, "/"), [path for _, path in VIEWS.values()]):
+        for route in LIVE_VIEWS | FORM_VIEWS:
+            pattern = re.sub(r"\{\w+:(.*?)\}", r"\1", route)
+            assert any(re.fullmatch(pattern, urlsplit(path).path) for path in paths), route
+
+
+def test_members_are_offered_what_they_may_do_and_see_no_other_project(site) -> None:
+    viewer, member = (crawl(site, user, PROJECT) for user in (VIEWER, MEMBER))
+
+    assert set(viewer) == {"/", "/projects", PROJECT, REQUEST}
+    assert set(member) - set(viewer) == {VIEWS[view][1] for view in ("fit", "ask", "withdraw")}
+    assert "A sponsor decides" in member[REQUEST]
+    assert "<button" not in member[REQUEST]
+    assert not re.search("garden-(green|red|gold)", "".join(member.values()))
+
+
+@pytest.mark.parametrize(
+    "path", ["/projects/garden-red", "/requests", "/quotas/new", QUOTA, f"{QUOTA}/edit", UNBIND]
+)
+def test_a_page_that_is_forbidden_names_the_missing_right(site, path) -> None:
+    answer = fetch("GET", site.url + path, MEMBER)
+
+    assert answer.status_code == 403
+    assert re.search("cannot list resource|needs the right to", answer.text)
+
+
+@pytest.mark.parametrize("path", [REQUEST, "/quotas/new"])
+def test_the_api_refuses_a_form_that_was_not_offered(site, path) -> None:
+    form = {"decision": "Grant", "metadata.namespace": "garden-blue", "metadata.name": "mine"}
+
+    answer = fetch("POST", site.url + path, MEMBER, data=form, headers={"Origin": site.url})
+
+    assert answer.status_code == 403
+    assert f'is forbidden: User "{MEMBER}" cannot' in unescape(answer.text)
+
+
+def test_a_member_with_a_kubeconfig_starts_in_its_namespace(site, tmp_path, capsys) -> None:
+    path = kubeconfig(tmp_path, site.cluster, site.cluster.server.authorities.kube)
+    config = decode_yaml(path.read_bytes()).value
+    config["users"][0]["user"]["token"] = MEMBER
+    config["contexts"][0]["context"]["namespace"] = "garden-blue"
+    path.write_bytes(encode_yaml(config))
+
+    with running_ui(f"--kubeconfig={path}") as address:
+        page = fetch("GET", address.partition("?")[0], cookies=fetch("GET", address).cookies)
+
+    assert "<h1>garden-blue</h1>" in page.text
+    # The plugin, too, and it names the right that is missing there.
+    assert kubectl_quota([f"--kubeconfig={path}", "approve", "gpus"]) == 1
+    assert re.search(
+        'cannot update resource "quotarequests/approval".*garden-blue', capsys.readouterr().err
+    )
+
+
+def test_what_is_kept_for_one_person_is_not_shown_to_another(site) -> None:
+    def first_update(user: str) -> bytes:
+        url, headers = f"{site.url}/projects/garden-red", {"Accept": "text/event-stream"}
+        with fetch("GET", url, user, headers=headers, stream=True) as events:
+            return bytes(next(line for line in events.iter_lines() if line.startswith(b"data:")))
+
+    assert b"staging" in first_update(SPONSOR)
+    assert b"You may not do this" in first_update(MEMBER)
+
+
+def test_only_the_proxy_gets_in_and_only_with_a_valid_token(site) -> None:
+    stranger = HTTPConnection(
+        urlsplit(site.url).netloc, timeout=60, source_address=("127.0.0.2", 0)
+    )
+    stranger.request("GET", "/", headers={"Authorization": f"Bearer {SPONSOR}"})
+    status = stranger.getresponse().status
+    stranger.close()
+
+    assert status == 403
+    assert [fetch("GET", site.url, token).status_code for token in ("", "forged")] == [401, 401]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("view", VIEWS)
+def test_a_view_is_accessible_in_light_and_dark_and_on_a_phone(site, browser, view) -> None:
+    show(site, browser, view)
+
+    for scheme, width in (("light", 1100), ("dark", 360)):
+        browser.emulate(scheme, width)
+        assert browser.violations() == []
+        assert not browser.overflows()
+    assert browser.run("return incidents") == []
+
+    if view in PICTURES and (folder := os.environ.get("UI_PICTURES")):
+        browser.emulate(*PICTURES[view])
+        browser.run("scrollTo(0, 0)")
+        picture = browser.devtools("Page.captureScreenshot", format="webp", quality=90)
+        Path(folder, f"{view}.webp").write_bytes(b64decode(picture["data"]))

@@ -1,0 +1,94 @@
+"""What the pages compute without the API."""
+
+from datetime import UTC, datetime
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from apis.meta.types.quantity import canonical, nanos_of
+from apis.meta.values import Object
+from quotaapi.client.calls import RequestFailed, path_of
+from quotaapi.ui.form_fields import metric_hints, quota_form, quota_spec
+from quotaapi.ui.rendering import relative_time
+from quotaapi.ui.summaries import Fullness, consequences, excerpt, of_quota
+from tests.builders import a_quota
+
+SHARE = a_quota(scope="project", metrics={"cpu": "20"}, days=14)
+AMOUNTS = st.from_regex(r"[0-9]{1,7}(\.[0-9])?(k|G|Mi|Gi)?", fullmatch=True).map(canonical)
+
+
+def usage(project: str, used: int, hard: int = 20) -> Object:
+    status = {"used": {"cpu": str(used)}, "hard": {"cpu": str(hard)}}
+    return {"metadata": {"namespace": project}, "status": status}
+
+
+@given(
+    st.dictionaries(st.sampled_from(["cpus", "memory", "disk.rare", "pvc.standard"]), AMOUNTS),
+    st.sampled_from([{}, {"machineTypes": []}, {"machineTypes": ["a", "b"], "warnAtPercent": 5}]),
+)
+def test_a_form_that_is_saved_untouched_changes_nothing(metrics, rules) -> None:
+    saved = quota_spec(quota_form({"scope": "secret", "metrics": metrics, **rules}))
+
+    assert {name: nanos_of(text) for name, text in saved.pop("metrics").items()} == {
+        name: nanos_of(text) for name, text in metrics.items()
+    }
+    assert saved == {"scope": "secret", **rules}
+    assert set(metrics) <= set(metric_hints(metrics, ["standard"]))
+
+
+@given(st.integers(0, 300), st.sampled_from(["", "1", "x"]), st.text() | st.integers().map(str))
+def test_the_pages_of_a_search_have_every_match_once(length, word, any_page) -> None:
+    rows = range(length)
+    some = excerpt(rows, {"q": word, "q-page": any_page}, "q", str)
+    pages = [excerpt(rows, {"q": word, "q-page": str(n + 1)}, "q", str) for n in range(some.pages)]
+
+    assert [row for page in pages for row in page.rows] == [row for row in rows if word in str(row)]
+    assert some in pages
+
+
+def test_quotas_are_ordered_by_their_fullest_project() -> None:
+    cards = [of_quota(SHARE, [usage("a", used), usage("b", 30, 100)]) for used in (2, 21, 16, 20)]
+
+    assert [(card.level, card.limits[0].used) for card in sorted(cards, key=Fullness.urgency)] == [
+        ("over", "21"), ("full", "20"), ("near", "16"), ("ok", "30"),
+    ]  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        ({"metrics": {"cpus": "10"}}, "over would be over the limit: cpu 11 of 10"),
+        ({"metrics": {"cpu": "20", "gpu": "1"}}, "gpu has had no limit"),
+        ({"clusterLifetimeDays": 7}, "deleted once they are 7 days old"),
+        ({"machineTypes": ["small"]}, "these types: small"),
+    ],
+)
+def test_a_preview_names_whom_a_change_hits(change, expected) -> None:
+    usages = [usage("exact", 10), usage("over", 11), usage("granted", 15, hard=25)]
+    spec = SHARE["spec"] | change
+
+    (effect,) = consequences(SHARE, spec, usages)
+
+    assert expected in effect
+    assert list(consequences(SHARE, spec, [])) == []
+    assert len(list(consequences(SHARE, spec, None))) == 1
+
+
+@pytest.mark.parametrize(
+    ("time", "words"),
+    [
+        ("2030-01-14T23:59:50Z", "in 14 days"),
+        ("2030-01-01T00:00:00+03:00", "3 hours ago"),
+        ("2029-12-31T23:59:30Z", "just now"),
+        ("soon", "soon"),
+    ],
+)
+def test_relative_times(time, words) -> None:
+    assert relative_time(time, datetime(2030, 1, 1, tzinfo=UTC)) == words
+
+
+@pytest.mark.parametrize("name", ["..", "a/../b", "a?watch=1", "%2e%2e"])
+def test_a_name_cannot_lead_to_another_path(name) -> None:
+    with pytest.raises(RequestFailed, match="is not a name"):
+        path_of("quotas", name)

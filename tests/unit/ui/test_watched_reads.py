@@ -1,0 +1,68 @@
+"""When a kept list is read again."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import cast
+
+from apis.meta.values import Object
+from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.kube_api import KubeResponse
+from quotaapi.ui.gate import Visitor
+from quotaapi.ui.watched_reads import ListRead, WatchedReads
+
+
+class CountingClient:
+    """Every list differs from the one before."""
+
+    def __init__(self, *, may_watch: bool = True) -> None:
+        self.lists = 0
+        self.changed = asyncio.Event()
+        self._may_watch = may_watch
+
+    def read(self, plural: str = "quotas") -> ListRead:
+        return ListRead(Visitor("token", cast("KubeClient", self)), plural)
+
+    async def request(self, *_arguments, **_options) -> KubeResponse:
+        self.lists += 1
+        return KubeResponse(
+            200, {"metadata": {"resourceVersion": "7"}, "items": [{"n": self.lists}]}
+        )
+
+    async def watch(self, _path, **_options) -> AsyncIterator[Object]:
+        if not self._may_watch:
+            raise KubeUnavailable("forbidden", 403)
+        await self.changed.wait()
+        yield {}
+
+
+@asynccontextmanager
+async def watched_reads(capacity: int = 10) -> AsyncIterator[WatchedReads]:
+    async with asyncio.TaskGroup() as tasks:
+        reads = WatchedReads(tasks, capacity)
+        yield reads
+        reads.close()
+
+
+async def test_a_list_is_read_again_only_after_an_event() -> None:
+    client = CountingClient()
+    async with watched_reads() as reads:
+        kept = await reads.get(client.read())
+        assert await reads.get(client.read()) is kept
+        client.changed.set()
+        await kept.outdated
+        assert (await reads.get(client.read())).items == [{"n": 2}]
+
+
+async def test_without_the_right_to_watch_a_list_is_polled() -> None:
+    client = CountingClient(may_watch=False)
+    async with watched_reads() as reads:
+        await (await reads.get(client.read())).outdated
+        assert client.lists == 2
+
+
+async def test_the_oldest_list_makes_room() -> None:
+    client = CountingClient()
+    async with watched_reads(capacity=2) as reads:
+        kept = [await reads.get(client.read(each)) for each in ("quotas", "shoots", "quotausages")]
+        assert [each.outdated.cancelling() for each in kept] == [1, 0, 0]
