@@ -3,8 +3,8 @@
     decode            the object with the server's metadata and defaults; types
     store.mutate      mutating admission
     after_admission   defaults, validation, managedFields
-    store.validate    validating admission, if the name is free
-    _store            under the claim: the name is still free; quota admission
+    store.validate    validating admission
+    _store            under the claim: the name is free; quota admission
 
 `decode` and `after_admission` are pure and run in a thread for a large object.
 """
@@ -131,8 +131,12 @@ async def create_object(store: StoreOptions, new: NewObject) -> Written:
     with WarningsOnFailure(new.attributes.warnings):
         attributes = await complete(store, new)
         key = store.key(attributes.namespace, attributes.name)
-        await _check_name(store, key)
-        await store.validate(attributes)
+        try:
+            await store.validate(attributes)
+        except StatusError:
+            # A client that repeats a create has to learn that its object exists, not that the quota is full.
+            await _check_name(store, key)
+            raise
         return await _store(store, key, attributes)
 
 

@@ -39,7 +39,7 @@ class AdmissionDeviation:
     paths: tuple[str, ...]
 
 
-_TAKEN: Final = "a name that exists is a 409 before validating admission, so that a repeated create is recognised"
+_TAKEN: Final = "a name that exists is a 409 even if validating admission refuses, so that a repeated create is recognised"
 _STALE: Final = "no webhook is called for an update whose resourceVersion is outdated"
 _NAMED: Final = (
     "admission gets the object's real name, so that a rule with resourceNames cannot be bypassed; kube-apiserver "
@@ -48,8 +48,7 @@ _NAMED: Final = (
 _NAMES: Final = tuple(f"/calls/{i}/request/name" for i in range(4))
 
 DEVIATIONS: Final = {
-    "create-existing": AdmissionDeviation(_TAKEN, 409, ("/calls/1",)),
-    "order-denial-of-existing": AdmissionDeviation(_TAKEN, 409, ("/code", "/body", "/calls")),
+    "order-denial-of-existing": AdmissionDeviation(_TAKEN, 409, ("/code", "/body")),
     "update-stale": AdmissionDeviation(_STALE, 409, ("/calls", "/audit")),
     "update-conflict": AdmissionDeviation(_STALE, 409, ("/calls/2",)),
     "deletecollection": AdmissionDeviation(_NAMED, 200, _NAMES),
