@@ -5,7 +5,6 @@ import random
 from admission.measurements import AdmissionDurations
 from admission.policy.activation import AccessChecker
 from admission.policy.plugin import ValidatingAdmissionPolicy
-from apis.garden.v1beta1.register import BY_PLURAL
 from apis.meta.encoding.codec import encode
 from apis.meta.values import Object
 from quotaapi.admission_sources.manifest_folder import ManifestSource
@@ -23,7 +22,6 @@ def policy_plugin(
         source,
         source,
         authorizer or AllowAuthenticated(),
-        [BY_PLURAL["shoots"]],
         AdmissionDurations(),
     )
 

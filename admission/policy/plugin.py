@@ -7,8 +7,6 @@ are evaluated, so that every warning and audit annotation appears; the first den
     an expression has no result       the same, unless the failurePolicy is Ignore
     parameters cannot be found, or
     an audit annotation fails         denied whatever the actions, unless the failurePolicy is Ignore
-
-Most policies of a cluster are for other API groups. They are neither compiled nor looked at for a request.
 """
 
 import asyncio
@@ -32,8 +30,8 @@ from admission.registration.configuration_source import (
     ConfigurationSource,
     Namespaces,
 )
+from admission.registration.match_criteria import is_for_this_group
 from apis.meta import errors
-from apis.meta.resource import Resource
 from apis.meta.values import Object
 
 _TURN_SECONDS = 0.005
@@ -52,20 +50,20 @@ class ValidatingAdmissionPolicy:
         source: ConfigurationSource,
         namespaces: Namespaces,
         authorizer: AccessChecker,
-        served: Sequence[Resource],
         durations: AdmissionDurations,
     ) -> None:
         self._source, self._namespaces, self._authorizer = source, namespaces, authorizer
-        self._served, self._durations = served, durations
+        self._durations = durations
         self._policies: dict[str, _CompiledPolicy] | None = None
         self._bindings: dict[str, list[PolicyBinding]] | None = None
         source.follow(POLICIES, self._set_policies)
         source.follow(POLICY_BINDINGS, self._set_bindings)
 
     def _set_policies(self, objects: Sequence[Object]) -> None:
-        policies = map(AdmissionPolicy, objects)
         self._policies = {
-            each.name: self._compile(each) for each in policies if each.concerns(self._served)
+            obj["metadata"]["name"]: self._compile(AdmissionPolicy(obj))
+            for obj in objects
+            if is_for_this_group(obj["spec"]["matchConstraints"]["resourceRules"])
         }
 
     def _compile(self, policy: AdmissionPolicy) -> _CompiledPolicy:

@@ -1,13 +1,11 @@
 """Policies and their bindings, read from objects that are valid by their schema."""
 
 from collections.abc import Sequence
-from itertools import product
 
 from admission.attributes import Attributes
 from admission.registration.configuration_source import ConfigurationSource, Namespaces, ParamKind
 from admission.registration.match_criteria import MatchCriteria
 from apis.meta.errors import StatusError
-from apis.meta.resource import Resource
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
 
@@ -60,11 +58,6 @@ class AdmissionPolicy(_Matching):
         self.ignores_errors = self.spec.get("failurePolicy") == "Ignore"
         kind = self.spec.get("paramKind")
         self.param_kind = ParamKind(kind["apiVersion"], kind["kind"]) if kind else None
-
-    def concerns(self, resources: Sequence[Resource]) -> bool:
-        """Whether any request for these resources can match."""
-        requests = product(resources, ("", "status"), ("CREATE", "UPDATE", "DELETE"))
-        return any(self.criteria.covers(*request) for request in requests)
 
 
 class PolicyBinding(_Matching):

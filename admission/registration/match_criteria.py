@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from admission.attributes import Attributes
+from apis.group import GROUP
 from apis.meta.resource import Resource
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
@@ -93,15 +94,6 @@ class MatchCriteria:
         rules = _rules(match.get("resourceRules")) or (_EVERY_REQUEST,)
         return cls(rules, *_selectors(match), _rules(match.get("excludeResourceRules")))
 
-    def covers(self, resource: Resource, subresource: str, operation: str) -> bool:
-        """Whether there can be a request of this kind that matches."""
-        return any(
-            rule.covers(resource, subresource, operation) for rule in self.rules
-        ) and not any(
-            rule.covers(resource, subresource, operation) and not rule.names
-            for rule in self.excluded
-        )
-
     def matches(self, attributes: Attributes) -> bool:
         """Everything but the namespace, which has to be looked up: see `matches_namespace`.
 
@@ -123,6 +115,11 @@ class MatchCriteria:
 
     def matches_namespace(self, namespace: Object) -> bool:
         return _has_labels(namespace, self.namespaces)
+
+
+def is_for_this_group(rules: Iterable[Object] | None) -> bool:
+    """Most webhooks and policies of a cluster are not. They are neither compiled nor looked at for a request."""
+    return any(_lists(rule.groups, GROUP) for rule in _rules(rules))
 
 
 def _rules(listed: Iterable[Object] | None) -> tuple[Rule, ...]:

@@ -23,7 +23,6 @@ from admission.plugins.unknown_types import UnknownTypeWarnings
 from admission.policy.conditions import condition_compiler
 from admission.policy.plugin import ValidatingAdmissionPolicy
 from admission.registration.configuration_source import MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS
-from apis.garden.v1beta1.register import BY_PLURAL
 from quotaapi.auth.access_control import AccessControl
 from quotaapi.controllers.refusals import ControllerRefusals
 from quotaapi.newest_records import NewestRecords
@@ -99,9 +98,8 @@ def _configured(
 ) -> Iterator[ValidatingPlugin]:
     """The validating plugins that operators configure. Constructing one starts the watch of its configuration."""
     if config.enables("ValidatingAdmissionPolicy"):
-        kinds = list(BY_PLURAL.values())
         yield ValidatingAdmissionPolicy(
-            sources.configuration, sources.namespaces, access.authorizer, kinds, durations
+            sources.configuration, sources.namespaces, access.authorizer, durations
         )
     if config.enables("ValidatingAdmissionWebhook"):
         yield ValidatingAdmissionWebhook(_webhooks(VALIDATING_WEBHOOKS, access, sources), caller)

@@ -16,8 +16,7 @@ from admission.registration.match_conditions import (
     MatchCondition,
     MatchConditionError,
 )
-from admission.registration.match_criteria import MatchCriteria
-from apis.group import GROUP
+from admission.registration.match_criteria import MatchCriteria, is_for_this_group
 from apis.meta import errors
 from apis.meta.field_errors import go_quote
 from apis.meta.values import Object
@@ -111,7 +110,7 @@ class ConfiguredWebhooks:
         self._webhooks = [
             self._parse(name, index, fields)
             for index, (name, fields) in enumerate(listed)
-            if any({GROUP, "*"} & set(rule["apiGroups"]) for rule in fields.get("rules") or ())
+            if is_for_this_group(fields.get("rules"))
         ]
 
     def _parse(self, configuration: str, index: int, fields: Object) -> Webhook:

@@ -1,12 +1,10 @@
 """Rules and selectors of webhooks and policies, against the definition of each field in the API's reference."""
 
-from itertools import product
-
 from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.attributes import Attributes
-from admission.registration.match_criteria import MatchCriteria
+from admission.registration.match_criteria import MatchCriteria, is_for_this_group
 from apis.garden.v1beta1.register import CLOUD_PROFILE, SHOOT
 from apis.meta.values import Object
 from tests.admission_examples import creating, removing, updating
@@ -96,16 +94,9 @@ def test_excluded_rules_win(
     )
 
 
-@given(st.lists(named_rules, max_size=2), st.lists(named_rules, max_size=2), requests())
-def test_what_is_not_covered_never_matches(
-    included: list[Object], excluded: list[Object], request: Attributes
-) -> None:
-    """`covers` decides in advance, without an object, so it must not be narrower than `matches`."""
-    match = {"resourceRules": included, "excludeResourceRules": excluded}
-    criteria = MatchCriteria.of_match_resources(match)
-
-    if criteria.matches(request):
-        assert criteria.covers(request.resource, request.subresource, request.operation)
+@given(st.lists(named_rules, max_size=2), requests())
+def test_rules_that_match_are_for_this_group(listed: list[Object], request: Attributes) -> None:
+    assert is_for_this_group(listed) or not any(matches(rule, request) for rule in listed)
 
 
 @given(LABELS, requests())
@@ -129,13 +120,11 @@ def test_only_objects_in_a_namespace_are_selected_by_it(
     assert found is (wanted.items() <= labels.items())
 
 
-def test_everything_of_every_kind_is_a_single_rule() -> None:
+@given(requests())
+def test_everything_of_every_kind_is_a_single_rule(request: Attributes) -> None:
     anything: Object = {
         "operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*/*"],
     }  # fmt: skip
     criteria = MatchCriteria.of_webhook({"rules": [anything]})
 
-    for resource, subresource, operation in product(
-        (SHOOT, CLOUD_PROFILE), ("", "status"), ("CREATE", "UPDATE", "DELETE")
-    ):
-        assert criteria.covers(resource, subresource, operation)
+    assert criteria.matches(request)

@@ -5,6 +5,7 @@ import contextvars
 import subprocess
 import sys
 import time
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -28,8 +29,8 @@ from tests.admission_configurations import (
     a_rule,
     an_object,
 )
-from tests.admission_examples import USER, creating, removing
-from tests.builders import a_shoot
+from tests.admission_examples import USER, creating, removing, updating
+from tests.builders import a_request, a_shoot
 from tests.harness.server import ROOT
 from tests.policy_examples import HOSTILE, a_large_shoot, policy_plugin
 
@@ -114,7 +115,7 @@ async def test_errors_follow_the_failure_policy(fields, message) -> None:
 
 
 def test_compile_errors_are_logged_for_policies_of_this_group(caplog) -> None:
-    pods = {"resourceRules": [a_rule(resources=["pods"])]}
+    pods = {"resourceRules": [a_rule(apiGroups=[""], resources=["pods"])]}
     policy_plugin(a_policy("a", "typo"), a_policy("b", "other", matchConstraints=pods))
     assert "'typo' does not compile" in caplog.text
     assert "other" not in caplog.text
@@ -130,6 +131,13 @@ async def test_policy_binding_and_conditions_all_have_to_match() -> None:
     assert await denial(a_policy(), request=removing(a_shoot())) is None
     assert await denial(a_policy(matchConditions=named(a="object.x", b="false"))) is None
     assert await denial(a_policy(expression="true"), a_policy("unbound")) is None
+
+
+async def test_a_policy_may_be_for_approvals_only() -> None:
+    rule = a_rule(resources=["quotarequests/approval"], operations=["UPDATE"])
+    approval = replace(updating(a_request(), a_request()), subresource="approval")
+
+    assert await denial(a_policy(matchConstraints={"resourceRules": [rule]}), request=approval)
 
 
 async def test_expressions_see_the_request() -> None:
@@ -237,9 +245,7 @@ async def test_requests_are_refused_until_the_configuration_is_known_and_usable(
     source, request = ManifestSource(), creating(a_shoot())
     publish: dict[str, Any] = {}
     monkeypatch.setattr(source, "follow", publish.__setitem__)
-    plugin = ValidatingAdmissionPolicy(
-        source, source, ReadOnlyAuthorizer(), [request.resource], AdmissionDurations()
-    )
+    plugin = ValidatingAdmissionPolicy(source, source, ReadOnlyAuthorizer(), AdmissionDurations())
 
     publish[POLICIES]([a_policy(expression="true")])
     with pytest.raises(StatusError, match="not yet ready"):
