@@ -12,7 +12,7 @@ from typing import Any
 
 from admission.attributes import Attributes
 from admission.interface import DeletePlugin, MutatingPlugin, ValidatingPlugin
-from admission.measurements import AdmissionDurations
+from admission.measurements import AdmissionMetrics
 from apis.meta.errors import StatusError
 from apis.meta.histogram import Histogram
 
@@ -26,7 +26,7 @@ class Chain:
 
     mutating: Sequence[MutatingPlugin] = ()
     validating: Sequence[ValidatingPlugin] = ()
-    durations: AdmissionDurations = field(default_factory=AdmissionDurations)
+    metrics: AdmissionMetrics = field(default_factory=AdmissionMetrics)
     before_delete: Sequence[DeletePlugin] = ()
     on_refusal: OnRefusal | None = None
     _steps: dict[tuple[str, type], "_Step"] = field(default_factory=dict, init=False, repr=False)
@@ -54,7 +54,7 @@ class Chain:
     ) -> "_Step":
         names = [type(plugin).__name__ for plugin in plugins]
         step = _Step(
-            self.durations,
+            self.metrics,
             kind,
             attributes.operation,
             list(zip(names, runs, strict=True)),
@@ -70,22 +70,22 @@ class _Step:
 
     def __init__(
         self,
-        durations: AdmissionDurations,
+        metrics: AdmissionMetrics,
         kind: str,
         operation: str,
         plugins: Sequence[tuple[str, _Run]],
         on_refusal: OnRefusal | None,
     ) -> None:
         self._on_refusal = on_refusal
-        self._durations = durations
+        self._metrics = metrics
         self._labels = kind, operation
-        self._accepted = durations.steps[kind, operation, "false"]
+        self._accepted = metrics.steps[kind, operation, "false"]
         self._plugins: Sequence[tuple[str, _Run, Histogram]] = [
-            (name, run, durations.plugins[name, kind, operation, "false"]) for name, run in plugins
+            (name, run, metrics.plugins[name, kind, operation, "false"]) for name, run in plugins
         ]
 
     async def run(self, attributes: Attributes) -> None:
-        clock, name = self._durations.clock, ""
+        clock, name = self._metrics.clock, ""
         started = before = clock()
         try:
             for name, run, seconds in self._plugins:  # noqa: B007 -- for the refusal
@@ -97,7 +97,7 @@ class _Step:
             if self._on_refusal is not None:
                 self._on_refusal(attributes, refusal)
             now = clock()
-            self._durations.plugins[name, *self._labels, "true"].observe(now - before)
-            self._durations.steps[*self._labels, "true"].observe(now - started)
+            self._metrics.plugins[name, *self._labels, "true"].observe(now - before)
+            self._metrics.steps[*self._labels, "true"].observe(now - started)
             raise
         self._accepted.observe(before - started)

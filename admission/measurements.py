@@ -1,20 +1,26 @@
-"""What /metrics shows of admission: how long plugins take, with the labels of kube-apiserver."""
+"""What /metrics shows of admission, with the labels of kube-apiserver."""
 
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable
 
 from admission.interface import ObjectWrite, QuotaAdmission
 from apis.meta.errors import StatusError
-from apis.meta.histogram import ADMISSION_SECONDS, POLICY_SECONDS, Histogram
+from apis.meta.histogram import (
+    ADMISSION_SECONDS,
+    MATCH_CONDITION_SECONDS,
+    POLICY_SECONDS,
+    Histogram,
+)
 from apis.transactions.transaction import Committed
 
 
-class AdmissionDurations:
-    """`plugins`: by name, type, operation and whether it was rejected; `steps`: without the name.
+class AdmissionMetrics:
+    """`plugins`: seconds by name, type, operation and whether it was rejected; `steps`: without the name.
 
     The type is `admit` for mutating plugins, `validate` for the others.
     `policy_checks`: expressions that were false or failed, by policy, binding, type of error and action.
+    `conditions`: match conditions, by the name, kind and type of their owner, and operation; likewise their counters.
     """
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
@@ -22,6 +28,11 @@ class AdmissionDurations:
         self.policy_checks: defaultdict[tuple[str, str, str, str], Histogram] = defaultdict(
             lambda: Histogram(POLICY_SECONDS)
         )
+        self.conditions: defaultdict[tuple[str, ...], Histogram] = defaultdict(
+            lambda: Histogram(MATCH_CONDITION_SECONDS)
+        )
+        self.condition_errors: Counter[tuple[str, ...]] = Counter()
+        self.condition_exclusions: Counter[tuple[str, ...]] = Counter()
         self.plugins: defaultdict[tuple[str, str, str, str], Histogram] = defaultdict(_seconds)
         self.steps: defaultdict[tuple[str, str, str], Histogram] = defaultdict(_seconds)
 
@@ -33,14 +44,14 @@ def _seconds() -> Histogram:
 class MeasuredQuotaAdmission:
     """Quota admission as one more validating plugin, the last one."""
 
-    def __init__(self, inner: QuotaAdmission, durations: AdmissionDurations) -> None:
+    def __init__(self, inner: QuotaAdmission, metrics: AdmissionMetrics) -> None:
         self._inner = inner
-        self.durations = durations
+        self.metrics = metrics
 
     async def admit(self, write: ObjectWrite) -> Committed | None:
         """See `QuotaAdmission.admit`."""
-        durations, rejected = self.durations, "false"
-        started = durations.clock()
+        metrics, rejected = self.metrics, "false"
+        started = metrics.clock()
         try:
             return await self._inner.admit(write)
         except StatusError:
@@ -48,4 +59,4 @@ class MeasuredQuotaAdmission:
             raise
         finally:
             labels = "QuotaAdmission", "validate", write.attributes.operation, rejected
-            durations.plugins[labels].observe(durations.clock() - started)
+            metrics.plugins[labels].observe(metrics.clock() - started)

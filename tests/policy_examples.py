@@ -2,7 +2,7 @@
 
 import random
 
-from admission.measurements import AdmissionDurations
+from admission.measurements import AdmissionMetrics
 from admission.policy.activation import AccessChecker
 from admission.policy.plugin import ValidatingAdmissionPolicy
 from apis.meta.encoding.codec import encode
@@ -22,7 +22,7 @@ def policy_plugin(
         source,
         source,
         authorizer or AllowAuthenticated(),
-        AdmissionDurations(),
+        AdmissionMetrics(),
     )
 
 

@@ -83,6 +83,7 @@ class Activation:
         params: Object | None = None,
         namespace: Object | None = None,
     ) -> None:
+        self.attributes = attributes
         self._authorizer = authorizer
         self._budget = COST_BUDGET
         self._inputs = _Inputs(
@@ -123,7 +124,7 @@ class Activation:
         raise ExpressionError(f"expression '{expression.text}' resulted in error: {problem}")
 
     async def _decide(self, check: AccessCheck) -> AccessDecision:
-        user = self._inputs.attributes.user
+        user = self.attributes.user
         if check.service_account is not None:
             namespace, name = check.service_account
             groups = "system:serviceaccounts", f"system:serviceaccounts:{namespace}"

@@ -1,7 +1,7 @@
 """Turns what policies find in a request into a denial, warnings, audit annotations and metrics."""
 
 from admission.attributes import Attributes
-from admission.measurements import AdmissionDurations
+from admission.measurements import AdmissionMetrics
 from admission.policy.policy_configuration import AdmissionPolicy, PolicyBinding
 from admission.policy.policy_validator import FailedCheck
 from apis.meta import errors, trace
@@ -9,12 +9,12 @@ from apis.meta.encoding import codec
 
 
 class Enforcement:
-    """For one request. `turn_began`: since when it has kept the event loop, on the clock of `durations`."""
+    """For one request. `turn_began`: since when it has kept the event loop, on the clock of `metrics`."""
 
-    def __init__(self, attributes: Attributes, durations: AdmissionDurations) -> None:
+    def __init__(self, attributes: Attributes, metrics: AdmissionMetrics) -> None:
         self.attributes = attributes
-        self.turn_began = durations.clock()
-        self._checks = durations.policy_checks
+        self.turn_began = metrics.clock()
+        self._checks = metrics.policy_checks
         self._denial: tuple[str, str] | None = None
         self._annotations: dict[str, dict[str, None]] = {}
 
@@ -28,9 +28,9 @@ class Enforcement:
     def failed(self, policy: AdmissionPolicy, binding: PolicyBinding, check: FailedCheck) -> None:
         subject, actions = _subject(policy, binding), binding.actions
         if check.error_type and policy.ignores_errors:
-            actions = ("Allow",)
+            actions = ["Allow"]
         elif check.index is None:
-            actions = ("Deny",)
+            actions = ["Deny"]
         error_type = check.error_type or "invalid_error"  # kube-apiserver's label for `false`, too.
         for action in actions:
             self._checks[policy.name, binding.name, error_type, action.lower()].observe(

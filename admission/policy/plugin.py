@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from admission.attributes import Attributes
-from admission.measurements import AdmissionDurations
+from admission.measurements import AdmissionMetrics
 from admission.policy.activation import AccessChecker
 from admission.policy.enforcement import Enforcement
 from admission.policy.policy_configuration import (
@@ -50,10 +50,10 @@ class ValidatingAdmissionPolicy:
         source: ConfigurationSource,
         namespaces: Namespaces,
         authorizer: AccessChecker,
-        durations: AdmissionDurations,
+        metrics: AdmissionMetrics,
     ) -> None:
         self._source, self._namespaces, self._authorizer = source, namespaces, authorizer
-        self._durations = durations
+        self._metrics = metrics
         self._policies: dict[str, _CompiledPolicy] | None = None
         self._bindings: dict[str, list[PolicyBinding]] | None = None
         source.follow(POLICIES, self._set_policies)
@@ -70,7 +70,7 @@ class ValidatingAdmissionPolicy:
         known = (self._policies or {}).get(policy.name)
         if known is not None and known.policy.spec == policy.spec:
             return known
-        validator = PolicyValidator(policy.spec, self._authorizer, self._durations.clock)
+        validator = PolicyValidator(policy.name, policy.spec, self._authorizer, self._metrics)
         return _CompiledPolicy(policy, validator)
 
     def _set_bindings(self, objects: Sequence[Object]) -> None:
@@ -86,7 +86,7 @@ class ValidatingAdmissionPolicy:
             )
         if not policies:
             return
-        enforcement = Enforcement(attributes, self._durations)
+        enforcement = Enforcement(attributes, self._metrics)
         for name, compiled in policies.items():
             try:
                 if name in bindings and await compiled.policy.matches(attributes, self._namespaces):
@@ -99,7 +99,7 @@ class ValidatingAdmissionPolicy:
     async def _apply(
         self, compiled: _CompiledPolicy, binding: PolicyBinding, enforcement: Enforcement
     ) -> None:
-        policy, attributes, clock = compiled.policy, enforcement.attributes, self._durations.clock
+        policy, attributes, clock = compiled.policy, enforcement.attributes, self._metrics.clock
         selected: Sequence[Object | None] = (None,)
         try:
             if not await binding.matches(attributes, self._namespaces):

@@ -1,7 +1,5 @@
 """Policies and their bindings, read from objects that are valid by their schema."""
 
-from collections.abc import Sequence
-
 from admission.attributes import Attributes
 from admission.registration.configuration_source import ConfigurationSource, Namespaces, ParamKind
 from admission.registration.match_criteria import MatchCriteria
@@ -64,7 +62,7 @@ class PolicyBinding(_Matching):
     def __init__(self, obj: Object) -> None:
         super().__init__(obj, "matchResources")
         self.policy_name: str = self.spec["policyName"]
-        self.actions: Sequence[str] = self.spec["validationActions"]
+        self.actions: list[str] = self.spec["validationActions"]
         try:
             self.param_ref = ParamRef(self.spec["paramRef"]) if self.spec.get("paramRef") else None
         except ValueError as error:

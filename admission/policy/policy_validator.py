@@ -1,15 +1,14 @@
 """The compiled expressions of one policy, and what they find in a request."""
 
-from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
 from admission.attributes import Attributes
 from admission.cel.frame import Declarations
+from admission.measurements import AdmissionMetrics
 from admission.policy.activation import AccessChecker, Activation, ExpressionError
-from admission.policy.conditions import all_hold
 from admission.policy.expression import AUTHORIZER, PARAMS, REQUEST, Expression, lazy_variable
-from admission.registration.match_conditions import MatchCondition
+from admission.policy.match_conditions import MatchConditions
 from apis.meta.values import Object, valueclass
 
 _MAX_MESSAGE_BYTES: Final = 5 * 1024
@@ -53,17 +52,19 @@ class _Validation:
 class PolicyValidator:
     """`reads_namespace`: whether the Namespace has to be looked up for `validate`."""
 
-    def __init__(self, spec: Object, authorizer: AccessChecker, clock: Callable[[], float]) -> None:
-        self._authorizer, self._clock = authorizer, clock
+    def __init__(
+        self, name: str, spec: Object, authorizer: AccessChecker, metrics: AdmissionMetrics
+    ) -> None:
+        self._authorizer, self._clock = authorizer, metrics.clock
         self.reads_namespace = "namespaceObject" in str(spec)
         scope = {**REQUEST, **(PARAMS if spec.get("paramKind") else {})}
         for variable in spec.get("variables") or ():
             expression = Expression(variable["expression"], {**scope, **AUTHORIZER})
             scope[f"variables.{variable['name']}"] = lazy_variable(variable["name"], expression)
-        self._conditions = [
-            Expression(each.expression, {**scope, **AUTHORIZER})
-            for each in MatchCondition.all_of(spec)
-        ]
+        conditions, labels = spec.get("matchConditions"), (name, "policy", "validate")
+        self._conditions = (
+            MatchConditions(conditions, metrics, labels, scope) if conditions else None
+        )
         self._validations = [_Validation(each, scope) for each in spec.get("validations") or ()]
         self._annotations = {
             each["key"]: Expression(each["valueExpression"], scope)
@@ -74,12 +75,12 @@ class PolicyValidator:
         self, attributes: Attributes, params: Object | None, namespace: Object | None
     ) -> tuple[list[FailedCheck], dict[str, str]]:
         """The failures, whatever the failurePolicy, and the audit annotations."""
-        if self._conditions:
+        if self._conditions is not None:
             started = self._clock()
             try:
                 # As in kube-apiserver, `namespaceObject` is null in match conditions.
                 activation = Activation(attributes, self._authorizer, params)
-                if not await all_hold(self._conditions, activation):
+                if not await self._conditions.hold(activation):
                     return [], {}
             except ExpressionError as error:
                 return [self._failure(0, error, started)], {}

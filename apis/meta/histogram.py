@@ -21,6 +21,9 @@ ADMISSION_SECONDS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5)
 POLICY_SECONDS: Final = (5e-07, 0.001, 0.01, 0.1, 1.0)
 """kube-apiserver's, for the expressions of admission policies."""
 
+MATCH_CONDITION_SECONDS: Final = (0.001, 0.005, 0.01, 0.025, 0.1, 0.2, 0.25)
+"""kube-apiserver's, for match conditions."""
+
 BATCH_SIZES: Final = (1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0)
 
 

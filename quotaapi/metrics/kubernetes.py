@@ -6,7 +6,13 @@ own; where that differs from kube-apiserver, the text says so.
 
 from typing import Final
 
-from apis.meta.histogram import ADMISSION_SECONDS, POLICY_SECONDS, QUEUE_SECONDS, REQUEST_SECONDS
+from apis.meta.histogram import (
+    ADMISSION_SECONDS,
+    MATCH_CONDITION_SECONDS,
+    POLICY_SECONDS,
+    QUEUE_SECONDS,
+    REQUEST_SECONDS,
+)
 from quotaapi.metrics.metric import Metric
 
 _WHAT: Final = ("group", "version", "resource", "subresource", "scope")
@@ -155,6 +161,26 @@ POLICY_CHECK_DURATION = Metric(
     ("policy", "policy_binding", "error_type", "enforcement_action"),
     POLICY_SECONDS,
     stability="BETA",
+)
+MATCH_CONDITION_DURATION = Metric(
+    "apiserver_admission_match_condition_evaluation_seconds",
+    "histogram",
+    "Seconds of evaluating the match conditions of a webhook or policy. Unlike in kube-apiserver, also if all are true.",
+    ("name", "kind", "type", "operation"),
+    MATCH_CONDITION_SECONDS,
+)
+MATCH_CONDITION_ERRORS = Metric(
+    "apiserver_admission_match_condition_evaluation_errors_total",
+    "counter",
+    "Match conditions that could not be evaluated.",
+    ("name", "kind", "type", "operation"),
+)
+MATCH_CONDITION_EXCLUSIONS = Metric(
+    "apiserver_admission_match_condition_exclusions_total",
+    "counter",
+    "Requests that a false match condition excluded from a webhook or policy. "
+    "kube-apiserver counts only webhooks, and has the type validate for validating ones.",
+    ("name", "kind", "type", "operation"),
 )
 ADMISSION_STEP_DURATION = Metric(
     "apiserver_admission_step_admission_duration_seconds",

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from admission.chain import Chain
 from admission.interface import MutatingPlugin, ValidatingPlugin
-from admission.measurements import AdmissionDurations
+from admission.measurements import AdmissionMetrics
 from admission.plugins.created_by import CreatedBy
 from admission.plugins.deletion_confirmation import DeletionConfirmation
 from admission.plugins.expiration_annotation import ExpirationAnnotation
@@ -20,7 +20,6 @@ from admission.plugins.quota_requests import QuotaRequests
 from admission.plugins.reference_manager import ReferenceManager
 from admission.plugins.resource_quota import ResourceQuota
 from admission.plugins.unknown_types import UnknownTypeWarnings
-from admission.policy.conditions import condition_compiler
 from admission.policy.plugin import ValidatingAdmissionPolicy
 from admission.registration.configuration_source import MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS
 from quotaapi.auth.access_control import AccessControl
@@ -51,7 +50,7 @@ def build_plugins(
     access: AccessControl,
     sources: Sources,
     caller: WebhookCaller,
-    durations: AdmissionDurations,
+    metrics: AdmissionMetrics,
     clock: Callable[[], datetime],
 ) -> AdmissionPlugins:
     ranges = LimitRanger(newest, newest, newest)
@@ -70,19 +69,19 @@ def build_plugins(
         ranges,
         UnknownTypeWarnings(newest),
     )
-    validating += _configured(config, newest, access, sources, caller, durations)
+    validating += _configured(config, newest, access, sources, caller, metrics)
     webhooks: list[MutatingAdmissionWebhook] = []
     if config.enables("MutatingAdmissionWebhook"):
         webhooks.append(
             MutatingAdmissionWebhook(
-                _webhooks(MUTATING_WEBHOOKS, access, sources), caller, mutating
+                _webhooks(MUTATING_WEBHOOKS, access, sources, metrics), caller, mutating
             )
         )
     refusals = ControllerRefusals()
     return AdmissionPlugins(
-        for_clients=Chain([*mutating, *webhooks], clients_only + validating, durations, webhooks),
+        for_clients=Chain([*mutating, *webhooks], clients_only + validating, metrics, webhooks),
         for_controllers=Chain(
-            [*mutating, *webhooks], validating, durations, webhooks, refusals.report
+            [*mutating, *webhooks], validating, metrics, webhooks, refusals.report
         ),
         refusals=refusals,
     )
@@ -94,22 +93,27 @@ def _configured(
     access: AccessControl,
     sources: Sources,
     caller: WebhookCaller,
-    durations: AdmissionDurations,
+    metrics: AdmissionMetrics,
 ) -> Iterator[ValidatingPlugin]:
     """The validating plugins that operators configure. Constructing one starts the watch of its configuration."""
     if config.enables("ValidatingAdmissionPolicy"):
         yield ValidatingAdmissionPolicy(
-            sources.configuration, sources.namespaces, access.authorizer, durations
+            sources.configuration, sources.namespaces, access.authorizer, metrics
         )
     if config.enables("ValidatingAdmissionWebhook"):
-        yield ValidatingAdmissionWebhook(_webhooks(VALIDATING_WEBHOOKS, access, sources), caller)
+        yield ValidatingAdmissionWebhook(
+            _webhooks(VALIDATING_WEBHOOKS, access, sources, metrics), caller
+        )
     if sources.resource_quotas is not None:
         yield ResourceQuota(sources.resource_quotas, newest.count)
 
 
-def _webhooks(kind: str, access: AccessControl, sources: Sources) -> ConfiguredWebhooks:
-    conditions = condition_compiler(access.authorizer)
-    return ConfiguredWebhooks(kind, sources.configuration, sources.namespaces, conditions)
+def _webhooks(
+    kind: str, access: AccessControl, sources: Sources, metrics: AdmissionMetrics
+) -> ConfiguredWebhooks:
+    return ConfiguredWebhooks(
+        kind, sources.configuration, sources.namespaces, access.authorizer, metrics
+    )
 
 
 def _enabled(config: Config, *plugins: T) -> list[T]:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 import quotaapi
-from admission.measurements import AdmissionDurations
+from admission.measurements import AdmissionMetrics
 from admission.quota.evaluator import QuotaEvaluator
 from apis.group import GROUP, VERSION
 from quotaapi.audit.audit_log import AuditLog
@@ -57,14 +57,17 @@ class TlsCollector:
 @dataclass(frozen=True, slots=True, eq=False)
 class AdmissionCollector:
     evaluator: QuotaEvaluator
-    durations: AdmissionDurations
+    metrics: AdmissionMetrics
 
     def collect(self) -> Iterable[Family]:
-        checks = self.durations.policy_checks
+        checks = self.metrics.policy_checks
         yield kubernetes.POLICY_CHECKS.by({labels: each.count for labels, each in checks.items()})
         yield kubernetes.POLICY_CHECK_DURATION.by(checks)
-        yield kubernetes.ADMISSION_STEP_DURATION.by(self.durations.steps)
-        yield kubernetes.ADMISSION_CONTROLLER_DURATION.by(self.durations.plugins)
+        yield kubernetes.MATCH_CONDITION_DURATION.by(self.metrics.conditions)
+        yield kubernetes.MATCH_CONDITION_ERRORS.by(self.metrics.condition_errors)
+        yield kubernetes.MATCH_CONDITION_EXCLUSIONS.by(self.metrics.condition_exclusions)
+        yield kubernetes.ADMISSION_STEP_DURATION.by(self.metrics.steps)
+        yield kubernetes.ADMISSION_CONTROLLER_DURATION.by(self.metrics.plugins)
         found, waited = self.evaluator.statistics(), self.evaluator.queue_seconds
         yield kubernetes.QUEUE_ADDS.by({_QUEUE: waited.count})
         yield kubernetes.QUEUE_DEPTH.by({_QUEUE: found.waiting})

@@ -32,7 +32,7 @@ from datetime import UTC, datetime
 
 from admission.chain import Chain
 from admission.interface import QuotaAdmission
-from admission.measurements import AdmissionDurations, MeasuredQuotaAdmission
+from admission.measurements import AdmissionMetrics, MeasuredQuotaAdmission
 from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.view_cache import ViewCache
@@ -143,14 +143,14 @@ def build(
         CacheReferenceIndex(storage.stack.reader), utc_now, identity.new_uid
     )
     evaluator, offload = _quota_evaluator(config, storage, dependencies), ThreadOffload()
-    durations = AdmissionDurations()
+    measured = AdmissionMetrics()
     newest = NewestRecords(storage.stack.reader, storage.stack.transactor)
     webhook_client = WebhookClient()
     max_calls = max(_WEBHOOK_CALLS, config.max_mutating_requests_inflight)
     webhooks = WebhookCaller(webhook_client, offload, max_calls)
-    plugins = build_plugins(config, newest, access, sources, webhooks, durations, utc_now)
+    plugins = build_plugins(config, newest, access, sources, webhooks, measured, utc_now)
     queues = WriteQueues()
-    quota_admission = LimitRangeTracker(MeasuredQuotaAdmission(evaluator, durations), newest)
+    quota_admission = LimitRangeTracker(MeasuredQuotaAdmission(evaluator, measured), newest)
 
     def fenced_registry(fencing_token: TokenSource) -> Mapping[str, Store]:
         fenced = FencedAdmission(quota_admission, fencing_token)
@@ -190,7 +190,7 @@ def build(
     collectors = Collectors(
         [
             ServerCollector(mutations, watches, lambda: health.passes("readyz")),
-            AdmissionCollector(evaluator, durations),
+            AdmissionCollector(evaluator, measured),
             EtcdCollector(storage),
             WatchCacheCollector(storage),
             ControllerCollector(controllers),

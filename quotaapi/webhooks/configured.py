@@ -5,16 +5,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from admission.attributes import Attributes
+from admission.measurements import AdmissionMetrics
+from admission.policy.activation import AccessChecker, Activation, ExpressionError
+from admission.policy.match_conditions import MatchConditions
 from admission.registration.configuration_source import (
     MUTATING_WEBHOOKS,
     ConfigurationSource,
     Namespaces,
-)
-from admission.registration.match_conditions import (
-    CompileConditions,
-    Conditions,
-    MatchCondition,
-    MatchConditionError,
 )
 from admission.registration.match_criteria import MatchCriteria, is_for_this_group
 from apis.meta import errors
@@ -37,7 +34,7 @@ class Webhook:
     mutating: bool
     criteria: MatchCriteria
     selector_error: str
-    conditions: Conditions | None
+    conditions: MatchConditions | None
     url: str
     ca_bundle: str
     review_versions: Sequence[str]
@@ -55,11 +52,13 @@ class ConfiguredWebhooks:
         kind: str,
         source: ConfigurationSource,
         namespaces: Namespaces,
-        compile_conditions: CompileConditions,
+        authorizer: AccessChecker,
+        metrics: AdmissionMetrics,
     ) -> None:
         self._mutating = kind == MUTATING_WEBHOOKS
         self._namespaces = namespaces
-        self._compile = compile_conditions
+        self._authorizer = authorizer
+        self._metrics = metrics
         self._webhooks: Sequence[Webhook] | None = None
         source.follow(kind, self._replace)
 
@@ -91,9 +90,11 @@ class ConfiguredWebhooks:
         """Whether it `selects` the request, and its matchConditions hold. Raises StatusError."""
         if not await self.selects(webhook, attributes):
             return False
+        if webhook.conditions is None:
+            return True
         try:
-            return webhook.conditions is None or await webhook.conditions.hold(attributes)
-        except MatchConditionError as error:
+            return await webhook.conditions.hold(Activation(attributes, self._authorizer))
+        except ExpressionError as error:
             _log.warning(
                 "cannot evaluate the matchConditions of webhook %s: %s", webhook.name, error
             )
@@ -121,7 +122,8 @@ class ConfiguredWebhooks:
                 MatchCriteria.of_webhook({"rules": fields["rules"]}),
                 str(error),
             )
-        conditions = MatchCondition.all_of(fields)
+        conditions = fields.get("matchConditions")
+        labels = fields["name"], "webhook", "admit" if self._mutating else "validating"
         return Webhook(
             name=fields["name"],
             configuration=configuration,
@@ -129,7 +131,7 @@ class ConfiguredWebhooks:
             mutating=self._mutating,
             criteria=criteria,
             selector_error=selector_error,
-            conditions=self._compile(conditions) if conditions else None,
+            conditions=MatchConditions(conditions, self._metrics, labels) if conditions else None,
             url=_url(fields["clientConfig"]),
             ca_bundle=fields["clientConfig"].get("caBundle", ""),
             review_versions=fields["admissionReviewVersions"],

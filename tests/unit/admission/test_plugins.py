@@ -96,11 +96,11 @@ async def test_the_duration_of_each_plugin_is_measured_by_operation_and_outcome(
     def counts(seconds: Mapping[Any, Histogram]) -> dict[tuple[str, ...], int]:
         return {labels: found.count for labels, found in seconds.items() if found.count}
 
-    assert counts(chain.durations.steps) == {
+    assert counts(chain.metrics.steps) == {
         ("admit", "CREATE", "false"): 1,
         ("validate", "UPDATE", "true"): 2,
     }
-    assert counts(chain.durations.plugins) == {
+    assert counts(chain.metrics.plugins) == {
         ("Saying", "admit", "CREATE", "false"): 1,
         ("Saying", "validate", "UPDATE", "false"): 2,
         ("Saying", "validate", "UPDATE", "true"): 2,

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from admission.cel.library.authorizer_functions import AccessCheck
-from admission.measurements import AdmissionDurations
-from admission.policy.conditions import condition_compiler
+from admission.measurements import AdmissionMetrics
+from admission.policy.activation import Activation, ExpressionError
+from admission.policy.match_conditions import MatchConditions
 from admission.policy.plugin import ValidatingAdmissionPolicy
 from admission.registration.configuration_source import POLICIES, POLICY_BINDINGS
-from admission.registration.match_conditions import MatchCondition, MatchConditionError
 from apis.meta import trace
 from apis.meta.encoding.codec import decode_json
 from apis.meta.errors import StatusError
@@ -245,7 +245,7 @@ async def test_requests_are_refused_until_the_configuration_is_known_and_usable(
     source, request = ManifestSource(), creating(a_shoot())
     publish: dict[str, Any] = {}
     monkeypatch.setattr(source, "follow", publish.__setitem__)
-    plugin = ValidatingAdmissionPolicy(source, source, ReadOnlyAuthorizer(), AdmissionDurations())
+    plugin = ValidatingAdmissionPolicy(source, source, ReadOnlyAuthorizer(), AdmissionMetrics())
 
     publish[POLICIES]([a_policy(expression="true")])
     with pytest.raises(StatusError, match="not yet ready"):
@@ -293,14 +293,20 @@ async def test_other_requests_run_between_many_parameters(large) -> None:
 
 
 async def test_a_false_condition_of_a_webhook_outweighs_errors() -> None:
+    metrics, labels = AdmissionMetrics(), ("a.example.com", "webhook", "admit")
+
     async def hold(*texts: str) -> bool:
-        conditions = [MatchCondition("name", text) for text in texts]
-        return await condition_compiler(ReadOnlyAuthorizer())(conditions).hold(creating(a_shoot()))
+        conditions = MatchConditions([{"expression": text} for text in texts], metrics, labels)
+        return await conditions.hold(Activation(creating(a_shoot()), ReadOnlyAuthorizer()))
 
     assert await hold("request.name == 'shoot'", "authorizer.path('/').check('get').allowed()")
     assert not await hold("(", "false")
-    with pytest.raises(MatchConditionError, match=r"^\[compilation error.*, expression .*: x\]$"):
+    with pytest.raises(ExpressionError, match=r"^\[compilation error.*, expression .*: x\]$"):
         await hold("(", "true", "object.x")
+
+    assert metrics.conditions[*labels, "CREATE"].count == 3
+    assert metrics.condition_errors == {(*labels, "CREATE"): 3}
+    assert metrics.condition_exclusions == {(*labels, "CREATE"): 1}
 
 
 def test_a_server_without_expressions_does_not_load_the_compiler() -> None:

@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.attributes import CreateAttributes
+from admission.measurements import AdmissionMetrics
 from admission.registration.configuration_source import MUTATING_WEBHOOKS, Changed
 from apis.garden.v1beta1.shoot import SHOOT
 from apis.meta import trace
@@ -19,6 +20,7 @@ from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.admission_sources.manifest_folder import ManifestSource
+from quotaapi.auth.stand_alone import AllowAuthenticated
 from quotaapi.event_loop.offload import ThreadOffload
 from quotaapi.webhooks.caller import WebhookCaller
 from quotaapi.webhooks.configured import ConfiguredWebhooks
@@ -37,7 +39,7 @@ class Admitting(ManifestSource):
     def __init__(self, caller: WebhookCaller) -> None:
         super().__init__()
         webhooks = ConfiguredWebhooks(
-            MUTATING_WEBHOOKS, self, self, lambda _: pytest.fail("no conditions")
+            MUTATING_WEBHOOKS, self, self, AllowAuthenticated(), AdmissionMetrics()
         )
         self._plugin = MutatingAdmissionWebhook(webhooks, caller, ())
 
