@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from urllib.parse import urlsplit
 
 from admission.registration.configuration_source import POLICIES, POLICY_BINDINGS
-from admission.registration.match_criteria import Rule
+from admission.registration.match_criteria import RuleWithOperations
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.resource import Resource
@@ -43,7 +43,7 @@ def unmatched_rules(obj: Object, served: Sequence[Resource]) -> Iterator[str]:
 
 
 def _can_match(rule: Object, name: str, served: Sequence[Resource]) -> bool:
-    only = Rule.of({**rule, "resources": [name.partition("/")[0]]})
+    only = RuleWithOperations.of({**rule, "resources": [name.partition("/")[0]]})
     return any(only.covers(resource, "", rule["operations"][0]) for resource in served)
 
 

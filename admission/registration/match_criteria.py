@@ -18,7 +18,7 @@ _ANY: Final = "*"
 
 
 @dataclass(frozen=True, slots=True)
-class Rule:
+class RuleWithOperations:
     """`*` stands for all values of a field.
 
     `resources`: `<plural>/<subresource>`, such as `shoots/`, `shoots/status`, `*/` or `*/*`.
@@ -33,8 +33,8 @@ class Rule:
     names: frozenset[str] = frozenset()
 
     @classmethod
-    def of(cls, rule: Object) -> "Rule":
-        """From a RuleWithOperations or NamedRuleWithOperations."""
+    def of(cls, rule: Object) -> "RuleWithOperations":
+        """Also from a NamedRuleWithOperations."""
 
         def listed(field: str) -> frozenset[str]:
             return frozenset(rule.get(field) or ())
@@ -69,15 +69,15 @@ class Rule:
 
 
 _ALL: Final = frozenset({_ANY})
-_EVERY_REQUEST: Final = Rule(_ALL, _ALL, _ALL, frozenset({"*/*"}))
+_EVERY_REQUEST: Final = RuleWithOperations(_ALL, _ALL, _ALL, frozenset({"*/*"}))
 
 
 @dataclass(frozen=True, slots=True)
 class MatchCriteria:
-    rules: tuple[Rule, ...]
+    rules: tuple[RuleWithOperations, ...]
     namespaces: LabelSelector
     objects: LabelSelector
-    excluded: tuple[Rule, ...] = ()
+    excluded: tuple[RuleWithOperations, ...] = ()
 
     @classmethod
     def of_webhook(cls, webhook: Object) -> "MatchCriteria":
@@ -122,8 +122,8 @@ def is_for_this_group(rules: Iterable[Object] | None) -> bool:
     return any(_lists(rule.groups, GROUP) for rule in _rules(rules))
 
 
-def _rules(listed: Iterable[Object] | None) -> tuple[Rule, ...]:
-    return tuple(Rule.of(rule) for rule in listed or ())
+def _rules(listed: Iterable[Object] | None) -> tuple[RuleWithOperations, ...]:
+    return tuple(RuleWithOperations.of(rule) for rule in listed or ())
 
 
 def _selectors(fields: Object) -> tuple[LabelSelector, LabelSelector]:

@@ -9,7 +9,7 @@ from apis.garden.v1beta1.register import QUOTA_REQUEST, SHOOT
 from apis.group import GROUP, VERSION
 from apis.meta.resource import Resource
 from quotaapi.endpoints.handlers.approval import approval
-from quotaapi.endpoints.handlers.resource_quota import resourcequota
+from quotaapi.endpoints.handlers.shoot_resource_quota import resourcequota
 from quotaapi.endpoints.handlers.verb import Verb
 
 
