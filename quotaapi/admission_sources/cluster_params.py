@@ -39,6 +39,7 @@ class ClusterParams:
         self._discovery = ReviewCache[ParamKind, Object | None](
             lambda _kind: TTL_SECONDS, size=_DISCOVERED_KINDS, monotonic=time.monotonic, spawn=spawn
         )
+        self._resources: dict[ParamKind, Object | None] = {}
         self._watches: dict[ParamKind, dict[str, tuple[Informer, asyncio.Task[None]]]] = {}
 
     def informers(self) -> Iterator[Informer]:
@@ -46,13 +47,14 @@ class ClusterParams:
             yield from (informer for informer, _ in by_path.values())
 
     def keep_only(self, kinds: Collection[ParamKind]) -> None:
+        self._resources = {kind: r for kind, r in self._resources.items() if kind in kinds}
         for kind in self._watches.keys() - kinds:
             for _, task in self._watches.pop(kind).values():
                 task.cancel()
 
     async def get(self, kind: ParamKind, namespace: str) -> Params:
         """See `ConfigurationSource.params`."""
-        resource = await self._discovery.get(kind, lambda: self._discover(kind))
+        resource = await self._discovery.get(kind, lambda: self._last_known(kind))
         if resource is None:
             raise unknown_param_kind(kind)
         if not resource["namespaced"]:
@@ -80,6 +82,15 @@ class ClusterParams:
             informer = Informer(self._client, path)
             watches[path] = (informer, self._spawn(informer.run()))
         return watches[path][0]
+
+    async def _last_known(self, kind: ParamKind) -> Object | None:
+        """Unlike a review it never gets too old: an error would turn off a policy with `failurePolicy: Ignore`."""
+        try:
+            self._resources[kind] = await self._discover(kind)
+        except errors.StatusError:
+            if kind not in self._resources:
+                raise
+        return self._resources[kind]
 
     async def _discover(self, kind: ParamKind) -> Object | None:
         """Its APIResource. Subresources have the same kind, but cannot be watched."""

@@ -12,7 +12,7 @@ from quotaapi.kube.list_watch import list_and_watch
 class Informer:
     """Whole objects without managedFields. It keeps the last state while the cluster cannot be read.
 
-    A collection that the cluster does not serve is empty.
+    A collection that the cluster has never served is empty.
 
     `synced`: it has been listed. `fault`: why the state is unknown or may be stale; empty if it is current.
     `tried`: set when the first list has succeeded or failed.

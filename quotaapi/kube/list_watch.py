@@ -46,7 +46,11 @@ async def list_and_watch(
     sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     watch_seconds: int = WATCH_SECONDS,
 ) -> None:
-    """Runs until it is cancelled. `optional`: the collection is empty while the cluster does not serve it."""
+    """Runs until it is cancelled.
+
+    `optional`: the collection is empty until the cluster serves it. A 404 after that is a failure: it may come from a
+    proxy without a backend, and must not turn all policies off.
+    """
     as_list = f"{METADATA_LIST},{_JSON}" if metadata_only else _JSON
     as_object = f"{METADATA_ONLY},{_JSON}" if metadata_only else _JSON
     version = ""
@@ -56,6 +60,7 @@ async def list_and_watch(
         try:
             if not version:
                 items, version = await _list(client, path, as_list)
+                optional = False
                 handler.replace(items)
                 del items  # or they stay in memory as long as the watch lasts
             query = {"resourceVersion": version, "allowWatchBookmarks": "true"}

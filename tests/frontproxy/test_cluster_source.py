@@ -6,9 +6,10 @@ from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
-from admission.registration.configuration_source import PLURALS, POLICIES, ParamKind
+from admission.registration.configuration_source import API_VERSION, PLURALS, POLICIES, ParamKind
 from apis.garden.v1beta1.register import SHOOT
 from apis.meta.errors import StatusError
+from quotaapi.admission_sources import cluster_params
 from quotaapi.admission_sources.cluster_source import ClusterSource
 from quotaapi.admission_sources.resource_quotas import RESOURCE_QUOTAS, ClusterResourceQuotas
 from quotaapi.kube import retry
@@ -148,3 +149,27 @@ async def test_unreadable_params_are_an_error_of_their_policy_only(
     with pytest.raises(StatusError, match=message):
         await source.params(kind, "dev")
     assert not source.check()
+
+
+async def test_a_404_does_not_remove_known_policies(cluster, source) -> None:
+    cluster.put(a_policy("a"))
+    seen = follow(source)
+    await eventually(lambda: seen == ["a"])
+
+    await asyncio.to_thread(cluster.go)
+    cluster.refuses[PLURALS[POLICIES]] = 404
+    cluster.come()
+    policies = source.require(f"/apis/{API_VERSION}/{PLURALS[POLICIES]}")
+    await eventually(lambda: "HTTP 404" in policies.fault or seen != ["a"])
+
+    assert seen == ["a"]
+
+
+async def test_params_outlast_a_long_absence_of_the_cluster(cluster, source, monkeypatch) -> None:
+    monkeypatch.setattr(cluster_params, "TTL_SECONDS", 0.0)
+    cluster.put(an_object(LIMIT.api_version, "Limit", "limit", "dev"))
+    known = await source.params(LIMIT, "dev")
+
+    await asyncio.to_thread(cluster.go)
+
+    assert await source.params(LIMIT, "dev") == known
