@@ -115,6 +115,7 @@ class Server:
     etcd_health: EtcdHealthCheck
     event_loop: EventLoopMonitor
     mutations: Mutations
+    controller_writes: Mutations
     watches: OpenWatches
     handler: WebHandler
     health: Health
@@ -172,11 +173,11 @@ def build(
         min_request_timeout_seconds=config.min_request_timeout_seconds,
     )
     # The controllers' writes do not count towards the limit for clients.
-    own_writes = Mutations(tasks, config.max_mutating_requests_inflight)
+    controller_writes = Mutations(tasks, config.max_mutating_requests_inflight)
     controllers = build_controller_manager(
         config,
         storage,
-        Writers(evaluator, own_writes, fenced_registry, utc_now),
+        Writers(evaluator, controller_writes, fenced_registry, utc_now),
         collects=not access.garbage_collected,
         cluster=access.cluster,
     )
@@ -220,6 +221,7 @@ def build(
         etcd_health,
         event_loop,
         mutations,
+        controller_writes,
         watches,
         build_handler_chain(filters, endpoints),
         health,

@@ -127,6 +127,7 @@ async def _run_server(
                 task.cancel()
             # Writes that wait for each other would otherwise still run one after the other.
             server.mutations.cut_off()
+            server.controller_writes.cut_off()
 
 
 async def _open(

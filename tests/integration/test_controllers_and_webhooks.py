@@ -1,0 +1,46 @@
+"""The garbage collector stands for all controllers: they share their registry, and it acts at once."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import count
+from pathlib import Path
+
+import pytest
+
+from apis.meta.values import Object
+from tests.builders import a_quota
+from tests.frontproxy.scene import eventually
+from tests.harness.admission_folder import AdmissionFolder
+from tests.harness.server import ServerProcess
+from tests.harness.webhooks import Script, WebhookServer, configuration, rule, silent
+
+pytestmark = pytest.mark.integration
+
+QUOTAS = "namespaces/garden-trial/quotas"
+GARBAGE = f"{QUOTAS}/quota"
+
+
+@contextmanager
+def a_server(directory: Path, on_delete: Script) -> Iterator[tuple[ServerProcess, WebhookServer]]:
+    folder, rules = AdmissionFolder(directory / "admission"), [rule("*", operations=("DELETE",))]
+    with WebhookServer(directory) as hooks:
+        webhook = hooks.webhook("a.example.com", on_delete, rules=rules, timeoutSeconds=30)
+        folder.write(configuration("Validating", "test", webhook))
+        with ServerProcess(directory / "data", arguments=folder.arguments) as server:
+            yield server, hooks
+
+
+def create_garbage(server: ServerProcess) -> None:
+    quota = a_quota()
+    owner = {"apiVersion": quota["apiVersion"], "kind": "Shoot", "name": "gone", "uid": "gone"}
+    quota["metadata"]["ownerReferences"] = [owner]
+    assert server.request("POST", QUOTAS, quota).status_code == 201
+
+
+def test_a_shutdown_does_not_wait_for_the_webhook_of_a_controller(tmp_path) -> None:
+    with a_server(tmp_path, silent) as (server, hooks):
+        create_garbage(server)
+        hooks.wait_for_calls(1)
+
+        assert server.stop() == 0
+        assert "context deadline exceeded" not in server.log()
