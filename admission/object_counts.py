@@ -1,5 +1,6 @@
 """What core ResourceQuotas say about the number of this group's objects: `count/<plural>.<group>`."""
 
+import sys
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final
 
@@ -21,8 +22,11 @@ def count_name(resource: Resource) -> str:
 
 
 def whole_number(quantity: str) -> int:
-    """Rounded down. kube-apiserver writes 1000 as `1k`."""
-    return nanos_of(quantity) // 10**9
+    """Rounded down. kube-apiserver writes 1000 as `1k`, and accepts numbers that are too large for `nanos_of`."""
+    try:
+        return nanos_of(quantity) // 10**9
+    except ValueError:
+        return sys.maxsize
 
 
 def hard_count(quota: Object, resource: Resource) -> str | None:

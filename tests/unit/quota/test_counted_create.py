@@ -103,3 +103,10 @@ def test_quotas_with_scopes_or_for_other_resources_count_nothing() -> None:
     ]
 
     assert hard_counts(quotas, SHOOT) == [("a", "0"), ("b", "2")]
+
+
+async def test_a_limit_that_is_too_large_to_parse_leaves_room() -> None:
+    async with replica(MemoryBackend()) as one:
+        await limit("10e999", one)
+
+        assert isinstance(await one.put(a_shoot()), Committed)
