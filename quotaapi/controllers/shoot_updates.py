@@ -14,10 +14,9 @@ from apis.transactions.record import Record
 from quotaapi.controllers.controller import FAILURES, UNREADABLE, WriteRunner
 from quotaapi.controllers.pacer import pacing
 from quotaapi.event_loop.split_records import PartLimit, split_records
-from quotaapi.registry.guaranteed_update import Commit, guaranteed_update
+from quotaapi.registry.guaranteed_update import Commit, RunPlugins, guaranteed_update
 from quotaapi.registry.request_options import WriteOptions
 from quotaapi.registry.store_options import StoreOptions
-from quotaapi.registry.write_queues import Turn
 
 CONCURRENT_SHOOTS: Final = PartLimit(64, 256 * 1024)
 """Shoots that are written at the same time: about one transaction."""
@@ -56,14 +55,14 @@ class ShootUpdates:
     async def _update(self, key: str, propose: Propose) -> bool | None:
         shoots, (namespace, name) = self._shoots, key.split("/")[-2:]
 
-        async def admit(record: Record, turn: Turn) -> Commit[bool]:
+        async def admit(record: Record, run: RunPlugins) -> Commit[bool]:
             new, commit = await propose(record)
             if new is not None:
                 old = await shoots.object_of(record)
                 attributes = UpdateAttributes(
                     shoots.resource, namespace, name, self._user, new, old, options=_OPTIONS
                 )
-                await turn.wait_for(shoots.validate(attributes))
+                await run(shoots.validate, attributes)
             return commit
 
         return await guaranteed_update(shoots, namespace, name, admit)

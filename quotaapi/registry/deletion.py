@@ -17,13 +17,12 @@ from apis.meta.values import Object
 from apis.transactions.record import Record
 from quotaapi.event_loop.split_records import PartLimit, split_records
 from quotaapi.registry import interpret, reading, update
-from quotaapi.registry.guaranteed_update import Commit, guaranteed_update
+from quotaapi.registry.guaranteed_update import Commit, RunPlugins, guaranteed_update
 from quotaapi.registry.json_equality import json_equal
 from quotaapi.registry.metadata import PROPAGATION_FINALIZERS
 from quotaapi.registry.request_options import DeleteOptions, WarningsOnFailure, Written
 from quotaapi.registry.rest import DeletedPage, ListQuery
 from quotaapi.registry.store_options import StoreOptions
-from quotaapi.registry.write_queues import Turn
 
 PAGE_SIZE = 500
 """How many objects of a collection are read at a time."""
@@ -58,10 +57,10 @@ async def delete(
         _check_preconditions(store, name, options, record, old)
         return _removal(resource, user, old, options)
 
-    async def admit(record: Record, turn: Turn) -> Commit[Written]:
+    async def admit(record: Record, run: RunPlugins) -> Commit[Written]:
         attributes = await removal(record)
         with WarningsOnFailure(attributes.warnings):
-            await turn.wait_for(store.validate(attributes))
+            await run(store.validate, attributes)
 
         async def commit(newest: Record) -> Written | None:
             same = newest.mod_revision == record.mod_revision

@@ -12,14 +12,18 @@ runs before the claim:
 A quota's usage changes with every batch, so a write of a busy quota would never get past step 3. Such changes do not
 count (`Resource.stable_part`).
 
+A project could keep an expired shoot or grant by writing it during every call of a webhook. So a controller's write
+stops asking the plugins once they have allowed it a few times. Its own conditions and quota admission still apply.
+
 The record of step 1 may be outdated, and no transaction guards a refusal. So a refusal is confirmed with etcd.
 """
 
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
+from admission.attributes import Attributes
 from apis.meta import errors
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
@@ -27,18 +31,23 @@ from apis.transactions.record import Record
 from apis.transactions.transaction import Conflict
 from quotaapi.registry.json_equality import json_equal
 from quotaapi.registry.store_options import ATTEMPTS, StoreOptions
-from quotaapi.registry.write_queues import Turn
 
 T = TypeVar("T")
 
 RETRY_SECONDS: Final = 60.0
 """For how long a write starts over while faster writes keep changing its object."""
 
+CONTROLLER_ADMISSIONS: Final = 3
+"""How often the plugins have to allow a controller's write whose object keeps changing."""
+
+RunPlugins = Callable[[Callable[[Any], Awaitable[None]], Attributes], Awaitable[None]]
+"""Calls `StoreOptions.mutate` or `validate`."""
+
 Commit = Callable[[Record], Awaitable[T | None]]
 """Stores an admitted write in place of a record, under its claim. If that is not the record that was admitted, it has
 the same stable part. Raises Conflict, or returns None, if another replica has written the object."""
 
-Admit = Callable[[Record, Turn], Awaitable[Commit[T]]]
+Admit = Callable[[Record, RunPlugins], Awaitable[Commit[T]]]
 """Runs admission for a write that replaces this record. Raises StatusError to refuse."""
 
 
@@ -47,7 +56,7 @@ async def guaranteed_update(
 ) -> T | None:
     """None if there is no such object."""
     key, deadline = store.key(namespace, name), time.monotonic() + RETRY_SECONDS
-    conflicts, read_from_etcd = 0, False
+    admissions, conflicts, read_from_etcd = 0, 0, False
     while conflicts < ATTEMPTS:
         async with store.queues.turn(key) as turn:
             record = await store.newest(key)
@@ -56,13 +65,15 @@ async def guaranteed_update(
                     return None
                 read_from_etcd = True
                 continue
+            starves = store.for_controllers and admissions >= CONTROLLER_ADMISSIONS
             try:
-                commit = await admit(record, turn)
+                commit = await admit(record, _skip if starves else turn.run)
             except StatusError:
                 if read_from_etcd or await store.is_current(key, record):
                     raise
                 read_from_etcd = True
                 continue
+            admissions += 1
             async with store.transactor.claim_object(key):
                 newest = await store.newest(key)
                 if newest is None or not await _is_unchanged(store, record, newest):
@@ -74,6 +85,10 @@ async def guaranteed_update(
                         return written
                 conflicts += 1
     raise errors.conflict(store.resource, name)
+
+
+async def _skip(_plugins: object, _attributes: Attributes) -> None:
+    return None
 
 
 async def _is_unchanged(store: StoreOptions, admitted: Record, newest: Record) -> bool:

@@ -47,6 +47,7 @@ class StoreOptions:
     random_suffix: Callable[[], str]
     offload: ThreadOffload
     queues: WriteQueues = field(default_factory=WriteQueues)
+    for_controllers: bool = False
     managed_fields: ManagedFieldsUpdater = field(init=False)
     applier: Applier = field(init=False)
 

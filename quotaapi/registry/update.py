@@ -13,6 +13,7 @@
 
 from collections.abc import Callable
 from dataclasses import field, replace
+from functools import partial
 from typing import Any
 
 from admission.attributes import FieldOwners, UpdateAttributes
@@ -31,11 +32,10 @@ from apis.meta.values import Object, valueclass
 from apis.transactions.record import Record, encode_body
 from apis.transactions.transaction import Committed
 from quotaapi.registry import decoding, metadata, prepare, status
-from quotaapi.registry.guaranteed_update import Commit, guaranteed_update
+from quotaapi.registry.guaranteed_update import Commit, RunPlugins, guaranteed_update
 from quotaapi.registry.json_equality import json_equal
 from quotaapi.registry.request_options import Transform, WarningsOnFailure, WriteOptions, Written
 from quotaapi.registry.store_options import Mutate, StoreOptions
-from quotaapi.registry.write_queues import Turn
 
 
 @valueclass
@@ -131,12 +131,12 @@ async def _revise_existing(store: StoreOptions, target: Target, build: Build) ->
 async def revise(store: StoreOptions, target: Target, build: Build) -> Written | None:
     """Update the object. None where there is no such object."""
 
-    async def admit(record: Record, turn: Turn) -> Commit[Written]:
+    async def admit(record: Record, run: RunPlugins) -> Commit[Written]:
         attributes, changed = await revised(
-            store, target, build, record, lambda each: turn.wait_for(store.mutate(each))
+            store, target, build, record, partial(run, store.mutate)
         )
         with WarningsOnFailure(attributes.warnings):
-            await turn.wait_for(store.validate(attributes))
+            await run(store.validate, attributes)
 
         async def commit(newest: Record) -> Written | None:
             admitted = attributes

@@ -5,9 +5,11 @@ is not a claim: batches do not see it, nothing relies on it, and a write loses i
 """
 
 import asyncio
-from collections.abc import Awaitable
-from typing import Final
+from collections.abc import Awaitable, Callable
+from typing import Final, TypeVar
 from weakref import WeakValueDictionary
+
+A = TypeVar("A")
 
 SLOW_ADMISSION_SECONDS: Final = 0.1
 """After a write has waited for its plugins for this long, the next write of the object begins."""
@@ -27,11 +29,11 @@ class Turn:
     async def __aexit__(self, *_error: object) -> None:
         self._pass_on()
 
-    async def wait_for(self, plugins: Awaitable[None]) -> None:
-        """Wait for `plugins`, and pass the turn on if they are slow."""
+    async def run(self, plugins: Callable[[A], Awaitable[None]], attributes: A) -> None:
+        """Run `plugins`, and pass the turn on if they are slow."""
         timer = asyncio.get_running_loop().call_later(SLOW_ADMISSION_SECONDS, self._pass_on)
         try:
-            await plugins
+            await plugins(attributes)
         finally:
             timer.cancel()
 

@@ -155,7 +155,9 @@ def build(
 
     def fenced_registry(fencing_token: TokenSource) -> Mapping[str, Store]:
         fenced = FencedAdmission(quota_admission, fencing_token)
-        return _registry(storage.stack, plugins.for_controllers, fenced, offload, queues)
+        return _registry(
+            storage.stack, plugins.for_controllers, fenced, offload, queues, for_controllers=True
+        )
 
     stores = _registry(storage.stack, plugins.for_clients, quota_admission, offload, queues)
     computed = computed_kinds(
@@ -293,6 +295,8 @@ def _registry(
     quota_admission: QuotaAdmission,
     offload: ThreadOffload,
     queues: WriteQueues,
+    *,
+    for_controllers: bool = False,
 ) -> Mapping[str, Store]:
     """The registry store of every stored kind, by plural."""
     return {
@@ -309,6 +313,7 @@ def _registry(
                 random_suffix=identity.random_suffix,
                 offload=offload,
                 queues=queues,
+                for_controllers=for_controllers,
             )
         )
         for resource in RESOURCES

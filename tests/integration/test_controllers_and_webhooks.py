@@ -44,3 +44,18 @@ def test_a_shutdown_does_not_wait_for_the_webhook_of_a_controller(tmp_path) -> N
 
         assert server.stop() == 0
         assert "context deadline exceeded" not in server.log()
+
+
+async def test_a_client_cannot_keep_an_object_by_writing_it_during_every_call(tmp_path) -> None:
+    numbers = count()
+
+    def overtake(request: Object) -> Object:
+        quota = request["oldObject"]
+        labelled = {**quota, "metadata": quota["metadata"] | {"labels": {"n": str(next(numbers))}}}
+        return {"allowed": server.request("PUT", GARBAGE, labelled).status_code == 200}
+
+    with a_server(tmp_path, overtake) as (server, hooks):
+        create_garbage(server)
+
+        await eventually(lambda: server.request("GET", GARBAGE).status_code == 404)
+        assert len(hooks.calls) == 3
