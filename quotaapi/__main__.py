@@ -50,7 +50,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         saved: int = import_module("quotaapi.backup.command").run(parsed.command, parsed.arguments)
         return saved
     if parsed.command in ("register", "unregister"):
-        command = import_module("quotaapi.registration.command")
+        command = import_module("quotaapi.apiregistration.command")
         done: int = command.run(parsed.command, parsed.arguments)
         return done
     # Garbage collection is off until the server is ready; `process.python_gc` explains why.

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
+from quotaapi.apiregistration.objects import ServiceLocation, path_of, registration
 from quotaapi.certificates.authorities import Authorities as Trusted
 from quotaapi.certificates.authorities import ServerCertificate
-from quotaapi.registration.objects import ServiceLocation, path_of, registration
 from tests.frontproxy.cluster import Cluster
 from tests.frontproxy.pki import Pair
 from tests.frontproxy.scene import Authorities, kubeconfig

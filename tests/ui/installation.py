@@ -12,7 +12,7 @@ import aiohttp
 import requests
 from aiohttp import web
 
-from quotaapi.registration.roles import roles
+from quotaapi.apiregistration.roles import roles
 from tests.frontproxy.cluster import Cluster, Object
 from tests.frontproxy.proxy import Proxy
 from tests.frontproxy.scene import Authorities, BehindCluster, kubeconfig

@@ -10,6 +10,15 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
+from quotaapi.apiregistration.cluster_objects import RegistrationFailed, describe, refused
+from quotaapi.apiregistration.objects import (
+    Object,
+    ServiceLocation,
+    path_of,
+    registration,
+    secret_data,
+    serving_secret,
+)
 from quotaapi.certificates.authorities import ServerCertificate
 from quotaapi.certificates.service_certificate import (
     ServiceCertificate,
@@ -19,15 +28,6 @@ from quotaapi.certificates.service_certificate import (
     unexpired_authorities,
 )
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
-from quotaapi.registration.cluster_objects import RegistrationFailed, describe, refused
-from quotaapi.registration.objects import (
-    Object,
-    ServiceLocation,
-    path_of,
-    registration,
-    secret_data,
-    serving_secret,
-)
 
 
 async def find_serving(client: KubeClient, location: ServiceLocation) -> ServiceCertificate:

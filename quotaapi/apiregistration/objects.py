@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from apis.group import GROUP, VERSION
+from quotaapi.apiregistration.roles import roles
 from quotaapi.certificates.service_certificate import ServiceCertificate
-from quotaapi.registration.roles import roles
 
 Object = dict[str, Any]
 

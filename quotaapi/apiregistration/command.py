@@ -16,20 +16,16 @@ from typing import Final
 
 from apis.group import GROUP
 from apis.meta.encoding import codec
-from quotaapi.certificates.service_certificate import ServiceCertificate
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
-from quotaapi.kube.kube_api import ClusterAccessError
-from quotaapi.options.parser import CommandParser, has_service_account, unreadable_files
-from quotaapi.registration import certificate_check
-from quotaapi.registration.certificate_check import RejectedCertificate
-from quotaapi.registration.cluster_objects import (
+from quotaapi.apiregistration import certificate_check
+from quotaapi.apiregistration.certificate_check import RejectedCertificate
+from quotaapi.apiregistration.cluster_objects import (
     RegistrationFailed,
     apply,
     delete,
     describe,
     require_kube_apiserver,
 )
-from quotaapi.registration.objects import (
+from quotaapi.apiregistration.objects import (
     NAME,
     SERVING_SECRET,
     Object,
@@ -37,7 +33,11 @@ from quotaapi.registration.objects import (
     registration,
     serving_secret,
 )
-from quotaapi.registration.serving_secret import current_or_new, find_serving, renew
+from quotaapi.apiregistration.serving_secret import current_or_new, find_serving, renew
+from quotaapi.certificates.service_certificate import ServiceCertificate
+from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.kube_api import ClusterAccessError
+from quotaapi.options.parser import CommandParser, has_service_account, unreadable_files
 
 _ABOUT: Final = {
     "register": f"Register this server in a cluster, which then serves {GROUP}. Creates or updates a "

@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from typing import Final
 
+from quotaapi.apiregistration.objects import NAME, Object, path_of
 from quotaapi.kube.api_client import APPLY, KubeClient
 from quotaapi.kube.kube_api import KubeResponse
-from quotaapi.registration.objects import NAME, Object, path_of
 
 _AGGREGATION: Final = "/apis/apiregistration.k8s.io/v1"
 
