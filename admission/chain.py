@@ -40,7 +40,7 @@ class Chain:
         await step.run(attributes)
 
     async def validate(self, attributes: Attributes) -> None:
-        """Check `attributes.obj`. Raises StatusError."""
+        """Check `attributes.obj`. A delete has no object to prepare, so its mutating step runs here. Raises StatusError."""
         if attributes.obj is None and self.before_delete:
             await self.mutate(attributes)
         step = self._steps.get(("validate", type(attributes)))
