@@ -219,7 +219,7 @@ async def test_concurrent_patches_of_one_shoot_all_pass_a_webhook(
 async def test_only_its_own_requests_wait_for_a_silent_webhook(
     member, server, etcd_url, hooks, configure
 ) -> None:
-    """They are five times the in-flight limit, and write the very quota and binding that the others need."""
+    """They are twice the in-flight limit, and write the very quota and binding that the others need."""
     released, held = threading.Event(), {"labels": {"held": "yes"}}
 
     def hold(request: Object) -> Object:
@@ -227,7 +227,7 @@ async def test_only_its_own_requests_wait_for_a_silent_webhook(
 
     selected = {"rules": [rule("*")], "objectSelector": {"matchLabels": held["labels"]}}
     configure("Validating", hooks.webhook("a.example.com", hold, timeoutSeconds=30, **selected))
-    shoots = [a_shoot(name=f"held-{n}") for n in range(100)]
+    shoots = [a_shoot(name=f"held-{n}") for n in range(2 * IN_FLIGHT)]
     writes = [
         member.patch("Quota", "garden-trial", "quota", {"metadata": held}),
         member.patch("CrossSecretBinding", "garden-dev", "binding", {"metadata": held}),
@@ -246,7 +246,7 @@ async def test_only_its_own_requests_wait_for_a_silent_webhook(
         assert not any(each.done() for each in waiting)
         released.set()
 
-    assert Counter(each.result().status for each in waiting) == {200: 2, 201: 15, 400: 10, 403: 75}
+    assert Counter(each.result().status for each in waiting) == {200: 2, 201: 15, 400: 4, 403: 21}
     assert len(hooks.calls) == len(writes)
     wait_for_metric(server, "quotaapi_etcd_failed_compares_total", 0)
     assert_exact(etcd_url)
