@@ -19,13 +19,16 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from quotaapi.certificates.data_dir import ensure_certificates
 from quotaapi.certificates.issuing import LEAF, KeyPair, LeafTemplate, issue_leaf, subject
+from tests.admission_configurations import a_policy, a_policy_binding, a_rule
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.etcd_process import EtcdProcess
+from tests.harness.admission_folder import AdmissionFolder
 from tests.harness.api import Api
 from tests.harness.server import ROOT, ServerProcess
 from tests.monitoring.prometheus import BINARY, PROMTOOL, Object, Prometheus
 
 RULES = ROOT / "hack" / "deploy" / "monitoring" / "alerts.yaml"
+ETCD_BYTES = 8 << 20
 QUOTA_KEY = base64.b64encode(b"/registry/garden.sapcloud.io/quotas/garden-trial/quota").decode()
 
 
@@ -42,11 +45,12 @@ def test_the_alerts_fire_as_the_examples_say() -> None:
 
 
 def impatient_rules() -> Sequence[Object]:
-    """The alerts fire at once."""
+    """The alerts fire at once, and know the limit of the test's etcd."""
     groups: Sequence[Object] = yaml.safe_load(RULES.read_text())["groups"]
     for group in groups:
         for rule in group["rules"]:
             rule.pop("for", None)
+            rule["expr"] = rule["expr"].replace("2 * 1024 ^ 3", str(ETCD_BYTES))
     return groups
 
 
@@ -89,6 +93,17 @@ async def use_up_and_forge(api: Api, url: str) -> None:
     etcd(url, "put", key=QUOTA_KEY, value=value)
 
 
+async def block_the_garbage_collector(
+    api: Api, folder: AdmissionFolder, leader: ServerProcess
+) -> None:
+    deletions = {"resourceRules": [a_rule(operations=["DELETE"], resources=["quotas"])]}
+    folder.load(leader, a_policy(matchConstraints=deletions), a_policy_binding())
+    orphan = a_quota(name="orphan")
+    owner = {"apiVersion": orphan["apiVersion"], "kind": "Quota", "name": "gone", "uid": "1"}
+    orphan["metadata"]["ownerReferences"] = [owner]
+    await api.have(orphan)
+
+
 async def fill(api: Api) -> None:
     """Until etcd takes no more writes."""
     for number in count():
@@ -103,8 +118,9 @@ async def fill(api: Api) -> None:
 @pytest.mark.integration
 @pytest.mark.skipif(BINARY is None, reason="there is no prometheus")
 async def test_the_alerts_fire_for_servers_in_trouble(tmp_path: Path) -> None:
-    store = EtcdProcess(tmp_path / "etcd", arguments=(f"--quota-backend-bytes={8 << 20}",))
-    often = ("--resync-interval", "500ms")
+    store = EtcdProcess(tmp_path / "etcd", arguments=(f"--quota-backend-bytes={ETCD_BYTES}",))
+    folder = AdmissionFolder(tmp_path / "admission")
+    often = ("--resync-interval", "500ms", *folder.arguments)
     aging = old_certificate(tmp_path / "one")
     policy = tmp_path / "policy.yaml"
     policy.write_text(
@@ -136,7 +152,11 @@ async def test_the_alerts_fire_for_servers_in_trouble(tmp_path: Path) -> None:
         await fires("QuotaapiCertificateExpires")
         async with two.client() as session:
             await use_up_and_forge(Api(session), store.endpoint)
+            await block_the_garbage_collector(Api(session), folder, one)
+            folder.write({"kind": "Misspelt"})
             for name in (
+                "QuotaapiControllerBlocked",
+                "QuotaapiAdmissionOutdated",
                 "QuotaExhausted",
                 "QuotaNearLimit",
                 "QuotaapiLedgerDrift",
@@ -144,6 +164,7 @@ async def test_the_alerts_fire_for_servers_in_trouble(tmp_path: Path) -> None:
             ):
                 await fires(name)
             await fill(Api(session))
+            await fires("QuotaapiEtcdNearlyFull")
             await fires("QuotaapiEtcdFull")
         one.kill9()  # it was started first, so it leads
         await fires("QuotaapiNoLeader")

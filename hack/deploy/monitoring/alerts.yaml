@@ -111,3 +111,21 @@ groups:
       severity: critical
     annotations:
       summary: etcd's database is full. Every write fails.
+
+- name: quotaapi-admission
+  rules:
+  - alert: QuotaapiControllerBlocked
+    expr: sum by (job, user) (increase(quotaapi_controller_admission_refusals_total[10m])) > 0
+    for: 15m
+    labels:
+      severity: warning
+    annotations:
+      summary: A webhook or policy keeps refusing the writes of {{ $labels.user }}.
+  - alert: QuotaapiAdmissionOutdated
+    expr: |
+      min by (job) (quotaapi_admission_cluster_watch_up or quotaapi_admission_manifests_last_reload_successful) == 0
+    for: 10m
+    labels:
+      severity: warning
+    annotations:
+      summary: quotaapi cannot read changes of webhooks, policies or ResourceQuotas.

@@ -198,3 +198,29 @@ tests:
     - exp_labels: {severity: warning, job: quotaapi}
       exp_annotations:
         summary: quotaapi cannot write its audit log, and events are lost.
+
+- name: one controller is refused once and another one for good, while policies cannot be read
+  interval: 1m
+  input_series:
+  - series: 'quotaapi_controller_admission_refusals_total{job="quotaapi", user="once"}'
+    values: '0x5 1x30'
+  - series: 'quotaapi_controller_admission_refusals_total{job="quotaapi", user="always"}'
+    values: '0+1x35'
+  - series: 'quotaapi_admission_cluster_watch_up{job="quotaapi", path="policies"}'
+    values: '1x10 0x25'
+  alert_rule_test:
+  - eval_time: 22m
+    alertname: QuotaapiControllerBlocked
+    exp_alerts:
+    - exp_labels: {severity: warning, job: quotaapi, user: always}
+      exp_annotations:
+        summary: A webhook or policy keeps refusing the writes of always.
+  - eval_time: 15m
+    alertname: QuotaapiAdmissionOutdated
+    exp_alerts: []
+  - eval_time: 25m
+    alertname: QuotaapiAdmissionOutdated
+    exp_alerts:
+    - exp_labels: {severity: warning, job: quotaapi}
+      exp_annotations:
+        summary: quotaapi cannot read changes of webhooks, policies or ResourceQuotas.
