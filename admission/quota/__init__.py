@@ -7,7 +7,7 @@ anti_starvation.py  claims objects that others write without pause
 
 change.py           the contract of a change; one module implements it for each kind of write:
                     shoot_change.py, binding_change.py, quota_change.py, unmetered_change.py, and
-                    for the controllers repricing.py and ledger_resync.py
+                    for the controllers price_change.py and ledger_resync.py
 charged_shoot.py    what the two changes of shoots share
 balances.py         the running balances of one batch, and the transaction that they become
 usage.py            sums of metrics, and the words of a refusal

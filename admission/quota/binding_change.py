@@ -6,7 +6,7 @@
   quotas to those of the new ones, however many shoots there are. The change is refused if the sum
   does not fit into a new quota.
 * The lifetime of a new quota applies to the shoots that the binding has. The transaction stores a work
-  item, from which the leader finds them (`quotaapi.controllers.lifetimes`).
+  item, from which the leader finds them (`quotaapi.controllers.lifetime_shortening`).
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -5,7 +5,7 @@ object; `status.used` shows the metrics that the quota names. So limits can be a
 freely. Lowering a limit below what is used evicts nothing.
 
 A lifetime that is set or shortened also applies to the clusters that exist. The transaction stores a work
-item, from which the leader finds them (`quotaapi.controllers.lifetimes`).
+item, from which the leader finds them (`quotaapi.controllers.lifetime_shortening`).
 """
 
 from collections.abc import Mapping, Sequence

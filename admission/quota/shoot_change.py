@@ -64,7 +64,7 @@ class ShootChange(ChargedShoot):
     treated as metered: it was checked against the quotas' lifetimes, so these are guarded.
 
     If the profile's prices have changed since the shoot was charged, an update is charged the
-    difference at the old prices. `repricing` charges what the new prices add, without limits. Growth
+    difference at the old prices. `price_change` charges what the new prices add, without limits. Growth
     must fit at both price lists.
     """
 

@@ -22,7 +22,7 @@ from typing import Final
 
 from admission.interface import FencingToken
 from admission.quota.evaluator import QuotaEvaluator
-from admission.quota.repricing import Repricing, repriced_header
+from admission.quota.price_change import Repricing, repriced_header
 from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from apis.meta.encoding.codec import encode
 from apis.transactions.transaction import Unavailable
-from quotaapi.ledger_audit import continuation
+from quotaapi.ledger_audit import checkpoint
 from quotaapi.ledger_audit.auditor import Auditor
 from quotaapi.ledger_audit.revisions import Span, Unreadable, audit
 from quotaapi.ledger_audit.sources import embedded_endpoint, open_backend
@@ -89,10 +89,10 @@ async def _run(options: argparse.Namespace) -> int:
 
     try:
         async with _open(options) as store:
-            first = await continuation.load(store) if options.continued else options.from_revision
+            first = await checkpoint.load(store) if options.continued else options.from_revision
             span = await audit(store, Span(first, options.to_revision), auditor, report)
             if options.continued:
-                await continuation.save(store, span.last)
+                await checkpoint.save(store, span.last)
     except (Unreadable, StorageError, Unavailable, OSError) as error:
         where = options.etcd_servers or f"the etcd of {options.data_dir.absolute()}"
         print(f"quotaapi audit: {options.etcd_prefix} in {where}: {error}", file=sys.stderr)

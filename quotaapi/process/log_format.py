@@ -9,13 +9,11 @@ from typing import Any, Final
 
 from apis.meta.encoding import codec
 
-FORMATS: Final = ("text", "json")
-
 _LEVELS: Final = {"CRITICAL": "fatal", "ERROR": "error", "WARNING": "warning", "INFO": "info"}
 
 
 def formatter(name: str, who: str = "") -> logging.Formatter:
-    """`name`: one of FORMATS. `who`: the process, if several share the log."""
+    """`name`: `text` or `json`. `who`: the process, if several share the log."""
     return JsonFormatter(who) if name == "json" else TextFormatter(who)
 
 

@@ -7,8 +7,8 @@ from admission.quota.dependencies import Dependencies
 from admission.quota.reviewer import ShootReviewer
 from admission.quota.view_cache import ViewCache
 from apis.garden.v1beta1.register import APPLIED_QUOTA, QUOTA_REVIEW
-from quotaapi.computed.applied_quotas import AppliedQuotaRest
-from quotaapi.computed.quota_reviews import QuotaReviewRest
+from quotaapi.computed.applied_quota_rest import AppliedQuotaRest
+from quotaapi.computed.quota_review_rest import QuotaReviewRest
 from quotaapi.newest_records import NewestRecords
 from quotaapi.registry.rest import Rest
 from quotaapi.registry.store_options import StoreOptions

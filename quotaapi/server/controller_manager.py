@@ -13,7 +13,7 @@ from quotaapi.controllers.expiration import ExpirationController
 from quotaapi.controllers.garbage_collector import GarbageCollector
 from quotaapi.controllers.grant_expiration import GrantExpirationController
 from quotaapi.controllers.leader_election import Controller, LeaderElector
-from quotaapi.controllers.lifetimes import LifetimeController
+from quotaapi.controllers.lifetime_shortening import LifetimeController
 from quotaapi.controllers.limit_events import LimitEvents
 from quotaapi.controllers.repricing import RepricingController
 from quotaapi.controllers.resync import ResyncController

@@ -1,6 +1,7 @@
 """Rules about the packages that import contracts cannot express: which words may occur where."""
 
 import re
+from collections import Counter
 from pathlib import Path
 
 import apis
@@ -30,3 +31,13 @@ def test_apis_meta_does_not_mention_any_kind() -> None:
     ]
 
     assert found == []
+
+
+def test_no_name_stands_for_two_modules_or_two_classes() -> None:
+    paths = [path for package in PACKAGES for path in (ROOT / package).rglob("*.py")]
+    names = Counter(path.stem for path in paths)
+    for path in paths:
+        names.update(re.findall(r"^class ([A-Z]\w*)", path.read_text(), re.MULTILINE))
+    same_concept = {"__init__", "command", "interface", "create", "update"}
+
+    assert {name for name, count in names.items() if count > 1} == same_concept

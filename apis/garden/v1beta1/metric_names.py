@@ -18,7 +18,7 @@ _CLASS = re.compile(CLASS_PATTERN)
 
 
 @dataclass(frozen=True, slots=True)
-class Metric:
+class QuotaMetric:
     """`format`: the suffixes of the metric's canonical quantities; BinarySI for bytes.
     `integer`: amounts are whole numbers, like the extended resources of a core ResourceQuota.
     """
@@ -35,28 +35,28 @@ class Metric:
         return self.name.endswith(_PLACEHOLDER)
 
 
-METRICS: tuple[Metric, ...] = (
-    Metric("cpu", "CPUs of all machines", alias="cpus"),
-    Metric("gpu", "GPUs of all machines", alias="gpus", integer=True),
-    Metric("memory", "memory of all machines", format="BinarySI"),
-    Metric(
+METRICS: tuple[QuotaMetric, ...] = (
+    QuotaMetric("cpu", "CPUs of all machines", alias="cpus"),
+    QuotaMetric("gpu", "GPUs of all machines", alias="gpus", integer=True),
+    QuotaMetric("memory", "memory of all machines", format="BinarySI"),
+    QuotaMetric(
         "storage.<class>",
         "volumes of this class of all machines",
         alias="disk.<class>",
         format="BinarySI",
     ),
-    Metric("pvc.<class>", "volume claims of this class inside a cluster", format="BinarySI"),
-    Metric("loadbalancer", "load balancers", alias="loadbalancers", integer=True),
-    Metric("machines", "machines of all worker groups", integer=True),
-    Metric("shoots", "clusters", integer=True),
+    QuotaMetric("pvc.<class>", "volume claims of this class inside a cluster", format="BinarySI"),
+    QuotaMetric("loadbalancer", "load balancers", alias="loadbalancers", integer=True),
+    QuotaMetric("machines", "machines of all worker groups", integer=True),
+    QuotaMetric("shoots", "clusters", integer=True),
 )
 
 CANONICAL: tuple[str, ...] = tuple(metric.name for metric in METRICS)
 KNOWN: tuple[str, ...] = CANONICAL + tuple(metric.alias for metric in METRICS if metric.alias)
 """Every name that a quota may use, with `<class>` unreplaced."""
 
-_PLAIN: dict[str, Metric] = {}
-_CLASSED: dict[str, Metric] = {}
+_PLAIN: dict[str, QuotaMetric] = {}
+_CLASSED: dict[str, QuotaMetric] = {}
 for _metric in METRICS:
     for _name in filter(None, (_metric.name, _metric.alias)):
         if _metric.classed:
@@ -71,7 +71,7 @@ def describe_metrics() -> str:
 
 
 @lru_cache(maxsize=4096)
-def _resolve(name: str) -> tuple[Metric, str] | None:
+def _resolve(name: str) -> tuple[QuotaMetric, str] | None:
     if (plain := _PLAIN.get(name)) is not None:
         return plain, plain.name
     stem, dot, volume_class = name.partition(".")

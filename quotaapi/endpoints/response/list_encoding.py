@@ -12,7 +12,7 @@ from typing import Final
 from apis.meta.encoding import codec
 from apis.meta.values import Object
 from apis.transactions.record import Record
-from quotaapi.endpoints.streaming.long_response import Body
+from quotaapi.endpoints.streaming.long_response import LongBody
 from quotaapi.event_loop.offload import ThreadOffload
 from quotaapi.event_loop.split_records import PartLimit, split_records
 
@@ -76,16 +76,16 @@ class PlainList:
     def __init__(self, head: bytes, records: Sequence[Record], tail: bytes) -> None:
         self._parts = head, records, tail
         self._making = asyncio.Lock()
-        self._body: Body | None = None
+        self._body: LongBody | None = None
 
-    async def body(self) -> Body:
+    async def body(self) -> LongBody:
         async with self._making:
             if self._body is None:
                 self._body = await plain_body(*self._parts)
             return self._body
 
 
-async def plain_body(head: bytes, records: Sequence[Record], tail: bytes) -> Body:
+async def plain_body(head: bytes, records: Sequence[Record], tail: bytes) -> LongBody:
     """The stored JSON of the records, joined with commas."""
     spans, length = await _spans(records)
 
@@ -95,7 +95,7 @@ async def plain_body(head: bytes, records: Sequence[Record], tail: bytes) -> Bod
         before = head if start == 0 else b","
         return b"".join((before, items, tail if end == len(records) else b""))
 
-    return Body(len(spans), make, len(head) + length + len(tail))
+    return LongBody(len(spans), make, len(head) + length + len(tail))
 
 
 async def _spans(records: Sequence[Record]) -> tuple[list[tuple[int, int]], int]:

@@ -3,7 +3,7 @@
 A list of 20,000 shoots is 33 MB, and a client may read it in a second, in a minute or never. The server's costs for
 the response do not depend on that:
 
-*Produced on demand.* A response is a `Body`: pieces of about PIECE_BYTES, each of which is produced when it is due. The
+*Produced on demand.* A response is a `LongBody`: pieces of about PIECE_BYTES, each of which is produced when it is due. The
 response holds the records, which the watch cache holds anyway, and one piece.
 
 *Backpressure.* After each write the writer waits until the connection's buffers are empty. They are small: `Listener`
@@ -15,7 +15,7 @@ A response that has started cannot become an error, so the connection is aborted
 Short responses go into the buffers at once; a connection whose buffers stay full is aborted after the same time
 (`server.listener`).
 
-*Shared.* Lists of one version have one `Body` (`storage.interface.Page.encoded`), and responses that are at the same
+*Shared.* Lists of one version have one `LongBody` (`storage.interface.Page.encoded`), and responses that are at the same
 piece share its bytes, compressed or not: pieces are weakly referenced and live while they are being written. Only the
 encrypted bytes belong to one connection.
 
@@ -70,7 +70,7 @@ class Piece:
         return self._packed
 
 
-class Body:
+class LongBody:
     """`count` pieces; `make` produces one by its index. `length`: of all pieces together, None if unknown."""
 
     def __init__(

@@ -13,7 +13,7 @@ from apis.transactions.record import Record
 from quotaapi.endpoints.response.list_encoding import plain_body
 from quotaapi.endpoints.streaming.long_response import (
     PIECE_BYTES,
-    Body,
+    LongBody,
     Piece,
     ResponseWriter,
     as_pieces,
@@ -53,7 +53,7 @@ def records(count: int, size: int = 2_000) -> list[Record]:
     ]
 
 
-async def plain(count: int) -> Body:
+async def plain(count: int) -> LongBody:
     return await plain_body(HEAD, records(count), TAIL)
 
 
@@ -82,7 +82,7 @@ async def test_a_client_that_does_not_read_is_sent_one_piece() -> None:
         made.append(index)
         return b"x" * PIECE_BYTES
 
-    writing = asyncio.ensure_future(writer.write(client.request, aiter(Body(100, make))))
+    writing = asyncio.ensure_future(writer.write(client.request, aiter(LongBody(100, make))))
     await until_idle()
     assert made == [0]
     assert len(client.got()) == PIECE_BYTES

@@ -15,7 +15,7 @@ from apis.meta.values import Object
 from apis.transactions.keys import PENDING_LIFETIMES
 from apis.transactions.transaction import TooLarge
 from quotaapi.controllers.controller import WriteRunner
-from quotaapi.controllers.lifetimes import LifetimeController
+from quotaapi.controllers.lifetime_shortening import LifetimeController
 from quotaapi.registry.selection import extracts
 from tests import builders
 from tests.fakes.blocking_webhook import BlockingWebhook
