@@ -12,13 +12,11 @@ from typing import Any, Final
 
 from apis.garden.v1beta1.common import text_at
 from apis.garden.v1beta1.quotadecision import DENY, GRANT
-from apis.garden.v1beta1.quotarequest import terms_text
 from apis.meta.encoding import codec
 from apis.meta.values import Object
 from quotaapi.client.calls import RequestFailed, default_kubeconfig, new_object
-from quotaapi.client.display import visible
 from quotaapi.kubectl_quota.session import Session, connect
-from quotaapi.kubectl_quota.view import View
+from quotaapi.kubectl_quota.view import View, note, outcome
 from quotaapi.options.parser import CommandParser, non_negative, positive
 
 DOES_NOT_FIT: Final = 3
@@ -38,7 +36,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     try:
         return asyncio.run(_run(options))
     except (RequestFailed, OSError) as error:
-        print(visible(f"Error: {error}"), file=sys.stderr)
+        note(f"Error: {error}")
         return 1
 
 
@@ -52,34 +50,28 @@ async def _quotas(session: Session, options: Options) -> int:
     found = await session.list("appliedquotas")
     if _printed(options, found):
         return 0
-    view = View()
     if not found:
-        view.line(f"No quota applies in {session.namespace or 'any namespace'}.")
-    view.quotas(found, all_namespaces=options.all_namespaces)
+        note(f"No quota applies in {session.namespace or 'any namespace'}.")
+    View(all_namespaces=options.all_namespaces).quotas(found)
     return 0
 
 
 async def _top(session: Session, options: Options) -> int:
     """Who uses what: by project, and in one project by cluster."""
-    view = View()
     if options.all_namespaces:
-        usages = await session.list("quotausages")
-        if not _printed(options, usages):
-            view.server_table(
-                await session.table("quotausages"), ("Quota", "Used"), all_namespaces=True
-            )
-        return 0
-    shoots = await session.list("shoots") if options.output else []
-    if not _printed(options, shoots):
-        view.server_table(
-            await session.table("shoots"), ("Name", "Charge", "Expires"), all_namespaces=False
-        )
+        plural, names = "quotausages", ["Quota", "Used"]
+    else:
+        plural, names = "shoots", ["Name", "Charge", "Expires"]
+    if options.output:
+        _printed(options, await session.list(plural))
+    else:
+        View(all_namespaces=options.all_namespaces).server_table(await session.table(plural), names)
     return 0
 
 
 async def _why(session: Session, options: Options) -> int:
     shoot = _read(options.filename)
-    namespace = (shoot.get("metadata") or {}).get("namespace")
+    namespace = text_at(shoot, "metadata", "namespace")
     if options.namespace is None and namespace:
         session.namespace = namespace
     review = await session.create("quotareviews", new_object("QuotaReview", spec={"shoot": shoot}))
@@ -89,12 +81,7 @@ async def _why(session: Session, options: Options) -> int:
 
 
 async def _request(session: Session, options: Options) -> int:
-    namespace, slash, name = options.quota.partition("/")
-    if not slash:
-        raise RequestFailed(
-            f"--quota {options.quota}: must be NAMESPACE/NAME, as `kubectl quota` shows it"
-        )
-    spec = {"quotaRef": {"namespace": namespace, "name": name}, "reason": options.reason}
+    spec = {"quotaRef": options.quota, "reason": options.reason}
     request = new_object("QuotaRequest", name=options.name, spec=spec | _terms(options))
     made = await session.create("quotarequests", request)
     if not _printed(options, [made]):
@@ -105,14 +92,9 @@ async def _request(session: Session, options: Options) -> int:
 
 
 async def _requests(session: Session, options: Options) -> int:
-    found = await session.list("quotarequests") if options.output else []
+    found = await session.list("quotarequests")
     if not _printed(options, found):
-        table = await session.table("quotarequests")
-        View().server_table(
-            table,
-            ("Name", "Quota", "Requested", "Phase", "Granted", "Until", "Decided By"),
-            all_namespaces=options.all_namespaces,
-        )
+        View(all_namespaces=options.all_namespaces).requests(found)
     return 0
 
 
@@ -124,16 +106,8 @@ async def _decide(session: Session, options: Options) -> int:
         decision["message"] = options.message
     decided = await session.decide(options.name, decision)
     if not _printed(options, [decided]):
-        View().line(f"QuotaRequest {session.namespace}/{options.name} is {_outcome(decided)}.")
+        View().line(f"QuotaRequest {session.namespace}/{options.name} is {outcome(decided)}.")
     return 0
-
-
-def _outcome(request: Object) -> str:
-    """`denied`, or `granted: gpu: 2, +14d, until 2027-03-31T00:00:00Z`."""
-    phase = request["status"]["phase"].lower()
-    until = text_at(request, "status", "granted", "until")
-    terms = (terms_text(request, "status", "granted"), f"until {until}" if until else "")
-    return ": ".join(filter(None, (phase, ", ".join(filter(None, terms)))))
 
 
 _COMMANDS: Final[Mapping[str, Callable[[Session, Options], Awaitable[int]]]] = {
@@ -186,8 +160,15 @@ def _metric(text: str) -> tuple[str, str]:
     return name, amount
 
 
+def _quota_ref(text: str) -> Object:
+    namespace, _, name = text.partition("/")
+    if not (namespace and name):
+        raise argparse.ArgumentTypeError(f"{text!r} is not NAMESPACE/NAME; see `kubectl quota`")
+    return {"namespace": namespace, "name": name}
+
+
 def _parser() -> argparse.ArgumentParser:
-    parser = CommandParser("kubectl quota", description="What quotas allow, and who uses it.")
+    parser = CommandParser("kubectl quota", description="Without a command: what is left here.")
     _add_common(parser)
     commands = parser.add_subparsers(dest="command", metavar="COMMAND", title="commands")
     parser.set_defaults(command="show")
@@ -202,7 +183,7 @@ def _parser() -> argparse.ArgumentParser:
     why.add_argument("-f", "--filename", required=True, metavar="FILE", help="a Shoot; -: stdin")
     request = command("request", "ask for more of a quota")
     request.add_argument("name", metavar="NAME")
-    request.add_argument("--quota", required=True, metavar="NAMESPACE/NAME")
+    request.add_argument("--quota", required=True, type=_quota_ref, metavar="NAMESPACE/NAME")
     request.add_argument("--reason", required=True, metavar="TEXT")
     command("requests", "list requests and decisions")
     approve = command("approve", "grant a request, or less than it asks for")

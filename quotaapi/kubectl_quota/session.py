@@ -10,6 +10,7 @@ from apis.meta.values import Object
 from quotaapi.client.calls import TABLE, RequestFailed, call, path_of
 from quotaapi.kube.api_client import KubeClient, namespace_of_context
 from quotaapi.kube.kube_api import ClusterAccessError
+from quotaapi.kubectl_quota.view import note
 
 
 class Session:
@@ -40,7 +41,10 @@ class Session:
         return path_of(plural, self.namespace)
 
     async def _request(self, method: str, path: str, body: object = None, **options: Any) -> Object:
-        found: Object = (await call(self._client, method, path, body, **options)).body
+        response = await call(self._client, method, path, body, **options)
+        for warning in response.warnings:
+            note(f"Warning: {warning}")
+        found: Object = response.body
         return found
 
 

@@ -9,11 +9,14 @@ import sys
 import textwrap
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 from rich.console import Console
 
 from apis.meta.encoding.codec import decode_json, decode_yaml
+from quotaapi.kube.kube_api import KubeResponse
+from quotaapi.kubectl_quota.session import Session
 from quotaapi.kubectl_quota.view import View
 from tests.harness.server import ROOT, ServerProcess
 
@@ -83,23 +86,35 @@ def test_the_transcript_in_the_readme(quota: Run, examples: ServerProcess) -> No
     try:
         for command, shown in steps:
             pattern = re.escape(textwrap.dedent(shown)).replace("…", "(?s:.*)")
-            printed = on_a_terminal(quota, *shlex.split(command), width=100)
+            printed = on_a_terminal(quota, *shlex.split(command), width=120)
             assert re.fullmatch(pattern, printed), printed
     finally:
         examples.request("DELETE", "namespaces/garden-blue/quotarequests/demo")
     assert len(steps) == 5
 
 
-def test_the_bars_of_the_examples_fit_60_columns(quota: Run) -> None:
-    lines = on_a_terminal(quota, "-n", "garden-blue", width=60).splitlines()
+@pytest.mark.parametrize(
+    ("command", "expected"),
+    [
+        ("", "944Gi left"),
+        ("top", "80Gi"),
+        ("requests", "Reason"),
+        ("why -f hack/examples/6-shoot-too-large.yaml", "944Gi"),
+    ],
+)
+def test_the_examples_fit_60_columns(quota: Run, command: str, expected: str) -> None:
+    printed = on_a_terminal(quota, "-n", "garden-blue", *command.split(), width=60)
 
-    assert max(len(line) for line in lines if "░" in line) <= 60
+    assert expected in printed
+    assert max(map(len, printed.splitlines())) <= 60
 
 
 def test_output_for_programs(quota: Run) -> None:
     as_json = decode_json(quota("-A", "-o", "json").stdout.encode()).value
     as_yaml = decode_yaml(quota("-A", "-o", "yaml").stdout.encode()).value
 
+    for item in (*as_json["items"], *as_yaml["items"]):
+        del item["metadata"]["resourceVersion"]  # changes with any write, also a controller's
     assert as_json["items"] == as_yaml["items"]
     assert {item["kind"] for item in as_json["items"]} == {"AppliedQuota"}
 
@@ -116,19 +131,19 @@ def test_a_request_from_asking_to_taking_back(quota: Run) -> None:
     here = ("-n", "garden-blue")
     asked = quota(
         *here, "request", "more", "--quota=garden-trial/trial-project", "--metric=cpu=8",
-        "--days=3", "--reason=a demo",
+        "--days=3", "--reason=a\ndemo\x1b",
     )  # fmt: skip
     assert asked.returncode == 0, asked.stderr
 
-    granted = quota(*here, "approve", "more", "--metric=cpu=4", "--message=half of it")
+    granted = quota(*here, "approve", "more", "--metric=cpu=4")
     assert granted.stdout == "QuotaRequest garden-blue/more is granted: cpu: 4, +3d.\n"
-    less = quota(*here, "approve", "more", "--metric=cpu=4", "--days=0")
+    less = quota(*here, "approve", "more", "--metric=cpu=4", "--days=0", "--message=half of it")
     assert less.stdout == "QuotaRequest garden-blue/more is granted: cpu: 4.\n"
     assert "cpu      8      24" in re.sub(r" {7,}", "      ", quota(*here).stdout)
     listed = [cells(line) for line in quota(*here, "requests").stdout.splitlines()]
-    assert ["more", "garden-trial/trial-project", "cpu: 8, +3d", "Granted"] in [
-        row[:4] for row in listed
-    ]
+    (row,) = (row for row in listed if row[0] == "more")
+    assert row[1:5] == ["garden-trial/trial-project", "cpu: 8, +3d", "Granted", "cpu: 4"]
+    assert row[6:] == ["a demo[U+001B]", "half of it"]
 
     assert quota(*here, "deny", "more").stdout == "QuotaRequest garden-blue/more is denied.\n"
     assert "24" not in quota(*here).stdout
@@ -144,6 +159,21 @@ def test_whether_a_cluster_fits_and_what_would(quota: Run) -> None:
     assert "requested 16, used 8, limited to 20: 4 too many" in too_large.stdout
     assert "Worker group pool: fits with autoScalerMax up to 1." in too_large.stdout
     assert smaller.stdout.startswith("It fits; it would expire at ")
+
+
+def test_a_refusal_whose_cause_names_no_field(capsys) -> None:
+    View().review({"allowed": False, "reason": "denied", "causes": [{"message": "too large"}]})
+
+    assert capsys.readouterr().out == "It does not fit: denied\n  too large\n"
+
+
+async def test_warnings_of_the_api_go_to_standard_error(capsys) -> None:
+    client = AsyncMock()
+    client.request.return_value = KubeResponse(201, {}, warnings=("ask earlier",))
+
+    await Session(client, "garden-blue").create("quotarequests", {})
+
+    assert capsys.readouterr() == ("", "Warning: ask earlier\n")
 
 
 def test_exit_codes_and_errors(quota: Run) -> None:
@@ -171,7 +201,7 @@ def test_bars_fit_the_terminal() -> None:
     for width, cells_of_bar in ((50, 14), (60, 20), (200, 20)):
         output = io.StringIO()
         View(Console(file=output, force_terminal=True, width=width, color_system=None)).quotas(
-            [quota], all_namespaces=False
+            [quota]
         )
         title, cpu, memory = output.getvalue().splitlines()
         assert title == "garden-trial/share  for this project"
