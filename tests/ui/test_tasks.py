@@ -85,6 +85,16 @@ def test_a_member_sees_others_use_a_shared_quota_and_keeps_typing(
     assert browser.run("return document.activeElement.value") == "late"
 
 
+def test_the_focus_follows_a_link_that_moves(site, browser, home, project) -> None:
+    browser.open(f"{site.url}/?namespace={home}", SPONSOR)
+    browser.run("arguments[0].focus()", browser.control(f"{home}/share"))
+
+    site.api("PATCH", f"namespaces/{home}/quotas/total", {"spec": {"metrics": {"cpu": "9"}}})
+    browser.sees(f"{home}/total", "article:first-child")
+
+    assert browser.run("return document.activeElement.textContent") == f"{home}/share"
+
+
 def test_a_lower_limit_is_saved_only_as_it_was_confirmed(site, browser, home, project) -> None:
     browser.open(f"{site.url}/quotas/{home}/share/edit", SPONSOR)
     browser.fill({"cpu": "6"})
@@ -226,7 +236,12 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, project
     browser.open(f"{site.url}/requests/{project}/n0")
     assert expected in shown()
 
-    browser.open(f"{site.url}/quotas/new")
+    name = "<img/src=x/onerror=alert(1)>\u202e@nowhere"
+    site.cluster.tokens["hostile"] = {"username": name, "groups": []}
+    browser.open(site.url, "hostile")
+    assert name.replace("\u202e", "[U+202E]") in shown()
+
+    browser.open(f"{site.url}/quotas/new", SPONSOR)
     browser.fill({"Namespace": together, "Name": together})
     browser.press("Create")
     browser.sees("<script>alert(1)</script> <img src=x")

@@ -55,7 +55,9 @@ function connect() {
   events.addEventListener("page", ({ data }) => {
     const page = new DOMParser().parseFromString(JSON.parse(data), "text/html");
     document.title = page.title;
+    const address = document.querySelector("main a:focus:not([data-in-place])")?.href;
     for (const id of ["navigation", "main"]) patch(document.getElementById(id), page.getElementById(id));
+    if (address) refocus(address);
     current();
   });
   events.addEventListener("current", current);
@@ -75,6 +77,14 @@ function patch(node, wanted) {
     else node.append(child);
   }
   for (const child of children) child.remove();
+}
+
+// Rows are patched by position. When they move, Enter must not open another row's link.
+function refocus(address) {
+  if (document.activeElement.href === address) return;
+  const main = document.getElementById("main");
+  const link = [...main.querySelectorAll("a")].find(({ href }) => href === address);
+  (link ?? main).focus({ preventScroll: true });
 }
 
 function show(address, delay) {
