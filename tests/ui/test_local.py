@@ -21,9 +21,10 @@ SET_HIDDEN = """
     Object.defineProperty(document, "hidden", {value: arguments[0], configurable: true});
     document.dispatchEvent(new Event("visibilitychange"));
 """
-STRUCK_OUT = (
-    "return getComputedStyle(document.querySelector('.bars .amount')).textDecorationLine != 'none'"
-)
+STRUCK_OUT = """
+    const amounts = [...document.querySelectorAll(".amount")];
+    return amounts.length && amounts.every((each) => getComputedStyle(each).textDecorationLine != "none");
+"""
 
 
 @pytest.fixture(scope="module")
@@ -106,7 +107,8 @@ def test_a_hidden_page_pauses_and_catches_up(server, address, browser) -> None:
 
 
 @pytest.mark.slow
-def test_a_page_says_that_the_server_is_dead_and_recovers(server, address, browser) -> None:
+@pytest.mark.parametrize("page", ["untouched", "reloaded"])
+def test_a_page_says_that_the_server_is_dead_and_recovers(server, address, browser, page) -> None:
     browser.open(address)
     browser.is_live()
 
@@ -114,15 +116,16 @@ def test_a_page_says_that_the_server_is_dead_and_recovers(server, address, brows
     try:
         browser.sees("The API server is unavailable", "#connection")
         assert browser.run(STRUCK_OUT)
+        if page == "reloaded":
+            browser.driver.refresh()
+            browser.sees("The API server does not answer")
         assert browser.violations() == []
-        browser.driver.refresh()
-        browser.sees("The API server does not answer")
     finally:
         server.start()
 
     browser.is_live()
-    server.request("POST", "namespaces/garden-trial/quotas", a_quota(name="afterwards"))
-    browser.sees("garden-trial/afterwards")
+    server.request("POST", "namespaces/garden-trial/quotas", a_quota(name=page))
+    browser.sees(f"garden-trial/{page}")
 
 
 @pytest.mark.slow

@@ -69,4 +69,6 @@ def test_large_pages(tmp_path, browser) -> None:
                 url = address.partition("/?")[0] + path
                 rounds = [dict(one_round(server, browser, url)) for _ in range(ROUNDS)]
                 medians = {name: round(median(each[name] for each in rounds)) for name in rounds[0]}
-                print(f"\n{path}: {medians} ms")  # noqa: T201 -- the result
+                # Paging takes the same way to the screen, but waits for no watch or poll.
+                ratio = medians["write until shown"] / medians["next page"]
+                print(f"\n{path}: {medians} ms; write / next page: {ratio:.1f}")  # noqa: T201 -- the result
