@@ -8,7 +8,7 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from apis.garden.v1beta1.amounts import readable
-from apis.garden.v1beta1.common import dict_at, own_namespace, quota_of, text_at
+from apis.garden.v1beta1.common import own_namespace, quota_of, text_at
 from apis.garden.v1beta1.quotarequest import terms_text
 from apis.meta.values import Object
 from quotaapi.client.display import UsedLimit, largest_size, used_limits, visible
@@ -27,7 +27,7 @@ def note(text: str) -> None:
 
 def outcome(request: Object) -> str:
     """`denied`, or `granted: gpu: 2, +14d, until 2027-03-31T00:00:00Z`."""
-    granted = _terms(dict_at(request, "status", "granted"))
+    granted = _terms(request["status"].get("granted", {}))
     return ": ".join(filter(None, (request["status"]["phase"].lower(), granted)))
 
 
@@ -118,14 +118,11 @@ class View:
         self.line(f"It fits{expires}." if status["allowed"] else f"It does not fit: {_why(status)}")
         for warning in status.get("warnings", ()):
             self.line(f"Warning: {warning}")
-        rows = [
-            {"Quota": f"{quota['namespace']}/{quota['name']}"} | _metric_row(metric, amounts)
-            for quota in status.get("quotas", ())
-            for metric, amounts in quota["metrics"].items()
-        ]
-        self._columns(rows)
-        for worker in status.get("workers", ()):
-            self.line(largest_size(worker))
+        for quota in status.get("quotas", ()):
+            self.line(f"\n{quota['namespace']}/{quota['name']}")
+            self._columns([_metric_row(*each) for each in quota["metrics"].items()])
+        if workers := status.get("workers"):
+            self.line("\n".join(["", *map(largest_size, workers)]))
 
     def _place(self, obj: Object) -> dict[str, str]:
         return {"Namespace": own_namespace(obj)} if self._all_namespaces else {}
@@ -171,7 +168,7 @@ def _request_row(request: Object) -> dict[str, str]:
         "Quota": _quota_name(request),
         "Requested": _terms(request["spec"]),
         "Phase": request["status"]["phase"],
-        "Granted": _terms(dict_at(request, "status", "granted")),
+        "Granted": _terms(request["status"].get("granted", {})),
         "Decided by": text_at(request, "status", "decidedBy"),
         "Reason": request["spec"]["reason"],
         "Message": text_at(request, "status", "message"),
