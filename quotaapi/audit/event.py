@@ -272,7 +272,12 @@ def _objects(value: Any) -> Iterator[Object]:
     """The API objects in an object, a list or a Table."""
     if not isinstance(value, dict):
         return
-    rows = (row.get("object") for row in value.get("rows") or () if isinstance(row, dict))
-    for obj in (value, *(value.get("items") or ()), *rows):
+    rows = (row.get("object") for row in _list(value.get("rows")) if isinstance(row, dict))
+    for obj in (value, *_list(value.get("items")), *rows):
         if isinstance(obj, dict) and isinstance(obj.get("metadata"), dict):
             yield obj
+
+
+def _list(value: Any) -> list[Any]:
+    """A client can send anything in any field. An exception would keep its request out of the log."""
+    return value if isinstance(value, list) else []

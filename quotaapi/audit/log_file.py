@@ -21,6 +21,7 @@ from typing import Final
 
 STDOUT: Final = 1
 
+_MODE: Final = 0o600
 _TIME: Final = "%Y-%m-%dT%H-%M-%S.%f"
 _MILLISECONDS: Final = -3
 """Python formats microseconds."""
@@ -71,7 +72,7 @@ class LogFile:
         while True:
             if self._file < 0:
                 flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC
-                self._file = os.open(self._path, flags, 0o600)
+                self._file = os.open(self._path, flags, _MODE)
             with _lock(self._file):
                 if self._is_current():
                     yield os.fstat(self._file).st_size
@@ -85,11 +86,13 @@ class LogFile:
             return False
 
     def _replace(self) -> Path:
-        stamp = self._clock().astimezone(UTC).strftime(_TIME)[:_MILLISECONDS]
-        path = self._path
-        backup = path.with_name(f"{path.stem}-{stamp}{path.suffix}")
-        path.rename(backup)
-        return backup
+        path, moment = self._path, self._clock().astimezone(UTC)
+        while True:
+            stamp = moment.strftime(_TIME)[:_MILLISECONDS]
+            backup = path.with_name(f"{path.stem}-{stamp}{path.suffix}")
+            if not (backup.exists() or _packed(backup).exists()):
+                return path.rename(backup)
+            moment += timedelta(milliseconds=1)
 
     def _delete_old(self) -> None:
         rotation, now = self._rotation, self._clock()
@@ -148,9 +151,14 @@ def _write_all(file: int, data: bytes) -> None:
         rest = rest[os.write(file, rest) :]
 
 
+def _packed(path: Path) -> Path:
+    return path.with_name(f"{path.name}.gz")
+
+
 def _compress(path: Path) -> None:
-    packed = path.with_name(f"{path.name}.gz")
+    packed = _packed(path)
     with suppress(FileNotFoundError), path.open("rb") as source:  # deleted by another process
+        packed.touch(_MODE)
         with gzip.open(packed, "wb", compresslevel=1) as target:
             shutil.copyfileobj(source, target)
         path.unlink()

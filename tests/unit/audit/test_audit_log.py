@@ -2,7 +2,11 @@
 
 from threading import Event as Signal
 
+import pytest
+
+from apis.meta.encoding.codec import decode_json, encode
 from quotaapi.audit.audit_log import AuditLog
+from quotaapi.audit.event import Body, EventWithBodies
 
 LINE = b'{"a":1}\n'
 WAIT_SECONDS = 30.0
@@ -69,3 +73,14 @@ def test_a_log_that_blocks_costs_a_bounded_queue(caplog) -> None:
     assert output.written == LINE * 10
     assert (log.events, log.dropped, log.failed) == (25, 15, 0)
     assert "15 events are lost" in caplog.text
+
+
+@pytest.mark.parametrize("field", ["items", "rows"])
+def test_a_client_cannot_suppress_its_event_with_an_unknown_field(field) -> None:
+    output, body = Output(), Body(encode({"metadata": {"managedFields": []}, field: 1}))
+    log = AuditLog(output)
+    log.start()
+    log.add(EventWithBodies(b'{"a":1', b"}\n", {"requestObject": body}, omit_managed_fields=True))
+    log.close(WAIT_SECONDS)
+
+    assert decode_json(output.written).value["requestObject"] == {"metadata": {}, field: 1}

@@ -69,6 +69,16 @@ def test_replaced_files_are_compressed(tmp_path) -> None:
     packed, current = sorted(tmp_path.iterdir())
     assert gzip.decompress(packed.read_bytes()) == LINE * 2
     assert current.read_bytes() == LINE
+    assert packed.stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize("compress", [False, True])
+def test_files_that_are_replaced_in_one_millisecond_are_all_kept(tmp_path, compress) -> None:
+    log = LogFile(tmp_path / "audit.log", Rotation(100, compress=compress), lambda: Clock().now)
+    for _ in range(4):
+        log.write(LINE)
+
+    assert len(names(tmp_path)) == 4
 
 
 def test_a_file_that_was_moved_away_is_created_again(tmp_path) -> None:
