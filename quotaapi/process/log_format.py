@@ -27,7 +27,9 @@ class TextFormatter(logging.Formatter):
     def formatMessage(self, record: logging.LogRecord) -> str:  # noqa: N802 -- logging's
         fields = "".join(f" {key}={_quoted(value)}" for key, value in _fields(record).items())
         level = record.levelname[:1]
-        return f"{_time(record)} {self._who}{level} {record.name}: {record.message}{fields}"
+        return (
+            f"{_time(record)} {self._who}{level} {record.name}: {_escaped(record.message)}{fields}"
+        )
 
 
 class JsonFormatter(logging.Formatter):
@@ -60,6 +62,14 @@ def _time(record: logging.LogRecord) -> str:
 def _fields(record: logging.LogRecord) -> dict[str, Any]:
     found: dict[str, Any] = getattr(record, "fields", {})
     return found
+
+
+def _escaped(message: str) -> str:
+    """Messages quote what clients have sent. Further lines are indented, so that none passes for an entry."""
+    if message.isprintable():
+        return message
+    shown = (char if char.isprintable() or char in "\n\t" else repr(char)[1:-1] for char in message)
+    return "".join(shown).replace("\n", "\n\t")
 
 
 def _quoted(value: Any) -> str:

@@ -22,6 +22,12 @@ def test_text_has_the_fields_after_the_message_and_no_forged_line() -> None:
     )
 
 
+def test_a_message_cannot_forge_a_line_or_control_a_terminal() -> None:
+    line = formatter("text").format(record("no such key: é\n2026 I forged\r\x1b[2J\x9b"))
+
+    assert line.endswith("no such key: é\n\t2026 I forged\\r\\x1b[2J\\x9b")
+
+
 def test_json_is_one_object_per_line() -> None:
     line = formatter("json", "worker 1").format(record("a\nb", user="ann", resp=200))
 
