@@ -3,6 +3,7 @@
 import base64
 import hashlib
 import os
+import secrets
 import shutil
 import subprocess
 from collections.abc import Mapping, Sequence
@@ -26,8 +27,8 @@ async def save(client: Client, path: Path) -> int:
     It is consistent, and etcd serves meanwhile. The file appears once it is complete. Raises SnapshotError,
     Unavailable, OSError.
     """
-    partial = path.with_name(f"{path.name}.partial")
-    partial.unlink(missing_ok=True)
+    # A name of its own: of two backups at once, one would otherwise publish the other's unfinished file.
+    partial = path.with_name(f"{path.name}.{secrets.token_hex(4)}.partial")
     try:
         with _create(partial) as file:
             async with client.stream("/maintenance/snapshot", b"{}") as stream:

@@ -1,0 +1,46 @@
+"""A file with the name of a backup is always complete."""
+
+import asyncio
+from base64 import b64encode
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from hashlib import sha256
+from typing import Self, cast
+
+from storage.etcd.client import Client
+from storage.etcd.snapshot import save
+
+BLOBS = (b"data", sha256(b"data").digest())
+
+
+class HeldSnapshot:
+    """A client whose stream waits for `released`."""
+
+    def __init__(self) -> None:
+        self.opened, self.released = asyncio.Event(), asyncio.Event()
+        self._blobs = iter(BLOBS)
+
+    @asynccontextmanager
+    async def stream(self, _path: str, _body: bytes) -> AsyncIterator[Self]:
+        self.opened.set()
+        await self.released.wait()
+        yield self
+
+    async def next(self) -> dict[str, str]:
+        return {"blob": b64encode(next(self._blobs)).decode()}
+
+
+async def test_a_backup_that_overlaps_another_does_not_spoil_it(tmp_path) -> None:
+    path, first, second = tmp_path / "backup", HeldSnapshot(), HeldSnapshot()
+    async with asyncio.TaskGroup() as tasks:
+        finished, aborted = (
+            tasks.create_task(save(cast("Client", each), path)) for each in (first, second)
+        )
+        await second.opened.wait()
+        first.released.set()
+        await finished
+        aborted.cancel()
+
+    assert path.read_bytes() == b"".join(BLOBS)
+    assert list(tmp_path.iterdir()) == [path]
+    assert path.stat().st_mode & 0o777 == 0o600
