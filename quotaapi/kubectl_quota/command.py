@@ -102,6 +102,8 @@ async def _decide(session: Session, options: Options) -> int:
     grants = options.command == "approve"
     decision: Object = {"decision": GRANT if grants else DENY}
     decision |= _terms(options) if grants else {}
+    if options.uid:
+        decision["metadata"] = {"uid": options.uid}
     if options.message:
         decision["message"] = options.message
     decided = await session.decide(options.name, decision)
@@ -190,6 +192,7 @@ def _parser() -> argparse.ArgumentParser:
     deny = command("deny", "refuse a request, or take a grant back")
     for decision in (approve, deny):
         decision.add_argument("name", metavar="NAME")
+        decision.add_argument("--uid", help="fail if the request no longer has this metadata.uid")
         decision.add_argument("--message", metavar="TEXT", help="an explanation for the project")
     for terms, days in ((request, positive), (approve, non_negative)):
         terms.add_argument("--metric", action="append", type=_metric, metavar="METRIC=AMOUNT")

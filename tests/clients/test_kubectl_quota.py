@@ -16,8 +16,10 @@ from rich.console import Console
 
 from apis.meta.encoding.codec import decode_json, decode_yaml
 from quotaapi.kube.kube_api import KubeResponse
+from quotaapi.kubectl_quota.command import main
 from quotaapi.kubectl_quota.session import Session
 from quotaapi.kubectl_quota.view import View
+from tests.builders import a_request
 from tests.harness.server import ROOT, ServerProcess
 
 Run = Callable[..., subprocess.CompletedProcess[str]]
@@ -187,6 +189,36 @@ def test_exit_codes_and_errors(quota: Run) -> None:
     assert missing.stderr == 'Error: quotarequests.garden.sapcloud.io "none" not found\n'
     assert "the following arguments are required: NAME" in wrong.stderr
     assert "none" in away.stderr
+
+
+def test_a_request_that_was_replaced_is_not_approved(examples: ServerProcess) -> None:
+    path = "namespaces/garden-blue/quotarequests"
+    request = a_request(
+        name="swap", namespace="garden-blue", quota="trial-project", metrics={"cpu": "1"}
+    )
+    approve = [f"--kubeconfig={examples.data_dir}/admin.kubeconfig", "-n", "garden-blue", "approve"]
+    read = examples.request("POST", path, request).json()
+    examples.request("DELETE", f"{path}/swap")
+    current = examples.request("POST", path, request).json()
+
+    codes = [main([*approve, "swap", "--uid", each["metadata"]["uid"]]) for each in (read, current)]
+    examples.request("DELETE", f"{path}/swap")
+
+    assert codes == [1, 0]
+
+
+@pytest.mark.parametrize("manifest", ["metadata: text", "metadata: {namespace: 7}"])
+def test_malformed_metadata_is_left_to_the_api(examples, manifest, tmp_path, capsys) -> None:
+    (file := tmp_path / "shoot.yaml").write_text(manifest)
+
+    assert main([f"--kubeconfig={examples.data_dir}/admin.kubeconfig", "why", "-f", str(file)])
+    assert "cannot unmarshal" in "".join(capsys.readouterr())
+
+
+def test_a_cause_needs_no_field_and_cannot_control_the_terminal(capsys) -> None:
+    View().review({"allowed": False, "reason": "denied", "causes": [{"message": "\x1b[2J"}]})
+
+    assert capsys.readouterr().out == "It does not fit: denied\n  [U+001B][2J\n"
 
 
 def test_bars_fit_the_terminal() -> None:
