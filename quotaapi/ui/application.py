@@ -3,11 +3,12 @@
 from functools import partial
 from pathlib import Path
 from typing import Final
+from urllib.parse import parse_qsl
 
 from aiohttp import web
 
 from quotaapi.ui.gate import Gate
-from quotaapi.ui.live import EVENT_STREAM, stream
+from quotaapi.ui.live import EVENT_STREAM, StreamLimit, stream
 from quotaapi.ui.rendering import render
 from quotaapi.ui.views import binding_forms, fit, projects, quota_forms, quotas, requests
 from quotaapi.ui.visit import ViewFunction, Visit
@@ -46,11 +47,14 @@ _HEADERS: Final = {
 
 
 def application(gate: Gate, reads: WatchedReads) -> web.Application:
+    streams = StreamLimit()
+
     async def handle(view: ViewFunction, request: web.Request, *, live: bool) -> web.StreamResponse:
         visitor = gate.admit(request)
         if live and request.headers.get("Accept") == EVENT_STREAM:
-            return await stream(view, Visit(request, visitor, reads=reads))
-        visit = Visit(request, visitor, await _form(request))
+            with streams.slot(visitor):
+                return await stream(view, Visit(request, visitor, reads=reads))
+        visit = Visit(request, visitor, await _form(request) if request.method == "POST" else {})
         try:
             page = await render(view, visit, live=live)
         finally:
@@ -73,10 +77,13 @@ def application(gate: Gate, reads: WatchedReads) -> web.Application:
 
 async def _form(request: web.Request) -> dict[str, str]:
     """Pasted YAML keeps its indentation."""
+    try:
+        fields = parse_qsl((await request.read()).decode(), keep_blank_values=True)
+    except UnicodeDecodeError:
+        raise web.HTTPBadRequest(text="A form must be URL-encoded UTF-8.") from None
     return {
         name: value.replace("\r\n", "\n") if "\n" in value else value.strip()
-        for name, value in (await request.post()).items()
-        if isinstance(value, str)
+        for name, value in fields
     }
 
 

@@ -9,14 +9,15 @@ A browser that hears nothing marks the page as out of date. That covers a slow A
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator
-from contextlib import aclosing, suppress
+from collections.abc import AsyncGenerator, Iterator
+from contextlib import aclosing, contextmanager, suppress
 from typing import Final
 
 from aiohttp import web
 
 from apis.meta.encoding import codec
 from quotaapi.client.calls import GROUP_PATH, RequestFailed
+from quotaapi.ui.gate import Visitor
 from quotaapi.ui.rendering import render
 from quotaapi.ui.visit import ViewFunction, Visit
 
@@ -25,6 +26,26 @@ HEARTBEAT_SECONDS: Final = 2.0
 PAUSE_SECONDS: Final = 0.25
 """The least time between two updates of a page."""
 WRITE_SECONDS: Final = 30.0
+MAX_STREAMS: Final = 500
+MAX_STREAMS_PER_VISITOR: Final = 12
+
+
+class StreamLimit:
+    """Each stream calls the API and renders pages for as long as it is open."""
+
+    def __init__(self) -> None:
+        self._open: list[Visitor] = []
+
+    @contextmanager
+    def slot(self, visitor: Visitor) -> Iterator[None]:
+        """Raises 429 if none is free. The browser then marks its page as out of date and tries again."""
+        if len(self._open) >= MAX_STREAMS or self._open.count(visitor) >= MAX_STREAMS_PER_VISITOR:
+            raise web.HTTPTooManyRequests(text="Too many pages are open. Close some of them.")
+        self._open.append(visitor)
+        try:
+            yield
+        finally:
+            self._open.remove(visitor)
 
 
 async def stream(view: ViewFunction, visit: Visit) -> web.StreamResponse:

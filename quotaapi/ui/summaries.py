@@ -15,6 +15,8 @@ from quotaapi.ui.form_fields import integer
 T = TypeVar("T")
 
 PAGE_SIZE: Final = 24
+_MAX_WORDS: Final = 8
+"""Of a search; the rest is ignored. Each costs a pass over all rows, while other visitors wait."""
 _LEVELS: Final = ("over", "full", "near", "ok")
 
 
@@ -33,7 +35,7 @@ def excerpt(
     rows: Sequence[T], query: Mapping[str, str], key: str, text: Callable[[T], str]
 ) -> Excerpt[T]:
     """The requested page of the rows whose `text` contains all the words that are searched for."""
-    for word in set(query.get(key, "").casefold().split()):
+    for word in set(query.get(key, "").casefold().split()[:_MAX_WORDS]):
         rows = [row for row in rows if word in text(row).casefold()]
     pages = max(1, -(-len(rows) // PAGE_SIZE))
     asked = integer(query.get(f"{key}-page", ""))

@@ -1,8 +1,11 @@
 """Every view of one small garden: who is offered what, accessibility, and the pictures of docs/ui.md."""
 
+import asyncio
 import os
 import re
 from base64 import b64decode
+from collections.abc import Iterator
+from contextlib import ExitStack
 from html import unescape
 from http.client import HTTPConnection
 from pathlib import Path
@@ -13,8 +16,9 @@ import pytest
 from apis.meta.encoding.codec import decode_yaml, encode_yaml
 from quotaapi.kubectl_quota.command import main as kubectl_quota
 from quotaapi.ui.application import FORM_VIEWS, LIVE_VIEWS
+from quotaapi.ui.live import MAX_STREAMS_PER_VISITOR
 from tests.builders import a_binding, a_quota, a_request, a_shoot, a_worker
-from tests.frontproxy.scene import kubeconfig
+from tests.frontproxy.scene import eventually, kubeconfig
 from tests.ui.browser import Browser
 from tests.ui.installation import SPONSOR, Installation, fetch, running_ui
 
@@ -176,6 +180,71 @@ def test_only_the_proxy_gets_in_and_only_with_a_valid_token(site) -> None:
 
     assert status == 403
     assert [fetch("GET", site.url, token).status_code for token in ("", "forged")] == [401, 401]
+
+
+def test_one_person_cannot_take_all_live_updates(site) -> None:
+    greedy, headers = site.user("view@nowhere"), {"Accept": "text/event-stream"}
+    with ExitStack() as streams:
+
+        def connect(user: str) -> int:
+            answer = fetch("GET", site.url, user, headers=headers, stream=True)
+            return streams.enter_context(answer).status_code
+
+        assert {connect(greedy) for _ in range(MAX_STREAMS_PER_VISITOR)} == {200}
+        assert (connect(greedy), connect(MEMBER)) == (429, 200)
+        streams.close()
+        asyncio.run(eventually(lambda: connect(greedy) == 200))
+
+
+@pytest.mark.parametrize("charset", ["utf-8", "unknown", "unicode_escape"])
+def test_a_malformed_form_is_refused(site, charset) -> None:
+    media_type = f"application/x-www-form-urlencoded; charset={charset}"
+    headers, form = {"Origin": site.url, "Content-Type": media_type}, b"metadata.name=\xff\\ud800"
+
+    answer = fetch("POST", f"{site.url}/quotas/new", SPONSOR, data=form, headers=headers)
+
+    assert answer.status_code == 400
+
+
+@pytest.fixture
+def pending(site: Installation) -> Iterator[tuple[str, str]]:
+    """A request that a test may change: its page, and its path in the API."""
+    site.have(a_request(name="more", namespace="garden-red", quota="share", metrics={"cpu": "4"}))
+    path = "namespaces/garden-red/quotarequests/more"
+    yield f"{site.url}/requests/garden-red/more", path
+    site.api("DELETE", path).raise_for_status()
+
+
+def form_of(page: str) -> dict[str, str]:
+    return dict(re.findall(r'<input[^>]* name="(.*?)"[^>]* value="(.*?)"', page))
+
+
+def test_a_decision_replaces_only_one_that_was_read(site, pending) -> None:
+    url, path = pending
+    page = fetch("GET", url, SPONSOR)
+    site.api("PUT", f"{path}/approval", {"decision": "Deny"}).raise_for_status()
+
+    for expected in ((409, "Denied"), (303, "Granted")):
+        form = form_of(page.text) | {"decision": "Grant"}
+        page = fetch("POST", url, SPONSOR, data=form, headers={"Origin": site.url})
+        assert (page.status_code, site.api("GET", path).json()["status"]["phase"]) == expected
+
+
+def test_the_form_keeps_a_metric_that_was_granted_by_its_alias(site, pending) -> None:
+    url, path = pending
+    site.api("PUT", f"{path}/approval", {"decision": "Grant", "metrics": {"cpus": "3"}})
+
+    assert form_of(fetch("GET", url, SPONSOR).text)["metrics[cpu]"] == "3"
+
+
+def test_an_annotation_cannot_pass_for_a_decision(site, pending) -> None:
+    url, path = pending
+    site.api("PATCH", path, {"metadata": {"annotations": {"Message": "Agreed. Sam"}}})
+
+    page = fetch("GET", url, SPONSOR).text
+
+    assert "Agreed. Sam" in page
+    assert "<dt>Message</dt>" not in page
 
 
 @pytest.mark.slow

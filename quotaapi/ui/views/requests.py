@@ -2,7 +2,8 @@
 
 from aiohttp import web
 
-from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.common import dict_at, quota_of
+from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quotadecision import GRANT
 from apis.garden.v1beta1.quotarequest import is_granted, terms_text
 from apis.meta.values import Object
@@ -37,8 +38,12 @@ async def decide(visit: Visit) -> Screen:
     request, effects = await visit.named("quotarequests"), None
     here = visit.namespace, visit.name
     decision = _decision(visit.form, request)
+    # Not the resourceVersion: the project could keep changing it, so that no grant is ever taken back.
+    version = fingerprint(request["status"])
     if not visit.posted:
         visit.form = terms_form(_offered(request))
+    elif "decidedBy" in request["status"] and visit.form.get("version") != version:
+        visit.error = RequestFailed("The decision has changed meanwhile. Read it above first.", 409)
     elif is_granted(request) and visit.form.get("confirm") != fingerprint(decision):
         action = "replaces" if decision["decision"] == GRANT else "takes back"
         effects = [
@@ -53,6 +58,7 @@ async def decide(visit: Visit) -> Screen:
     return Screen(
         "request",
         request=request,
+        version=version,
         limits=used_limits(quota["status"], quota["spec"]) if quota else None,
         effects=effects,
         confirmation=fingerprint(decision),
@@ -63,9 +69,12 @@ async def decide(visit: Visit) -> Screen:
 
 
 def _offered(request: Object) -> Object:
-    """The terms with which the form of a decision starts."""
+    """The terms with which the form of a decision starts. Metrics have the names that the request uses."""
     found: Object = request["status"]["granted"] if is_granted(request) else request["spec"]
-    return found
+    names = {canonical_metric(name): name for name in dict_at(request, "spec", "metrics")}
+    amounts = dict_at(found, "metrics").items()
+    metrics = {names.get(canonical_metric(name), name): amount for name, amount in amounts}
+    return found | {"metrics": metrics}
 
 
 def _decision(form: Form, request: Object) -> Object:

@@ -47,6 +47,13 @@ def test_the_pages_of_a_search_have_every_match_once(length, word, any_page) -> 
     assert some in pages
 
 
+def test_a_search_takes_only_its_first_words() -> None:
+    many = " ".join(map(str, range(100)))
+
+    assert excerpt([many], {"q": f"0 absent {many}"}, "q", str).total == 0
+    assert excerpt([many], {"q": f"{many} absent"}, "q", str).total == 1
+
+
 def test_quotas_are_ordered_by_their_fullest_project() -> None:
     cards = [of_quota(SHARE, [usage("a", used), usage("b", 30, 100)]) for used in (2, 21, 16, 20)]
 
