@@ -86,7 +86,8 @@ async def _request(session: Session, options: Options) -> int:
     made = await session.create("quotarequests", request)
     if not _printed(options, [made]):
         View().line(
-            f"QuotaRequest {options.name} was created. `kubectl quota requests` shows the decision."
+            f"QuotaRequest {options.name} was created. "
+            f"`kubectl quota requests -n {session.namespace}` shows the decision."
         )
     return 0
 
