@@ -186,8 +186,14 @@ def _parser() -> argparse.ArgumentParser:
     why.add_argument("-f", "--filename", required=True, metavar="FILE", help="a Shoot; -: stdin")
     request = command("request", "ask for more of a quota")
     request.add_argument("name", metavar="NAME")
-    request.add_argument("--quota", required=True, type=_quota_ref, metavar="NAMESPACE/NAME")
-    request.add_argument("--reason", required=True, metavar="TEXT")
+    request.add_argument(
+        "--quota",
+        required=True,
+        type=_quota_ref,
+        metavar="NAMESPACE/NAME",
+        help="as `kubectl quota` shows it",
+    )
+    request.add_argument("--reason", required=True, metavar="TEXT", help="for the sponsor")
     command("requests", "list requests and decisions")
     approve = command("approve", "grant a request, or less than it asks for")
     deny = command("deny", "refuse a request, or take a grant back")
@@ -196,7 +202,13 @@ def _parser() -> argparse.ArgumentParser:
         decision.add_argument("--uid", help="fail if the request no longer has this metadata.uid")
         decision.add_argument("--message", metavar="TEXT", help="an explanation for the project")
     for terms, days in ((request, positive), (approve, non_negative)):
-        terms.add_argument("--metric", action="append", type=_metric, metavar="METRIC=AMOUNT")
+        terms.add_argument(
+            "--metric",
+            action="append",
+            type=_metric,
+            metavar="METRIC=AMOUNT",
+            help="on top of the limit, such as gpu=2; repeatable",
+        )
         terms.add_argument("--days", type=days, metavar="N", help="additional lifetime in days")
         terms.add_argument("--until", metavar="TIME", help="end of the grant, RFC 3339")
     return parser
@@ -208,11 +220,12 @@ def _add_common(parser: argparse.ArgumentParser, *, again: bool = False) -> None
     def default(value: object) -> Any:
         return argparse.SUPPRESS if again else value
 
-    parser.add_argument("--kubeconfig", type=Path, default=default(None), metavar="FILE")
-    parser.add_argument("--context", default=default(""), metavar="NAME")
-    parser.add_argument("-n", "--namespace", default=default(None), metavar="NAME")
-    parser.add_argument("-A", "--all-namespaces", action="store_true", default=default(False))
-    parser.add_argument("-o", "--output", choices=("json", "yaml"), default=default(""))
+    add = parser.add_argument_group("options as in kubectl").add_argument
+    add("--kubeconfig", type=Path, default=default(None), metavar="FILE")
+    add("--context", default=default(""), metavar="NAME")
+    add("-n", "--namespace", default=default(None), metavar="NAME")
+    add("-A", "--all-namespaces", action="store_true", default=default(False))
+    add("-o", "--output", choices=("json", "yaml"), default=default(""))
 
 
 if __name__ == "__main__":
