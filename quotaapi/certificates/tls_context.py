@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
+from functools import lru_cache
 from pathlib import Path
 
 from cryptography import x509
@@ -29,8 +30,9 @@ class ServingPair:
         return first_expiry(self.cert)
 
 
+@lru_cache(maxsize=8)
 def first_expiry(pem: bytes) -> datetime:
-    """Of a certificate and the intermediate CAs in the same file."""
+    """Of all certificates in a file. Raises ValueError if it has none."""
     return min(each.not_valid_after_utc for each in x509.load_pem_x509_certificates(pem))
 
 

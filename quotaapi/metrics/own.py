@@ -192,6 +192,14 @@ CERTIFICATE_EXPIRES = Metric(
     stability="BETA",
     across_workers="min",
 )
+CA_EXPIRES = Metric(
+    "quotaapi_ca_expiration_timestamp_seconds",
+    "gauge",
+    "When the first CA of a bundle expires, in seconds since 1970. `client`: `--client-ca-file` and the CA of a "
+    "stand-alone server. `etcd`: `--etcd-cafile`.",
+    ("bundle",),
+    across_workers="min",
+)
 ETCD_CERTIFICATE_EXPIRES = Metric(
     "quotaapi_etcd_client_certificate_expiration_timestamp_seconds",
     "gauge",

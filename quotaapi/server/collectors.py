@@ -19,8 +19,9 @@ from quotaapi.endpoints.watch.open_watches import OpenWatches
 from quotaapi.metrics import kubernetes, own
 from quotaapi.metrics.metric import Family
 from quotaapi.server.controller_manager import ControllerManager
-from quotaapi.server.dynamic_serving_certificate import DynamicServingCertificate
+from quotaapi.server.dynamic_etcd_certificate import DynamicEtcdCertificate
 from quotaapi.server.listener import Listener
+from quotaapi.server.secure_serving import SecureServing
 from quotaapi.server.storage_backend import Storage
 
 _QUEUE: Final = ("admission_quota_controller",)
@@ -47,11 +48,18 @@ class ServerCollector:
 @dataclass(frozen=True, slots=True, eq=False)
 class TlsCollector:
     listener: Listener
-    certificate: DynamicServingCertificate
+    serving: SecureServing
+    etcd: DynamicEtcdCertificate | None
 
     def collect(self) -> Iterable[Family]:
         yield kubernetes.TLS_HANDSHAKE_ERRORS.of(self.listener.handshake_errors)
-        yield own.CERTIFICATE_EXPIRES.of(self.certificate.expires.timestamp())
+        yield own.CERTIFICATE_EXPIRES.of(self.serving.certificate.expires.timestamp())
+        ends = {"client": self.serving.client_cas.expires}
+        if self.etcd is not None:
+            ends["etcd"] = self.etcd.ca_expires
+            if self.etcd.expires is not None:
+                yield own.ETCD_CERTIFICATE_EXPIRES.of(self.etcd.expires.timestamp())
+        yield own.CA_EXPIRES.by({(name,): end.timestamp() for name, end in ends.items() if end})
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -106,9 +114,6 @@ class EtcdCollector:
             yield kubernetes.STORAGE_SIZE.by({("etcd-0",): space.database_bytes})
         if space.limit_bytes:
             yield own.ETCD_SIZE_LIMIT.of(space.limit_bytes)
-        certificate = self.storage.certificate
-        if certificate is not None and certificate.expires is not None:
-            yield own.ETCD_CERTIFICATE_EXPIRES.of(certificate.expires.timestamp())
         found = self.storage.group_commit.statistics()
         yield own.TXNS.of(found.transactions)
         yield own.OPERATIONS.of(found.operations)

@@ -2,9 +2,11 @@
 
 import logging
 from collections.abc import Sequence
+from datetime import datetime
 from pathlib import Path
 
 from quotaapi.certificates.authorities import Authorities
+from quotaapi.certificates.tls_context import first_expiry
 
 _log = logging.getLogger(__name__)
 
@@ -20,6 +22,11 @@ class DynamicClientCA:
     @property
     def current(self) -> Authorities:
         return Authorities(b"\n".join(bundle.pem for bundle in self._bundles.values()))
+
+    @property
+    def expires(self) -> datetime | None:
+        """When the first CA expires; None without one."""
+        return min((first_expiry(each.pem) for each in self._bundles.values()), default=None)
 
     def reload(self) -> bool:
         """Whether `current` has changed."""

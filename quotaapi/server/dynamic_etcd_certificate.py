@@ -36,6 +36,14 @@ class DynamicEtcdCertificate:
         cert = self._content.get(self._files["cert_file"])
         return first_expiry(cert) if cert else None
 
+    @property
+    def ca_expires(self) -> datetime | None:
+        """When the first CA expires; None without one, or in a format that only OpenSSL reads."""
+        try:
+            return first_expiry(self._content.get(self._files["ca_file"], b""))
+        except ValueError:
+            return None
+
     async def run(self) -> None:
         while True:
             await asyncio.sleep(RELOAD_SECONDS)

@@ -104,7 +104,9 @@ async def _run_server(
         at_exit.callback(server.offload.close)
         at_exit.push_async_callback(server.webhook_client.close)
         listener = Listener(server.handler, serving.certificate.context)
-        server.metrics.collectors.append(TlsCollector(listener, serving.certificate))
+        server.metrics.collectors.append(
+            TlsCollector(listener, serving, server.storage.certificate)
+        )
         python_gc.begin()
         background = [*reports, *_start(tasks, server, serving, sources, etcd)]
         admission = tasks.create_task(server.evaluator.run(), name="admission")

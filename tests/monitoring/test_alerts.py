@@ -55,7 +55,7 @@ def impatient_rules() -> Sequence[Object]:
 
 
 def old_certificate(data_dir: Path) -> Sequence[str]:
-    """Options for a serving certificate that expires in ten days."""
+    """Options for a serving certificate that expires in ten days. It also stands for a client CA that does."""
     files = ensure_certificates(data_dir, "127.0.0.1", lambda: datetime.now(UTC))
     key = serialization.load_pem_private_key((data_dir / "ca.key").read_bytes(), None)
     assert isinstance(key, ec.EllipticCurvePrivateKey)
@@ -67,7 +67,14 @@ def old_certificate(data_dir: Path) -> Sequence[str]:
     cert, private = data_dir.with_name("old.crt"), data_dir.with_name("old.key")
     cert.write_bytes(pair.cert_pem)
     private.write_bytes(pair.key_pem)
-    return "--tls-cert-file", str(cert), "--tls-private-key-file", str(private)
+    return (
+        "--tls-cert-file",
+        str(cert),
+        "--tls-private-key-file",
+        str(private),
+        "--client-ca-file",
+        str(cert),
+    )
 
 
 def etcd(url: str, method: str, **body: str) -> Object:
@@ -149,7 +156,7 @@ async def test_the_alerts_fire_for_servers_in_trouble(tmp_path: Path) -> None:
             'sum(quotaapi_ready) == 2 unless on () ALERTS{alertname!="QuotaapiCertificateExpires"}'
         )
         await prometheus.until(healthy)
-        await fires("QuotaapiCertificateExpires")
+        await prometheus.until('count(ALERTS{alertname="QuotaapiCertificateExpires"}) == 2')
         async with two.client() as session:
             await use_up_and_forge(Api(session), store.endpoint)
             await block_the_garbage_collector(Api(session), folder, one)

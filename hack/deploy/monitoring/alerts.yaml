@@ -66,6 +66,14 @@ groups:
       severity: warning
     annotations:
       summary: The certificate of quotaapi for etcd expires in {{ $value | humanizeDuration }}. Then all requests fail.
+  - alert: QuotaapiCertificateExpires
+    # Earlier than the others, because all certificates that the CA has signed have to be replaced.
+    expr: min by (job, bundle) (quotaapi_ca_expiration_timestamp_seconds) - time() < 60 * 86400
+    for: 1h
+    labels:
+      severity: warning
+    annotations:
+      summary: A CA in the {{ $labels.bundle }} bundle of quotaapi expires in {{ $value | humanizeDuration }}.
   - alert: QuotaapiAuditEventsLost
     # kube-apiserver has this metric, too.
     expr: sum by (job) (increase(apiserver_audit_error_total[10m]) and on (job, instance) quotaapi_build_info) > 0

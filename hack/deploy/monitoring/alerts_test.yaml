@@ -97,6 +97,8 @@ tests:
     values: '1209600x180'
   - series: 'quotaapi_serving_certificate_expiration_timestamp_seconds{job="another", instance="a"}'
     values: '31536000x180'
+  - series: 'quotaapi_ca_expiration_timestamp_seconds{job="third", bundle="etcd"}'
+    values: '5184000x180'
   - series: 'quotaapi_etcd_client_certificate_expiration_timestamp_seconds{job="third", instance="a"}'
     values: '1209600x180'
   alert_rule_test:
@@ -109,6 +111,9 @@ tests:
     - exp_labels: {severity: warning, job: third}
       exp_annotations:
         summary: The certificate of quotaapi for etcd expires in 13d 22h 0m 0s. Then all requests fail.
+    - exp_labels: {severity: warning, job: third, bundle: etcd}
+      exp_annotations:
+        summary: A CA in the etcd bundle of quotaapi expires in 59d 22h 0m 0s.
 
 - name: something else writes to etcd
   interval: 1m
