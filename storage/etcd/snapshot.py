@@ -27,6 +27,8 @@ async def save(client: Client, path: Path) -> int:
     It is consistent, and etcd serves meanwhile. The file appears once it is complete. Raises SnapshotError,
     Unavailable, OSError.
     """
+    if not path.parent.is_dir():
+        raise SnapshotError(f"there is no directory {path.parent}; create it first")
     # A name of its own: of two backups at once, one would otherwise publish the other's unfinished file.
     partial = path.with_name(f"{path.name}.{secrets.token_hex(4)}.partial")
     try:
