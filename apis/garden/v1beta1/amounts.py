@@ -4,6 +4,7 @@ Stored objects and API responses have canonical quantities; `readable` is for pe
 """
 
 from collections.abc import Iterator, Mapping
+from functools import lru_cache
 from typing import Any, Final
 
 from apis.garden.v1beta1.metric_names import format_of, is_integer_metric
@@ -21,6 +22,7 @@ _BINARY = ("Ki", "Mi", "Gi", "Ti", "Pi", "Ei")
 _DECIMALS = 3
 
 
+@lru_cache(maxsize=1024)  # the rows of a table repeat a few amounts
 def readable(metric: str, text: str) -> str:
     """Format an amount for people: `3000` for 3k, `12.1Gi` for 12992276070400m, `~6.985Gi` where three
     decimals are not exact. Text that is not a quantity is returned unchanged."""

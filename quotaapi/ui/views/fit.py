@@ -1,5 +1,6 @@
 """Would it fit: the QuotaReview of a pasted Shoot, or of one that is built from a few fields."""
 
+import asyncio
 from typing import Final
 
 from apis.garden.v1beta1.workers import OWN_VOLUMES
@@ -28,7 +29,8 @@ async def review(visit: Visit) -> Screen:
         if "manifest" not in form:
             form["manifest"] = codec.encode_yaml(_built(form)).decode()
         with visit.attempt():
-            question = new_object("QuotaReview", spec={"shoot": _decoded(form["manifest"])})
+            shoot = await asyncio.to_thread(_decoded, form["manifest"])  # may take a second
+            question = new_object("QuotaReview", spec={"shoot": shoot})
             answer = await visit.call("POST", path_of("quotareviews", visit.namespace), question)
             status = answer.body["status"]
     return Screen(
