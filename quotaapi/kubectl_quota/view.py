@@ -186,7 +186,8 @@ def _why(status: Object) -> str:
         ": ".join(filter(None, (cause.get("field"), cause.get("message"))))
         for cause in status.get("causes", ())
     )
-    return "\n  ".join([status.get("reason", ""), *causes])
+    reason = status.get("reason", "")
+    return "\n  ".join([reason, *(cause for cause in causes if cause not in reason)])
 
 
 def _cell(text: str) -> str:

@@ -163,10 +163,10 @@ def test_whether_a_cluster_fits_and_what_would(quota: Run) -> None:
     assert smaller.stdout.startswith("It fits; it would expire at ")
 
 
-def test_a_refusal_whose_cause_names_no_field(capsys) -> None:
-    View().review({"allowed": False, "reason": "denied", "causes": [{"message": "too large"}]})
+def test_a_cause_that_the_reason_contains_is_not_repeated(capsys) -> None:
+    View().review({"allowed": False, "reason": "denied: big", "causes": [{"message": "big"}]})
 
-    assert capsys.readouterr().out == "It does not fit: denied\n  too large\n"
+    assert capsys.readouterr().out == "It does not fit: denied: big\n"
 
 
 async def test_warnings_of_the_api_go_to_standard_error(capsys) -> None:
