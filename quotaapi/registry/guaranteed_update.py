@@ -61,9 +61,9 @@ async def guaranteed_update(
         async with store.queues.turn(key) as turn:
             record = await store.newest(key)
             if record is None:
-                if read_from_etcd or await store.is_current(key, None):
+                if await store.is_current(key, None):
                     return None
-                read_from_etcd = True
+                conflicts += 1
                 continue
             starves = store.for_controllers and admissions >= CONTROLLER_ADMISSIONS
             try:
@@ -71,7 +71,9 @@ async def guaranteed_update(
             except StatusError:
                 if read_from_etcd or await store.is_current(key, record):
                     raise
-                read_from_etcd = True
+                # Just after a restore of etcd, the cache's record can win over the one that was read.
+                read_from_etcd = await store.newest(key) is not record
+                conflicts += 1
                 continue
             admissions += 1
             async with store.transactor.claim_object(key):

@@ -52,6 +52,21 @@ async def test_an_object_that_the_cache_does_not_know_yet_is_deleted() -> None:
     assert (await rig.delete("a")).removed
 
 
+async def test_an_object_that_etcd_has_is_never_reported_as_absent(monkeypatch) -> None:
+    """Just after a restore of etcd, a read does not correct the cache."""
+    rig = await a_rig()
+    rig.memory.lag(rig.key("a"), None)
+
+    async def contradict(_seen: object) -> bool:
+        return False
+
+    monkeypatch.setattr(rig.memory, "confirm", contradict)
+    with pytest.raises(StatusError) as caught:
+        await rig.delete("a")
+
+    assert caught.value.reason == "Conflict"
+
+
 @pytest.mark.parametrize(
     ("options", "message"),
     [
