@@ -14,24 +14,28 @@ class IterationQueue:
 
     For tasks that then work for a millisecond or more: other tasks run in between. A write needs some twenty
     iterations, so it would wait for ten such tasks. While tasks queue up, there is therefore a pause of several
-    iterations between two of them. It takes microseconds if nothing else has to run, and ends early on a busy server.
+    iterations between two of them. It takes microseconds if nothing else has to run. Otherwise it ends after as much time
+    as the previous task took, so that the queue keeps half of its speed.
     """
 
-    __slots__ = ("_lock", "_monotonic", "_waiting")
+    __slots__ = ("_continued", "_lock", "_monotonic", "_waiting")
 
     def __init__(self, monotonic: Callable[[], float] = time.monotonic) -> None:
         self._monotonic = monotonic
         self._lock = asyncio.Lock()
         self._waiting = 0
+        self._continued = 0.0
 
     async def wait(self) -> None:
         self._waiting += 1
         try:
             async with self._lock:
-                ends = self._monotonic() + _PAUSE_SECONDS
+                now = self._monotonic()
+                ends = now + min(now - self._continued, _PAUSE_SECONDS)
                 for _ in range(min(self._waiting, _PAUSE_ITERATIONS)):
                     await asyncio.sleep(0)
                     if self._monotonic() > ends:
                         break
+                self._continued = self._monotonic()
         finally:
             self._waiting -= 1

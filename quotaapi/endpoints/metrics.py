@@ -1,5 +1,6 @@
 """/metrics in Prometheus' text format."""
 
+import asyncio
 from collections.abc import AsyncIterator, Callable
 
 from aiohttp import web
@@ -20,7 +21,8 @@ def page(gather: Gather, quotas: Pieces) -> Handler:
             for family in families:
                 for text in text_format.parts(family):
                     yield text
-                    await exchange.offload.next_iteration()
+                    # Not in the queue of long responses: a hundred parts would each wait for all lists.
+                    await asyncio.sleep(0)
 
         async def pieces() -> AsyncIterator[Piece]:
             async for piece in as_pieces(texts()):
