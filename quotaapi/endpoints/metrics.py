@@ -7,7 +7,7 @@ from aiohttp import web
 
 from quotaapi.endpoints.request.exchange import Exchange, Handler
 from quotaapi.endpoints.response import respond
-from quotaapi.endpoints.streaming.long_response import Piece, as_pieces
+from quotaapi.endpoints.streaming.long_response import Piece, ResponseWriter, as_pieces
 from quotaapi.metrics import text_format
 from quotaapi.metrics.metric import Gather
 
@@ -16,12 +16,14 @@ Pieces = Callable[[], AsyncIterator[Piece]]
 
 
 def page(gather: Gather, quotas: Pieces) -> Handler:
+    # Not the writer of lists: each piece would wait for all of them, and a scrape time out when it is needed most.
+    writer = ResponseWriter(lambda: asyncio.sleep(0))
+
     async def handle(exchange: Exchange) -> web.StreamResponse:
         async def texts() -> AsyncIterator[bytes]:
             for family in families:
                 for text in text_format.parts(family):
                     yield text
-                    # Not in the queue of long responses: a hundred parts would each wait for all lists.
                     await asyncio.sleep(0)
 
         async def pieces() -> AsyncIterator[Piece]:
@@ -31,6 +33,7 @@ def page(gather: Gather, quotas: Pieces) -> Handler:
                 yield piece
 
         families = await gather()  # may raise 503, which needs a response of its own
+        exchange.writer = writer
         return await respond.long(exchange, pieces(), content_type=text_format.CONTENT_TYPE)
 
     return handle
