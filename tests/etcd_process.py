@@ -1,5 +1,6 @@
 """A real etcd for tests, on free loopback ports and with its own data directory."""
 
+import os
 import shutil
 import signal
 import subprocess
@@ -134,6 +135,8 @@ class EtcdProcess:
         """Stop the process with SIGSTOP. Its connections stay open."""
         assert self._process is not None
         self._process.send_signal(signal.SIGSTOP)
+        # Until one thread has taken the signal, the others still answer.
+        os.waitid(os.P_PID, self._process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def resume(self) -> None:
         assert self._process is not None
