@@ -1,7 +1,6 @@
 """What admission's plugins look up, over the newest records: `admission.plugins.lookups`."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from typing import Any
 
 from admission.interface import ObjectWrite, QuotaAdmission
@@ -9,7 +8,7 @@ from admission.lifetimes import QuotaLifetime, lifetime_of
 from admission.parsed_records import ParsedRecords
 from admission.plugins.lookups import SHOOTS
 from admission.quota.charge_targets import usage_key
-from admission.quota.grants import granted_days
+from admission.quota.grants import granted_lifetime
 from admission.quota.views import quota_references
 from apis.garden.v1beta1.register import BY_KIND, CLOUD_PROFILE, QUOTA, SHOOT_LIMIT_RANGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
@@ -81,7 +80,7 @@ class NewestRecords:
                 key = usage_key(namespace, *lifetime.quota)
                 usage = self._transactor.known(key) or (await self._transactor.newest((key,)))[key]
                 if usage.record is not None and (grants := usage.record.header.grants):
-                    lifetime = replace(lifetime, days=lifetime.days + granted_days(grants))
+                    lifetime = granted_lifetime(lifetime, grants) or lifetime
                 found.append(lifetime)
         return found
 
