@@ -75,8 +75,10 @@ class Installation:
             item["metadata"]["name"] for item in self.server.request("GET", path).json()["items"]
         }
         names = (f"{LOADED}-1-{number}" for number in range(1, shoots + 1))
-        missing = [fixtures.shoot(name) for name in names if name not in found]
-        self.with_api(lambda api: api.have(*missing))
+        for shoot in (fixtures.shoot(name) for name in names if name not in found):
+            response = self.server.request("POST", path, shoot)
+            if response.status_code != 409:  # 409: the unanswered create was still running
+                response.raise_for_status()
 
     def audit(self, *, since: int = 0) -> None:
         """Check every balance at every revision from `since` on (0: the oldest). Raises if one is wrong."""

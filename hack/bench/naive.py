@@ -17,7 +17,6 @@ import aiohttp
 
 from apis.meta.encoding.codec import decode_json, encode
 
-RETRIES: Final = 10
 PAUSE_SECONDS: Final = (0.070, 0.100)
 """Range of the random pause between two attempts. It is random so that requests do not collide again."""
 
@@ -25,7 +24,7 @@ _QUOTA: Final = "/naive/quotas/one"
 
 
 class QuotaExceededError(Exception):
-    """The limit is reached, or every attempt to write the quota failed."""
+    """The limit is reached."""
 
 
 @dataclass(slots=True)
@@ -79,9 +78,8 @@ class Naive:
 
     async def _charge(self) -> None:
         seen = self._cached
-        for _ in range(RETRIES):
-            if seen.used >= self._limit:
-                raise QuotaExceededError("exceeded quota")
+        # No limit on attempts: each conflict means that another create has succeeded.
+        while seen.used < self._limit:
             self.costs.updates += 1
             value = str(seen.used + 1).encode()
             if await self._compare_and_put(_QUOTA, seen.mod_revision, value):
@@ -89,7 +87,7 @@ class Naive:
             self.costs.conflicts += 1
             await asyncio.sleep(self._rng.uniform(*PAUSE_SECONDS))
             seen = await self._read()
-        raise QuotaExceededError("too many conflicts")
+        raise QuotaExceededError("exceeded quota")
 
     async def _read(self) -> Seen:
         self.costs.reads += 1

@@ -10,6 +10,8 @@ from pathlib import Path
 from statistics import median
 from typing import Any, Final
 
+import aiohttp
+
 from hack.bench import plots, stacks, wrk
 from hack.bench.installation import Bench, installation
 from hack.bench.profiled import VARIABLE
@@ -20,7 +22,7 @@ NAME = "stages"
 
 _PROGRAM: Final = ("-m", "hack.bench.profiled")
 _SLICE_SECONDS: Final = 3
-_ATTEMPTS: Final = 5
+_ATTEMPTS: Final = 20
 """Attempts per slice. The profiler reads the frames of a running interpreter. In about one of two thousand samples it
 finds an incomplete frame and crashes the server. So samples are taken in short slices, each with a new server, and a
 slice whose server has crashed is repeated."""
@@ -57,7 +59,7 @@ def _samples(bench: Bench) -> "Counter[str]":
     for _ in range(_ATTEMPTS - 1):
         try:
             return _slice(bench)
-        except (wrk.LoadError, AssertionError):  # crashed under load, or before it was ready
+        except (wrk.LoadError, aiohttp.ClientError, AssertionError):  # the last: it never got ready
             bench.say("the profiled server has crashed; trying again")
     return _slice(bench)
 

@@ -23,7 +23,7 @@ _TAIL = 64
 _SAMPLED = 20
 """One of this many watchers measures delays."""
 _READ = 1 << 16
-_QUIET_SECONDS = 3.0
+_QUIET_SECONDS = 15.0
 """If nothing arrives for this long after the last write, the missing events are lost."""
 
 

@@ -6,7 +6,7 @@ requests that a slow response delays: a response that took more than twice the m
 
 import os
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -14,6 +14,8 @@ from hack.bench import fixtures
 from tests.harness.server import GROUP_PATH, ServerProcess
 
 TOKEN = "bench-token"  # noqa: S105 -- for temporary servers on loopback
+_SILENT_SECONDS = 30
+"""A server that answers nothing in a run of this length counts as dead."""
 
 
 class LoadError(Exception):
@@ -43,19 +45,38 @@ def create(
     limit: int = 0,
     namespaces: tuple[str, ...] = (fixtures.NAMESPACE,),
 ) -> Load:
-    """Create shoots named `run`-1-1 and so on for `seconds`, or until `limit` are created."""
+    """Create shoots named `run`-1-1 and so on for `seconds`, or until `limit` are created.
+
+    A repeated run has another prefix, because unanswered creates may still succeed.
+    """
     variables = {
         "BODY": fixtures.template(),
         "NAMESPACES": " ".join(namespaces),
         "LIMIT": str(limit),
     }
-    return _run(server, "create.lua", connections, seconds, variables | {"RUN": run})
+
+    def attempt(duration: int) -> Load:
+        prefix = run if duration == seconds else f"{run}{duration}"
+        return _run(server, "create.lua", connections, duration, variables | {"RUN": prefix})
+
+    return _until_answered(attempt, seconds)
 
 
 def get(server: ServerProcess, *, run: str, count: int, connections: int, seconds: int) -> Load:
     """Read the first `count` shoots that `create` has created with the same `run`."""
     variables = {"COUNT": str(count), "NAMESPACES": fixtures.NAMESPACE, "RUN": run}
-    return _run(server, "get.lua", connections, seconds, variables)
+    return _until_answered(
+        lambda duration: _run(server, "get.lua", connections, duration, variables), seconds
+    )
+
+
+def _until_answered(attempt: Callable[[int], Load], seconds: int) -> Load:
+    """Double the duration until a run gets a response. On a slow machine, the TLS handshakes outlast a short run."""
+    while not (load := attempt(seconds)).requests:
+        if seconds >= _SILENT_SECONDS:
+            raise LoadError(f"no response within {seconds} s")
+        seconds *= 2
+    return load
 
 
 def _run(
@@ -87,6 +108,4 @@ def _run(
         raise LoadError(
             f"{script}: of {requests} requests {refused} failed and {lost} got no response"
         )
-    if not requests:
-        raise LoadError(f"{script}: no response within {seconds} s")
     return Load(requests, microseconds / 1e6, p50 / 1e3, p99 / 1e3)

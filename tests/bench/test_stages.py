@@ -3,16 +3,23 @@
 from collections import Counter
 from pathlib import Path
 
+import aiohttp
 import pytest
 
 from hack.bench import stages, wrk
 from hack.bench.installation import Bench, Populations
 from hack.bench.scale import SHORT
 
-FAULTS = (AssertionError("the server is not ready"), wrk.LoadError("connection refused"))
+FAULTS = (
+    AssertionError("the server is not ready"),
+    aiohttp.ServerDisconnectedError(),
+    wrk.LoadError("connection refused"),
+)
 
 
-@pytest.mark.parametrize("fault", FAULTS, ids=["while it starts", "under load"])
+@pytest.mark.parametrize(
+    "fault", FAULTS, ids=["while it starts", "while it is prepared", "under load"]
+)
 def test_a_failed_slice_is_repeated(fault, monkeypatch, tmp_path: Path) -> None:
     faults = [fault]
 

@@ -12,7 +12,7 @@ import pytest
 from apis.meta.encoding.codec import decode_json
 from tests.harness.server import ROOT
 
-pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(1000)]
 
 PAGE = ROOT / "docs" / "performance.md"
 
@@ -33,7 +33,7 @@ def run(directory: Path, *arguments: str) -> None:
         cwd=ROOT,
         capture_output=True,
         text=True,
-        timeout=500,
+        timeout=900,
         check=False,
     )
     assert done.returncode == 0, (done.stdout + done.stderr)[-4000:]
