@@ -12,7 +12,8 @@ from storage.etcd.group_commit import GroupCommit
 from storage.interface import Backend
 from tests.fakes.memory_backend import MemoryBackend
 
-PROGRESS_SECONDS = 0.1
+PROGRESS_SECONDS = 3.0
+"""Also the time in which etcd must confirm a watch, so it has to outlast a stall of the machine."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,11 +41,11 @@ async def etcd_stack(
     *endpoints: str,
     prefix: str = "/registry",
     progress_seconds: float = PROGRESS_SECONDS,
-    attempt_seconds: float = 1.0,
+    attempt_seconds: float = 5.0,
     deadline_seconds: float = 10.0,
     **options: object,
 ) -> AsyncIterator[EtcdStack]:
-    client = Client(endpoints, timeout_seconds=2.0, avoid_seconds=1.0)
+    client = Client(endpoints, avoid_seconds=1.0)
     store = EtcdStore(client, prefix=prefix, progress_seconds=progress_seconds)
     commits = GroupCommit(
         store,

@@ -29,6 +29,12 @@ async def stored(stack: EtcdStack, key: str) -> object:
     return (await stack.store.read([key]))[1][key].record
 
 
+async def next_lost_answer(stack: EtcdStack) -> None:
+    """On a slow machine, earlier writes have timed out as well."""
+    before = stack.commits.statistics().lost_answers
+    await until(lambda: stack.commits.statistics().lost_answers > before)
+
+
 async def test_a_write_whose_answer_is_lost_is_reported_as_it_was_applied(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:
@@ -187,7 +193,7 @@ async def test_another_replicas_delete_is_a_conflict_after_a_lost_answer(
     write."""
     async with (
         tcp_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix, attempt_seconds=0.3) as stack,
+        etcd_stack(proxy.endpoint, prefix=prefix) as stack,
         etcd_stack(etcd_process.endpoint, prefix=prefix) as other,
     ):
         seen = (await stack.commits.commit(create("a"))).revision
@@ -199,6 +205,7 @@ async def test_another_replicas_delete_is_a_conflict_after_a_lost_answer(
         await other.commits.commit(
             Transaction({"a": seen, "b": 0}, [Delete("a"), Put("b", body())])
         )
+        proxy.cut()
         with pytest.raises(Conflict) as caught:
             await deleting
         assert caught.value.current["a"].record is None
@@ -210,7 +217,7 @@ async def test_an_update_of_a_deleted_key_is_a_conflict_after_a_lost_answer(
     """History has a revision that deletes the key which the update would have written."""
     async with (
         tcp_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix, attempt_seconds=0.3) as stack,
+        etcd_stack(proxy.endpoint, prefix=prefix) as stack,
         etcd_stack(etcd_process.endpoint, prefix=prefix) as other,
     ):
         seen = (await stack.commits.commit(create("a"))).revision
@@ -218,6 +225,7 @@ async def test_an_update_of_a_deleted_key_is_a_conflict_after_a_lost_answer(
         writing = asyncio.ensure_future(stack.commits.commit(update("a", seen)))
         await proxy.holding.wait()
         await other.commits.commit(Transaction({"a": seen}, [Delete("a")]))
+        proxy.cut()
         with pytest.raises(Conflict):
             await writing
 
@@ -269,7 +277,7 @@ async def test_a_late_copy_cannot_be_applied_after_a_reported_conflict(
     """The key existed when the second copy arrived, and is absent when the first one does."""
     async with (
         tcp_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix, attempt_seconds=0.3) as stack,
+        etcd_stack(proxy.endpoint, prefix=prefix) as stack,
         etcd_stack(etcd_process.endpoint, prefix=prefix) as other,
     ):
         await stack.commits.commit(create("warm"))
@@ -277,6 +285,7 @@ async def test_a_late_copy_cannot_be_applied_after_a_reported_conflict(
         writing = asyncio.ensure_future(stack.commits.commit(create("a", value="late")))
         await proxy.holding.wait()
         theirs = await other.commits.commit(create("a", value="theirs"))
+        proxy.cut()
         with pytest.raises(Conflict):
             await writing
         await other.commits.commit(Transaction({"a": theirs.revision}, [Delete("a")]))
@@ -291,7 +300,7 @@ async def test_writes_continue_after_an_outcome_was_found_out(
 ) -> None:
     async with (
         tcp_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix, attempt_seconds=0.3) as stack,
+        etcd_stack(proxy.endpoint, prefix=prefix) as stack,
         etcd_stack(etcd_process.endpoint, prefix=prefix) as other,
     ):
         await stack.commits.commit(create("warm"))
@@ -303,6 +312,7 @@ async def test_writes_continue_after_an_outcome_was_found_out(
         )
         await proxy.holding.wait()
         await other.commits.commit(create("a"))
+        proxy.cut()
         first, second = await writing
         assert isinstance(first, Conflict)
         assert isinstance(second, Committed)
@@ -312,17 +322,21 @@ async def test_writes_continue_after_an_outcome_was_found_out(
 async def test_the_outcome_is_unknown_if_etcd_stays_away_after_a_txn_was_sent(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:
+    now = [100.0]
     async with (
         tcp_proxy(etcd_process.port) as proxy,
         etcd_stack(
-            proxy.endpoint, prefix=prefix, attempt_seconds=0.1, deadline_seconds=0.4
+            proxy.endpoint, prefix=prefix, attempt_seconds=0.1, clock=lambda: now[0]
         ) as stack,
     ):
         await stack.commits.commit(create("warm"))
         proxy.stall()
         sent = asyncio.ensure_future(stack.commits.commit(create("a")))
-        await until(lambda: stack.commits.statistics().lost_answers > 0)
+        await next_lost_answer(stack)
+        now[0] += 5
         behind = asyncio.ensure_future(stack.commits.commit(create("b")))
+        await asyncio.sleep(0)
+        now[0] += 5.5
         with pytest.raises(OutcomeUnknown):
             await sent
         proxy.flow()
@@ -349,7 +363,7 @@ async def test_a_transaction_that_waits_too_long_behind_a_stuck_write_is_never_s
         await stack.commits.commit(create("warm"))
         proxy.stall()
         sent = asyncio.ensure_future(stack.commits.commit(create("a")))
-        await until(lambda: stack.commits.statistics().lost_answers > 0)
+        await next_lost_answer(stack)
         now[0] += 5
         behind = asyncio.ensure_future(stack.commits.commit(create("b")))
         await asyncio.sleep(0)
@@ -427,7 +441,7 @@ async def test_a_paused_etcd_delays_a_write_and_applies_it_once(own_etcd: EtcdPr
         start = (await stack.commits.commit(create("warm"))).revision
         own_etcd.pause()
         writing = asyncio.ensure_future(stack.commits.commit(create("a")))
-        await until(lambda: stack.commits.statistics().lost_answers > 0)
+        await next_lost_answer(stack)
         own_etcd.resume()
         committed = await writing
         assert await writes(stack.store, start) == [committed.revision]

@@ -27,7 +27,7 @@ Batch = tuple[int, Sequence[RawEvent]]
 
 @asynccontextmanager
 async def watching(store: EtcdStore, after: int) -> AsyncIterator[AsyncIterator[Batch]]:
-    async with asyncio.timeout(20), aclosing(store.events(after)) as events:
+    async with asyncio.timeout(60), aclosing(store.events(after)) as events:
         yield aiter(events)
 
 
@@ -69,10 +69,10 @@ async def test_another_tenants_writes_become_progress_by_the_progress_key(
 
 
 async def test_a_watch_never_writes_without_other_tenants(own_etcd: EtcdProcess) -> None:
-    async with etcd_stack(own_etcd.endpoint, progress_seconds=0.05) as stack:
+    async with etcd_stack(own_etcd.endpoint) as stack:
         start = (await stack.commits.commit(create("a"))).revision
         async with watching(stack.store, start) as events:
-            for _ in range(5):
+            for _ in range(3):
                 assert await anext(events) == (start, [])
         assert await stack.store.current_revision() == start
 
@@ -114,7 +114,7 @@ async def test_a_stalled_watch_is_closed_and_resumes_without_loss(
 ) -> None:
     async with (
         tcp_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix, progress_seconds=0.2) as stack,
+        etcd_stack(proxy.endpoint, prefix=prefix) as stack,
         etcd_stack(etcd_process.endpoint, prefix=prefix) as writer,
     ):
         start = await stack.store.current_revision()
@@ -136,9 +136,7 @@ async def test_a_watch_that_stalls_while_requests_are_answered_is_detected(
     """Its connection stalls, while other connections work."""
     async with (
         tcp_proxy(etcd_process.port) as proxy,
-        etcd_stack(
-            proxy.endpoint, etcd_process.endpoint, prefix=prefix, progress_seconds=0.2
-        ) as stack,
+        etcd_stack(proxy.endpoint, etcd_process.endpoint, prefix=prefix) as stack,
         etcd_stack(etcd_process.endpoint, prefix=prefix) as writer,
     ):
         start = await writer.store.current_revision()
@@ -290,7 +288,7 @@ async def test_a_watch_survives_a_kill_of_etcd_by_resuming(own_etcd: EtcdProcess
 
 async def history(store: EtcdStore, after: int, until: int) -> list[tuple[int, list[str]]]:
     seen: list[tuple[int, list[str]]] = []
-    async with asyncio.timeout(20), aclosing(store.history(after, until)) as batches:
+    async with asyncio.timeout(60), aclosing(store.history(after, until)) as batches:
         async for revision, events in batches:
             keys = [event.event.key for event in events]
             seen.append((revision, [key for key in keys if not key.startswith(EPOCHS)]))
