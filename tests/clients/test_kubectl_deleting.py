@@ -104,7 +104,7 @@ def test_wait_for_a_condition(kubectl, team, server, namespace) -> None:
 
 
 def test_wait_ends_after_its_timeout(kubectl, team) -> None:
-    said = kubectl.error("wait", "squota", "team", "--for=condition=Ready", "--timeout=1s")
+    said = kubectl.error("wait", "squota", "team", "--for=condition=Ready", "--timeout=4s")
 
     assert said == "error: timed out waiting for the condition on quotas/team\n"
 

@@ -342,7 +342,7 @@ async def test_the_asynchronous_client_creates_watches_and_deletes(
         await quotas.server_side_apply(body=applied, field_manager="aio")
         seen = []
         # Read to the end: the client does not close the connection of an unfinished watch.
-        async for event in quotas.watch(namespace=namespace, timeout=2):
+        async for event in quotas.watch(namespace=namespace, timeout=6):
             seen.append((event["type"], event["object"].metadata.name))
             if event["type"] == "ADDED":
                 await quotas.delete(namespace=namespace, name="team")

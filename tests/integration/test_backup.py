@@ -6,6 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from apis.meta.types.quantity import nanos_of
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api
 from tests.harness.server import ROOT, ServerProcess
@@ -35,9 +36,7 @@ async def test_a_backup_under_load_is_exact_when_it_is_restored(tmp_path: Path) 
     with ServerProcess(tmp_path / "data") as server:
         async with server.client() as session:
             api = Api(session)
-            await api.have(
-                a_profile(), a_quota(metrics={"cpu": "1000"}), a_binding(quotas=["quota"])
-            )
+            await api.have(a_profile(), a_quota(metrics={"cpu": "1M"}), a_binding(quotas=["quota"]))
             await api.have(a_shoot(name="first"))
             saving = asyncio.get_running_loop().run_in_executor(
                 None, quotaapi, "backup", backup, "--data-dir", str(server.data_dir)
@@ -61,7 +60,8 @@ async def test_a_backup_under_load_is_exact_when_it_is_restored(tmp_path: Path) 
             api = Api(session)
             shoots = await api.items("Shoot")
             assert 1 <= len(shoots) <= number + 1
-            assert await api.used("garden-trial", "quota") == {"cpu": str(2 * len(shoots))}
+            used = await api.used("garden-trial", "quota")
+            assert nanos_of(used["cpu"]) == 2 * len(shoots) * 10**9
             await api.have(a_shoot(name="after"))
 
 

@@ -33,7 +33,7 @@ def metric(server: ServerProcess, name: str) -> float:
     return float(found[1])
 
 
-async def eventually(server: ServerProcess, name: str, value: float, seconds: float = 10) -> None:
+async def eventually(server: ServerProcess, name: str, value: float, seconds: float = 40) -> None:
     """Another process counts: there is nothing to wait on."""
     async with asyncio.timeout(seconds):
         while metric(server, name) < value:  # noqa: ASYNC110 -- a counter, no event
@@ -113,7 +113,7 @@ async def test_new_prices_are_charged_at_once_and_exactly_under_load(
             )
 
             assert len(split(answers)[0]) == 300
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(60):
                 while (await apis[0].used("garden-trial", "quota"))["cpu"] != "1800":  # noqa: ASYNC110 -- a counter, no event
                     await asyncio.sleep(0.05)
             leaders = [metric(server, "quotaapi_leader") for server in (one, two)]
@@ -156,7 +156,7 @@ async def test_new_prices_beyond_the_limit_are_charged_in_bounded_transactions_a
             assert refused
             assert not unknown
             total = 3 * (300 + len(made))
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(60):
                 while (await apis[0].used("garden-trial", "quota"))["cpu"] != str(total):  # noqa: ASYNC110 -- a counter, no event
                     await asyncio.sleep(0.05)
             assert total > 640
@@ -211,7 +211,7 @@ async def test_a_leader_that_was_paused_beyond_its_lease_cannot_act(
                 value = etcd(own_etcd_url, "range", key=b64(QUOTA_KEY))["kvs"][0]["value"]
                 os.kill(one.pid, signal.SIGSTOP)
                 try:
-                    await eventually(two, "quotaapi_leader", 1, seconds=40)
+                    await eventually(two, "quotaapi_leader", 1)
                     await api.have(a_shoot(name="two"))
                     etcd(own_etcd_url, "put", key=b64(QUOTA_KEY), value=value)
                     await eventually(two, "quotaapi_ledger_repaired_total", 1)

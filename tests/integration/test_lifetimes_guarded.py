@@ -13,6 +13,7 @@ from tests.harness.server import ServerProcess
 pytestmark = pytest.mark.integration
 
 ROUNDS = 40
+"""At least: how many shoots arrive after their binding depends on timing."""
 
 
 async def test_no_shoot_slips_in_before_the_lifetime_of_its_new_binding(
@@ -34,7 +35,9 @@ async def test_no_shoot_slips_in_before_the_lifetime_of_its_new_binding(
         async with server.client() as session:
             api = Api(session)
             await api.have(a_profile(), a_quota(name="quota", metrics={"cpu": "100000"}, days=1))
-            for n in range(ROUNDS):
+            for n in range(20 * ROUNDS):
+                if n >= ROUNDS and len(stored) > ROUNDS:
+                    break
                 shoots = [a_shoot(name=f"shoot-{n}-{k}") for k in range(4)]
                 for shoot in shoots:
                     shoot["spec"]["cloud"]["secretBindingRef"]["name"] = f"binding-{n}"

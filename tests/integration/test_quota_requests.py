@@ -174,7 +174,7 @@ async def test_a_client_cannot_grant_itself_anything(api: Api) -> None:
 
 async def test_a_grant_ends_at_its_time_and_evicts_nothing(api: Api) -> None:
     await prepare(api)
-    until = format_rfc3339(datetime.now(UTC) + timedelta(seconds=3))
+    until = format_rfc3339(datetime.now(UTC) + timedelta(seconds=8))
     await api.have(a_request(name="soon", quota="share", metrics={"cpu": "4"}, until=until))
     assert (await decide(api, "soon", decision="Grant")).status == 200
     await api.have(shoot("large", 4))

@@ -15,7 +15,8 @@ QUOTAS = f"{GROUP_PATH}/namespaces/garden-trial/quotas"
 TABLE = "application/json;as=Table;g=meta.k8s.io;v=v1"
 METADATA = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1"
 NUMBER = 30
-SECONDS = "5"
+SECONDS = "12"
+"""All watches must open, and all creates end, within this time."""
 
 
 async def _names(

@@ -39,6 +39,8 @@ class Prometheus:
         }
         (directory / "prometheus.yaml").write_bytes(encode_yaml(settings))
         self._process: subprocess.Popen[bytes] | None = None
+        self.time: str | None = None
+        """The Unix time at which queries are evaluated. None: now."""
 
     def __enter__(self) -> "Prometheus":
         with (self._directory / "log").open("ab") as log:
@@ -66,13 +68,13 @@ class Prometheus:
             self._process.wait(10)
 
     def query(self, expression: str) -> list[Object]:
-        """The present result: one object per series. Empty before Prometheus has started."""
+        """The result: one object per series. Empty before Prometheus has started."""
         with requests.Session() as session:
             session.trust_env = False
             try:
                 answer = session.post(
                     f"http://127.0.0.1:{self._port}/api/v1/query",
-                    data={"query": expression},
+                    data={"query": expression, "time": self.time},
                     timeout=10,
                 )
             except requests.ConnectionError:

@@ -57,7 +57,7 @@ MOMENTARY = ("workqueue_depth",)
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def prometheus(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Prometheus]:
-    """It has scraped a server under load."""
+    """It has scraped a server under load. Queries see the last successful scrape: a slow one would hide all series."""
     directory = tmp_path_factory.mktemp("monitoring")
     with (
         ServerProcess(directory / "data") as server,
@@ -66,9 +66,11 @@ async def prometheus(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[
         async with server.client() as session:
             await prepare(Api(session))
             watching = asyncio.ensure_future(watch(session))
-            rounds, enough = count(), f"count_over_time(up[5m]) > {SCRAPES}"
-            while not await asyncio.to_thread(scraping.query, enough):
+            rounds = count()
+            enough = f"timestamp(up) and up == 1 and sum_over_time(up[5m]) > {SCRAPES}"
+            while not (last := await asyncio.to_thread(scraping.query, enough)):
                 await work(session, next(rounds))
+            scraping.time = last[0]["value"][1]
             yield scraping
             watching.cancel()
 

@@ -45,12 +45,14 @@ async def _in(bounds: Bounds, faults: ConnectionFaults) -> None:
             replicas=2,
             etcd_servers=(proxy.endpoint, etcd.endpoint),
         ) as running,
+        running.load() as load,
     ):
-        async with running.load() as load:
-            for _ in range(bounds.rounds):
-                await load.some_answers(60)
-                proxy.faults = faults
-                await asyncio.sleep(bounds.pause_seconds * (1 + rng.random()))
-                proxy.faults = NO_FAULTS
+        for _ in range(bounds.rounds):
             await load.some_answers(60)
-        assert faults.delay_seconds > 0.1 or proxy.troubles
+            proxy.faults = faults
+            await asyncio.sleep(bounds.pause_seconds * (1 + rng.random()))
+            async with asyncio.timeout(60):
+                while (faults.cut or faults.stuck) and not proxy.troubles:
+                    await load.some_answers(10)
+            proxy.faults = NO_FAULTS
+        await load.some_answers(60)

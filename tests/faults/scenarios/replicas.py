@@ -7,7 +7,7 @@ from apis.meta.types.quantity import Quantity
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.faults.footprint import metrics
 from tests.faults.load import PAUSE_SECONDS, attempt
-from tests.faults.rig import ROOMY, Bounds, one_etcd, rig
+from tests.faults.rig import ROOMY, Bounds, Rig, one_etcd, rig
 from tests.faults.scenarios.storage import keys
 from tests.harness.api import Answer, Api, Object
 
@@ -44,9 +44,14 @@ async def resync_runs_continuously(bounds: Bounds) -> None:
     ):
         async with running.load() as load:
             await load.some_answers(300 * bounds.rounds, seconds=120 * bounds.rounds)
-        found = [await metrics(session) for session in running.sessions]
-        assert sum(each["quotaapi_resync_rounds_total"] for each in found) > 3
-        assert sum(each["quotaapi_ledger_drift_total"] for each in found) == 0
+            async with asyncio.timeout(60):
+                while await _total(running, "quotaapi_resync_rounds_total") <= 3:
+                    await load.some_answers(50)
+        assert await _total(running, "quotaapi_ledger_drift_total") == 0
+
+
+async def _total(running: Rig, metric: str) -> float:
+    return sum([(await metrics(session))[metric] for session in running.sessions])
 
 
 async def many_come_and_go(bounds: Bounds) -> None:

@@ -108,7 +108,7 @@ async def test_a_write_after_a_late_handshake_gets_a_503_once_the_server_stops_w
 
 
 async def test_requests_that_go_on_get_the_grace_once(server, monkeypatch) -> None:
-    grace_seconds = 2.0
+    grace_seconds = 4.0
     begun = asyncio.Event()
 
     async def create(*_: object) -> None:

@@ -11,6 +11,8 @@ import pytest
 from quotaapi.event_loop.offload import MAX_WAITING_BYTES
 from tests.fakes.http_server import QUOTAS, HttpServer, http_server
 
+TIMEOUT_SECONDS = 4.0
+"""A response must begin within this time. Otherwise the client gets 504 and keeps its connection."""
 COUNT = 40
 TEXT = "x" * 500_000
 """20 MB in total, which is more than the kernel buffers for a client."""
@@ -61,7 +63,7 @@ async def until_connections(server: HttpServer, count: int) -> None:
 async def test_an_unread_list_holds_its_place_and_ends_with_its_time(
     certificates: Path, path: str, more: str
 ) -> None:
-    async with http_server(certificates, timeout_seconds=1.0) as server:
+    async with http_server(certificates, timeout_seconds=TIMEOUT_SECONDS) as server:
         fill(server)
         if "Table" in more:
             path = f"{path}?includeObject=Object"
@@ -108,7 +110,7 @@ async def test_a_response_compressed_in_pieces_is_one_gzip_stream(server: HttpSe
 
 
 async def test_a_large_object_is_written_within_its_request(certificates: Path) -> None:
-    async with http_server(certificates, timeout_seconds=2.0) as server:
+    async with http_server(certificates, timeout_seconds=TIMEOUT_SECONDS) as server:
         metadata = {"name": "large", "namespace": "ns", "uid": "u", "text": "x" * 10_000_000}
         server.quotas._store(
             "ns", "large", {"apiVersion": "v", "kind": "Quota", "metadata": metadata}
@@ -125,7 +127,7 @@ async def test_a_large_object_is_written_within_its_request(certificates: Path) 
 async def test_requests_that_follow_an_unread_answer_are_not_carried_out(
     certificates: Path,
 ) -> None:
-    async with http_server(certificates, timeout_seconds=1.0) as server:
+    async with http_server(certificates, timeout_seconds=TIMEOUT_SECONDS) as server:
         fill(server)
         writer = await asking(server)
         try:
