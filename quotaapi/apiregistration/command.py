@@ -36,6 +36,7 @@ from quotaapi.apiregistration.objects import (
 from quotaapi.apiregistration.serving_secret import current_or_new, find_serving, renew
 from quotaapi.certificates.service_certificate import ServiceCertificate
 from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.client_config import Kubeconfig, default_kubeconfig, existing_files
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.options.parser import CommandParser, has_service_account, unreadable_files
 
@@ -173,13 +174,12 @@ async def _with_client(given: Path | None, work: Callable[[KubeClient], Awaitabl
         await client.close()
 
 
-def _kubeconfig(given: Path | None) -> Path | None:
+def _kubeconfig(given: Path | None) -> Kubeconfig | None:
     """Found in the same way as by kubectl. None: use the pod's service account."""
     if given is not None:
         return given
-    named = os.environ.get("KUBECONFIG", "").split(os.pathsep)[0]
-    default = Path(named) if named else Path("~/.kube/config").expanduser()
-    return None if not default.exists() and has_service_account(os.environ) else default
+    default = default_kubeconfig()
+    return None if not existing_files(default) and has_service_account(os.environ) else default
 
 
 async def _register(client: KubeClient, location: ServiceLocation, given: bytes) -> None:

@@ -1,8 +1,6 @@
 """Requests to the API group, with errors that are meant for people."""
 
-import os
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Any, Final
 
 from apis.garden.v1beta1.common import list_at, text_at
@@ -52,9 +50,3 @@ def path_of(plural: str, namespace: str = "", name: str = "") -> str:
 def new_object(kind: str, *, name: str = "", **fields: Any) -> Object:
     metadata = {"name": name} if name else {}
     return {"apiVersion": f"{GROUP}/{VERSION}", "kind": kind, "metadata": metadata, **fields}
-
-
-def default_kubeconfig() -> Path:
-    """As kubectl finds it, but of several files in KUBECONFIG only the first."""
-    named = os.environ.get("KUBECONFIG", "").split(os.pathsep)[0]
-    return Path(named or "~/.kube/config").expanduser()

@@ -1,4 +1,4 @@
-"""The client of kube-apiserver, and the only module that imports the `kubernetes` library.
+"""The client of kube-apiserver, on top of the `kubernetes` library.
 
 Objects are plain dicts, since the library's models cost more time than the requests. Every request has
 a deadline, and is repeated once if the connection breaks before a response: all of them are safe to repeat.
@@ -15,22 +15,16 @@ from pathlib import Path
 from typing import Any, Final
 
 import aiohttp
-from kubernetes.aio.client import ApiClient, Configuration
-from kubernetes.aio.config import (
-    ConfigException,
-    list_kube_config_contexts,
-    load_incluster_config,
-    load_kube_config,
-)
+from kubernetes.aio.client import ApiClient
 
 from apis.meta.encoding import codec
+from quotaapi.kube.client_config import Kubeconfig, describe, load_client, new_configuration
 from quotaapi.kube.kube_api import ClusterAccessError, KubeResponse
 
 _log = logging.getLogger(__name__)
 
 TIMEOUT_SECONDS: Final = 10.0
 CONNECT_SECONDS: Final = 3.0
-CONNECTIONS: Final = 100
 LINE_BYTES: Final = 8 * 1024 * 1024
 """Maximum length of a watch event: more than the largest object that etcd stores, escaped twice."""
 
@@ -69,7 +63,7 @@ class KubeClient:
 
     def __init__(
         self,
-        kubeconfig: Path | None,
+        kubeconfig: Kubeconfig | None,
         context: str,
         client: ApiClient,
         monotonic: Callable[[], float],
@@ -84,13 +78,13 @@ class KubeClient:
 
     @classmethod
     async def connect(
-        cls, kubeconfig: Path | None, monotonic: Callable[[], float], *, context: str = ""
+        cls, kubeconfig: Kubeconfig | None, monotonic: Callable[[], float], *, context: str = ""
     ) -> "KubeClient":
         """Loads the credentials; no request is sent. `kubeconfig` None: the pod's service account.
 
         `context`: one of the kubeconfig's, instead of the current one. Raises ClusterAccessError.
         """
-        return cls(kubeconfig, context, await _load(kubeconfig, context), monotonic)
+        return cls(kubeconfig, context, await load_client(kubeconfig, context), monotonic)
 
     @classmethod
     def anonymous(cls, server: str, ca_file: Path, monotonic: Callable[[], float]) -> "KubeClient":
@@ -98,7 +92,7 @@ class KubeClient:
 
         Raises OSError if `ca_file` cannot be used.
         """
-        configuration = _configuration(connections=0)
+        configuration = new_configuration(connections=0)
         configuration.host, configuration.ssl_ca_cert = server, str(ca_file)
         client = ApiClient(configuration)
         client.user_agent = "quotaapi"
@@ -165,7 +159,7 @@ class KubeClient:
         except TimeoutError:
             raise KubeUnavailable("the watch stopped responding") from None
         except (aiohttp.ClientError, OSError) as error:
-            raise KubeUnavailable(_describe(error)) from error
+            raise KubeUnavailable(describe(error)) from error
 
     async def _request_twice(self, request: _KubeRequest) -> KubeResponse:
         for last in (False, True):
@@ -176,7 +170,7 @@ class KubeClient:
             except (aiohttp.ClientError, OSError) as error:
                 refused = isinstance(error, (aiohttp.ClientSSLError, ssl.SSLError))
                 if last or (refused and not await self._reload()):
-                    raise KubeUnavailable(_describe(error)) from error
+                    raise KubeUnavailable(describe(error)) from error
                 continue
             if response.status != 401 or last or not await self._reload():
                 return response
@@ -215,7 +209,7 @@ class KubeClient:
                 return False
             self._loaded = self._monotonic()
             try:
-                fresh = await _load(self._kubeconfig, self._context)
+                fresh = await load_client(self._kubeconfig, self._context)
             except ClusterAccessError as error:
                 _log.warning("%s", error)
                 return False
@@ -226,63 +220,6 @@ class KubeClient:
 
 async def _close(client: ApiClient) -> None:
     await client.close()  # type: ignore[no-untyped-call]
-
-
-def _require_file(kubeconfig: Path) -> None:
-    """The library treats a missing file as an empty one."""
-    if not kubeconfig.exists():
-        raise ClusterAccessError(f"{kubeconfig}: no such file")
-
-
-def namespace_of_context(kubeconfig: Path, context: str = "") -> str:
-    """The namespace of a context, by default the current one. Raises ClusterAccessError."""
-    try:
-        contexts, current = list_kube_config_contexts(str(kubeconfig))  # type: ignore[no-untyped-call]
-    except ConfigException as error:
-        raise ClusterAccessError(f"{kubeconfig}: {error}") from error
-    chosen = next((each for each in contexts if each["name"] == context), current)
-    return chosen["context"].get("namespace") or "default"
-
-
-def _configuration(connections: int) -> Configuration:
-    """`connections` 0: any number."""
-    return Configuration(
-        connection_pool_maxsize=connections,
-        client_session_kwargs={
-            # HTTPS_PROXY and the like are for traffic that leaves the cluster. A kubeconfig has proxy-url.
-            "trust_env": False,
-            "read_bufsize": 256 * 1024,
-            # Several users may share the connections.
-            "cookie_jar": aiohttp.DummyCookieJar(),
-        },
-    )
-
-
-async def _load(kubeconfig: Path | None, context: str) -> ApiClient:
-    configuration = _configuration(CONNECTIONS)
-    where = kubeconfig or "the pod's service account"
-    if kubeconfig is not None:
-        _require_file(kubeconfig)
-    try:
-        if kubeconfig is None:
-            load_incluster_config(client_configuration=configuration)  # type: ignore[no-untyped-call]
-        else:
-            await load_kube_config(  # type: ignore[no-untyped-call]
-                config_file=str(kubeconfig),
-                context=context or None,
-                client_configuration=configuration,
-                persist_config=False,
-            )
-        client = ApiClient(configuration)
-    except ConfigException as error:
-        raise ClusterAccessError(f"{where}: {error}") from error
-    # For malformed files the library also raises KeyError, TypeError, yaml errors and others.
-    except Exception as error:
-        raise ClusterAccessError(
-            f"{where} cannot be used as a kubeconfig: {_describe(error)}"
-        ) from error
-    client.user_agent = "quotaapi"
-    return client
 
 
 async def _body(response: aiohttp.ClientResponse) -> Any:
@@ -313,7 +250,3 @@ def _decode(line: bytes) -> Mapping[str, Any]:
     if not isinstance(event, Mapping) or not isinstance(event.get("object"), Mapping):
         raise KubeUnavailable("a watch event has no object")
     return event
-
-
-def _describe(error: Exception) -> str:
-    return f"{type(error).__name__}: {error}".rstrip(": ")

@@ -14,7 +14,8 @@ from apis.garden.v1beta1.common import text_at
 from apis.garden.v1beta1.quotadecision import DENY, GRANT
 from apis.meta.encoding import codec
 from apis.meta.values import Object
-from quotaapi.client.calls import RequestFailed, default_kubeconfig, new_object
+from quotaapi.client.calls import RequestFailed, new_object
+from quotaapi.kube.client_config import default_kubeconfig
 from quotaapi.kubectl_quota.session import Session, connect
 from quotaapi.kubectl_quota.view import View, note, outcome
 from quotaapi.options.parser import CommandParser, non_negative, positive

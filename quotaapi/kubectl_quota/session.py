@@ -3,12 +3,12 @@
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from pathlib import Path
 from typing import Any
 
 from apis.meta.values import Object
 from quotaapi.client.calls import TABLE, RequestFailed, call, path_of
-from quotaapi.kube.api_client import KubeClient, namespace_of_context
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.client_config import Kubeconfig, namespace_of_context
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kubectl_quota.view import note
 
@@ -49,7 +49,9 @@ class Session:
 
 
 @asynccontextmanager
-async def connect(kubeconfig: Path, context: str, namespace: str | None) -> AsyncIterator[Session]:
+async def connect(
+    kubeconfig: Kubeconfig, context: str, namespace: str | None
+) -> AsyncIterator[Session]:
     """`namespace` None: that of the context. Raises RequestFailed."""
     try:
         client = await KubeClient.connect(kubeconfig, time.monotonic, context=context)

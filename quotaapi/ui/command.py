@@ -14,8 +14,8 @@ from urllib.parse import urlsplit
 
 from aiohttp import web
 
-from quotaapi.client.calls import default_kubeconfig
-from quotaapi.kube.api_client import CONNECTIONS, KubeClient, namespace_of_context
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.client_config import CONNECTIONS, default_kubeconfig, namespace_of_context
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.options.parser import CommandParser, unreadable_files
 from quotaapi.ui.application import application
