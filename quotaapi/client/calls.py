@@ -1,5 +1,6 @@
 """Requests to the API group, with errors that are meant for people."""
 
+import re
 from collections.abc import Sequence
 from typing import Any, Final
 
@@ -13,6 +14,9 @@ from quotaapi.kube.kube_api import KubeResponse
 GROUP_PATH: Final = f"/apis/{GROUP}/{VERSION}"
 TABLE: Final = "application/json;as=Table;g=meta.k8s.io;v=v1"
 
+_STORED: Final = re.compile(rf"{re.escape(GROUP_PATH)}/namespaces/[^/]+/(?!quotareviews)")
+"""The paths of the objects that clients write. Reviews store nothing."""
+
 
 class RequestFailed(Exception):
     """A request is invalid, was refused, or got no answer (`status` 503). `causes`: those of a Status."""
@@ -23,19 +27,46 @@ class RequestFailed(Exception):
         self.causes = causes
 
 
+class WriteUnconfirmed(RequestFailed):
+    """The response to a write was lost."""
+
+    def __init__(self, cause: str, path: str) -> None:
+        _, namespace, plural, *rest = path.removeprefix(f"{GROUP_PATH}/").split("/")
+        command = " ".join(("kubectl get", f"{plural}.{GROUP}", *rest[:1], "-n", namespace))
+        super().__init__(
+            f"The change may have been stored ({cause}). "
+            f"Check with `{command} -o yaml` before you try again.",
+            504,
+        )
+
+
 async def call(
     client: KubeClient, method: str, path: str, body: object = None, **options: Any
 ) -> KubeResponse:
     """A successful response. `options`: those of `KubeClient.request`. Raises RequestFailed."""
+    writes = (
+        method != "GET" and _STORED.match(path) and "dryRun" not in (options.get("query") or {})
+    )
     try:
         response = await client.request(method, path, body, **options)
     except KubeUnavailable as error:
+        if writes and _may_have_arrived(error):
+            raise WriteUnconfirmed(f"{client.server}: {error}", path) from error
         status = 401 if error.status == 401 else 503
         raise RequestFailed(f"{client.server}: {error}", status) from error
     if not response.ok:
         message = text_at(response.body, "message") or response.message
+        if writes and response.repeated:
+            # The first attempt may be the reason: "already exists", "not found", a conflict.
+            raise WriteUnconfirmed(f"no response, and a second attempt got: {message}", path)
         raise RequestFailed(message, response.status, list_at(response.body, "details", "causes"))
     return response
+
+
+def _may_have_arrived(error: KubeUnavailable) -> bool:
+    # The text is that of kube-apiserver's 503 when its connection to an aggregated server fails.
+    behind_proxy = error.status in (502, 504) or "error trying to reach service" in str(error)
+    return error.response_lost or behind_proxy
 
 
 def path_of(plural: str, namespace: str = "", name: str = "") -> str:

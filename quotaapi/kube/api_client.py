@@ -40,15 +40,17 @@ RELOAD_SECONDS: Final = 10.0
 class KubeUnavailable(Exception):
     """kube-apiserver did not respond, or only with a temporary error: 401, 429 or 5xx.
 
-    `status`: that of the response; 0 without one.
+    `status`: that of the response; 0 without one. `response_lost`: an attempt may have reached the
+    server, but got no response.
     """
 
-    def __init__(self, message: str, status: int = 0) -> None:
+    def __init__(self, message: str, status: int = 0, *, response_lost: bool = False) -> None:
         super().__init__(message)
         self.status = status
+        self.response_lost = response_lost
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class _KubeRequest:
     method: str
     path: str
@@ -56,6 +58,8 @@ class _KubeRequest:
     timeout_seconds: float
     query: Mapping[str, str]
     body: object = None
+    unanswered: int = 0
+    """Attempts that may have reached the server, and have no response."""
 
 
 class KubeClient:
@@ -130,9 +134,12 @@ class KubeClient:
             async with asyncio.timeout(timeout_seconds):
                 response = await self._request_twice(request)
         except TimeoutError:
-            raise KubeUnavailable(f"no response within {timeout_seconds:g} s") from None
+            message = f"no response within {timeout_seconds:g} s"
+            raise KubeUnavailable(message, response_lost=request.unanswered > 0) from None
         if response.status >= 500 or response.status in (401, 429):
-            raise KubeUnavailable(response.message, response.status)
+            raise KubeUnavailable(
+                response.message, response.status, response_lost=response.repeated
+            )
         return response
 
     async def watch(
@@ -170,18 +177,26 @@ class KubeClient:
             except (aiohttp.ClientError, OSError) as error:
                 refused = isinstance(error, (aiohttp.ClientSSLError, ssl.SSLError))
                 if last or (refused and not await self._reload()):
-                    raise KubeUnavailable(describe(error)) from error
+                    lost = request.unanswered > 0
+                    raise KubeUnavailable(describe(error), response_lost=lost) from error
                 continue
             if response.status != 401 or last or not await self._reload():
                 return response
         raise AssertionError("the second attempt returns or raises")
 
     async def _exchange(self, request: _KubeRequest) -> KubeResponse:
-        response = await self._send(request)
+        request.unanswered += 1
+        try:
+            response = await self._send(request)
+        except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError):
+            request.unanswered -= 1
+            raise
         try:
             lines = response.headers.getall("Warning", ())
             warnings = tuple(unquote(line.split(" ", 2)[-1]) for line in lines)  # 299 - "text"
-            return KubeResponse(response.status, await _body(response), warnings)
+            body = await _body(response)
+            request.unanswered -= 1
+            return KubeResponse(response.status, body, warnings, repeated=request.unanswered > 0)
         finally:
             response.release()
 

@@ -58,8 +58,23 @@ def new_configuration(connections: int) -> Configuration:
             "read_bufsize": 256 * 1024,
             # Several users may share the connections.
             "cookie_jar": aiohttp.DummyCookieJar(),
+            "middlewares": (_send_writes_once,),
         },
     )
+
+
+async def _send_writes_once(
+    request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
+) -> aiohttp.ClientResponse:
+    """After these errors aiohttp would repeat a PUT or DELETE, and hide that a response was lost."""
+    try:
+        return await send(request)
+    except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError) as error:
+        if request.method in ("PUT", "DELETE") and not isinstance(
+            error, aiohttp.ClientConnectorError
+        ):
+            raise aiohttp.ClientConnectionError(str(error)) from error
+        raise
 
 
 def _loader(kubeconfig: Kubeconfig, context: str) -> Any:

@@ -23,11 +23,15 @@ class ClusterAccessError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class KubeResponse:
-    """`body`: the decoded JSON. `warnings`: the texts of the Warning headers."""
+    """`body`: the decoded JSON. `warnings`: the texts of the Warning headers.
+
+    `repeated`: the response to an earlier attempt was lost.
+    """
 
     status: int
     body: Any
     warnings: tuple[str, ...] = ()
+    repeated: bool = False
 
     @property
     def ok(self) -> bool:

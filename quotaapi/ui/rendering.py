@@ -11,7 +11,7 @@ from apis.garden.v1beta1.common import amounts_text, own_namespace, quota_of
 from apis.garden.v1beta1.quotarequest import terms_text
 from apis.garden.v1beta1.secretbindings import secret_of
 from apis.meta.types.times import parse_rfc3339
-from quotaapi.client.calls import RequestFailed
+from quotaapi.client.calls import RequestFailed, WriteUnconfirmed
 from quotaapi.client.display import largest_size, visible
 from quotaapi.ui.visit import Screen, ViewFunction, Visit
 
@@ -27,7 +27,10 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
         everywhere = [each for each in ("quotas", "quotarequests") if await visit.may("list", each)]
         screen = await view(visit)
     except RequestFailed as error:
-        visit.error, screen = error, Screen("error")
+        screen = Screen("error")
+        # The reads after such a write often fail as well.
+        if not isinstance(visit.error, WriteUnconfirmed):
+            visit.error = error
     return _TEMPLATES.get_template(f"{screen.template}.html").render(
         screen.variables,
         visit=visit,

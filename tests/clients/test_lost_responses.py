@@ -1,0 +1,131 @@
+"""What the plugin and the web page say about a write whose response was lost."""
+
+import asyncio
+import time
+from collections.abc import AsyncIterator
+
+import pytest
+from aiohttp import test_utils, web
+
+from apis.meta.encoding import codec
+from quotaapi.client.calls import RequestFailed, call, path_of
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kubectl_quota.command import main
+from quotaapi.ui.gate import Visitor
+from quotaapi.ui.rendering import render
+from quotaapi.ui.visit import Screen, Visit
+
+PATH = path_of("quotarequests", "dev", "more")
+STORED = "may have been stored"
+
+
+class ScriptedApi:
+    """`script`: for each request "hang", "close", or a status code and a message."""
+
+    def __init__(self) -> None:
+        self.script: list[str] = []
+        self.server = test_utils.RawTestServer(self._handle)
+
+    async def _handle(self, request: web.BaseRequest) -> web.Response:
+        await request.read()
+        step = "200" if "selfsubject" in request.path else self.script.pop(0)
+        if step == "close" and request.transport:
+            request.transport.close()
+        if step in ("hang", "close"):
+            await asyncio.Event().wait()
+        return web.json_response({"message": step[4:]}, status=int(step[:3]))
+
+
+@pytest.fixture
+async def api(tmp_path) -> AsyncIterator[ScriptedApi]:
+    api = ScriptedApi()
+    async with api.server as server:
+        config = {
+            "current-context": "a",
+            "contexts": [{"name": "a", "context": {"cluster": "a"}}],
+            "clusters": [{"name": "a", "cluster": {"server": f"http://127.0.0.1:{server.port}"}}],
+        }
+        (tmp_path / "config").write_bytes(codec.encode(config))
+        yield api
+
+
+@pytest.fixture
+async def client(api, tmp_path) -> AsyncIterator[KubeClient]:
+    client = await KubeClient.connect(tmp_path / "config", time.monotonic)
+    api.script = ["200"]
+    await client.request("GET", PATH)  # aiohttp may repeat requests on a used connection
+    yield client
+    await client.close()
+
+
+async def failure(client, method, path=PATH, **options) -> str:
+    with pytest.raises(RequestFailed) as raised:
+        await call(client, method, path, **options)
+    return str(raised.value)
+
+
+@pytest.mark.parametrize("method", ["POST", "PUT", "PATCH", "DELETE"])
+@pytest.mark.parametrize(
+    "script",
+    [
+        "504",
+        "502",
+        "503 error trying to reach service: EOF",
+        "close,close",
+        "close,409",
+        "close,429",
+    ],
+)
+async def test_a_write_without_its_response_may_be_stored(api, client, method, script) -> None:
+    api.script = script.split(",")
+    assert STORED in await failure(client, method)
+
+
+async def test_a_write_that_times_out_may_be_stored(api, client) -> None:
+    api.script = ["hang"]
+    assert STORED in await failure(client, "PUT", timeout_seconds=0.05)
+
+
+async def test_a_second_attempt_may_succeed(api, client) -> None:
+    api.script = ["close", "200"]
+    assert (await call(client, "PUT", PATH)).status == 200
+
+
+@pytest.mark.parametrize("status", ["409", "429", "503", "507"])
+async def test_a_refused_write_is_not_stored(api, client, status) -> None:
+    api.script = [status]
+    assert STORED not in await failure(client, "PUT")
+
+
+async def test_a_write_without_a_connection_is_not_stored(api, tmp_path) -> None:
+    await api.server.close()
+    client = await KubeClient.connect(tmp_path / "config", time.monotonic)
+    assert STORED not in await failure(client, "PUT")
+    await client.close()
+
+
+async def test_reads_reviews_and_dry_runs_store_nothing(api, client) -> None:
+    api.script = ["504"] * 3
+    assert STORED not in await failure(client, "GET")
+    assert STORED not in await failure(client, "POST", path_of("quotareviews", "dev"))
+    assert STORED not in await failure(client, "PATCH", query={"dryRun": "All"})
+
+
+async def test_the_plugin_says_how_to_check(api, tmp_path, capsys) -> None:
+    api.script = ["504"]
+    arguments = ["approve", "more", "-n", "dev", f"--kubeconfig={tmp_path}/config"]
+    assert await asyncio.to_thread(main, arguments) == 1
+    assert "kubectl get quotarequests.garden.sapcloud.io more -n dev" in capsys.readouterr().err
+
+
+async def test_the_page_says_so_even_if_the_next_read_fails(api, client) -> None:
+    async def view(visit: Visit) -> Screen:
+        with visit.attempt():
+            await visit.call("PUT", PATH)
+        return Screen("request", request=await visit.call("GET", PATH))
+
+    api.script = ["504", "503"]
+    visit = Visit(test_utils.make_mocked_request("POST", "/"), Visitor("token", client))
+    page = await render(view, visit, live=False)
+    assert STORED in page
+    assert "Check whether it was done" in page
