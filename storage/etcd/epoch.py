@@ -1,11 +1,11 @@
-"""The epoch of this process: a key that each of its Txns compares.
+"""The epoch of a commit queue: a key that each of its Txns compares.
 
 Putting the key begins a new epoch. No Txn of an earlier epoch can be applied from then on, wherever
 in the network a copy of it still is. A new epoch begins when an outcome has to be found out, and
 with each Txn that nothing else protects from being applied twice (`txn_merging.Group.bumps_epoch`).
 
 The key is absent until the first bump, and is never deleted: absent again, it would admit the Txns
-that compared it as absent. It costs some 150 bytes for each process that ever wrote.
+that compared it as absent. It costs some 150 bytes for each queue that ever wrote.
 """
 
 from apis.transactions.keys import INTERNAL
@@ -16,10 +16,10 @@ from storage.etcd.etcd_store import EtcdStore
 class Epoch:
     """`name` is `key` in base64; `revision` is the key's mod_revision, 0 while it is absent."""
 
-    def __init__(self, store: EtcdStore, process: str) -> None:
+    def __init__(self, store: EtcdStore, owner: str) -> None:
         self._store = store
         # "fences" is the name that earlier releases gave to these keys.
-        self.key = f"{INTERNAL}fences/{process}"
+        self.key = f"{INTERNAL}fences/{owner}"
         self.name = wire.b64(store.full_key(self.key))
         self.revision = 0
 

@@ -9,6 +9,10 @@ allow. A transaction that shares a key with the group in a way that would fail o
 the next group. So a group succeeds exactly if each of its transactions would have succeeded alone,
 and every write has its own position in one revision.
 
+*Large values.* etcd's gateway takes ten times as long for a value of 500 KB as for an ordinary Txn.
+So transactions with a large value have a second queue, with its own Txn in flight and its own epoch.
+The two queues are to each other what two replicas are: guards decide between them, not arrival.
+
 *A failed compare* means that this copy of the Txn was not applied. All guards are then read at one
 revision. Transactions with a guard that has moved get a Conflict with the current values; the
 others are sent again, ahead of the queue. (The Txn's failure branch could read the guards in the
@@ -27,7 +31,7 @@ connection recovers. Its guards do not make it safe to send it again: a name tha
 deleted is absent as before, so a late copy would still find its guards satisfied. Two copies must
 never be applicable at the same time:
 
-1. Bump the *epoch*, a key of this process that every Txn compares. After this revision nothing that
+1. Bump the *epoch*, a key of this queue that all its Txns compare. After this revision nothing that
    was sent before can be applied.
 2. Read the events between the last revision known before the Txn was sent and the new epoch. The
    Txn's ID in their values tells whether it was applied. Current values would not tell: another
@@ -51,11 +55,13 @@ import asyncio
 import secrets
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
+from typing import Final
 
 from apis.transactions.transaction import (
     Committed,
     OutcomeUnknown,
+    Put,
     TooLarge,
     Transaction,
     Unavailable,
@@ -73,6 +79,24 @@ from storage.etcd.txn_merging import (
     next_group,
     prepare,
 )
+
+LARGE_VALUE_BYTES: Final = 64 * 1024
+
+
+@dataclass(slots=True)
+class _CommitQueue:
+    """Has at most one Txn in flight."""
+
+    epoch: Epoch
+    waiting: list[Pending] = field(default_factory=list)
+    wake: asyncio.Event = field(default_factory=asyncio.Event)
+
+
+def _has_large_value(pending: Pending) -> bool:
+    return pending.size >= LARGE_VALUE_BYTES and any(
+        isinstance(write, Put) and len(write.body) >= LARGE_VALUE_BYTES
+        for write in pending.transaction.writes
+    )
 
 
 class GroupCommit:
@@ -94,10 +118,10 @@ class GroupCommit:
         self._max_waiting = max_waiting
         self._timeouts = CommitTimeouts(attempt_seconds, deadline_seconds, clock)
         self._new_id = new_id
-        self._queue: list[Pending] = []
-        self._wake = asyncio.Event()
         self._stopped = False
-        self._epoch = Epoch(store, new_id())
+        process = new_id()
+        self._ordinary = _CommitQueue(Epoch(store, process))
+        self._large = _CommitQueue(Epoch(store, f"{process}-large"))
         self._counters = CommitCounters()
 
     @property
@@ -107,13 +131,16 @@ class GroupCommit:
 
     def statistics(self) -> CommitStatistics:
         """Totals since the start, and how many transactions wait."""
-        return self._counters.frozen(waiting=len(self._queue))
+        return self._counters.frozen(waiting=self._waiting())
+
+    def _waiting(self) -> int:
+        return len(self._ordinary.waiting) + len(self._large.waiting)
 
     async def commit(self, transaction: Transaction) -> Committed:
         """Apply it. Raises Conflict, Unavailable, OutcomeUnknown, TooLarge."""
         if self._stopped:
             raise Unavailable("the server is stopping")
-        if len(self._queue) >= self._max_waiting:
+        if self._waiting() >= self._max_waiting:
             raise Unavailable("too many writes waiting")
         pending = prepare(
             transaction,
@@ -122,39 +149,49 @@ class GroupCommit:
             arrived=self._timeouts.clock(),
             limits=self._limits,
         )
-        self._queue.append(pending)
-        self._wake.set()
+        queue = self._large if _has_large_value(pending) else self._ordinary
+        queue.waiting.append(pending)
+        queue.wake.set()
         return await pending.outcome
 
     async def run(self) -> None:
         """Send what is queued, until cancelled. Then transactions that were not sent get
         Unavailable, and those without an answer OutcomeUnknown."""
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                large = self._send_queued(self._large)
+                tasks.create_task(large, name="group commit of large values")
+                await self._send_queued(self._ordinary)
+        finally:
+            self._stopped = True
+            for queue in (self._ordinary, self._large):
+                fail(queue.waiting, Unavailable, "the server is stopping")
+
+    async def _send_queued(self, queue: _CommitQueue) -> None:
         members: Sequence[Pending] = ()
         try:
             while True:
-                await self._wake.wait()
-                self._drop_expired()
-                group, self._queue = next_group(self._queue, self._limits)
+                await queue.wake.wait()
+                self._drop_expired(queue)
+                group, queue.waiting = next_group(queue.waiting, self._limits)
                 members = group.members
                 if members:
-                    await self._send(group)
+                    await self._send(group, queue)
                 members = ()
-                if not self._queue:
-                    self._wake.clear()
+                if not queue.waiting:
+                    queue.wake.clear()
         finally:
-            self._stopped = True
             fail(members, OutcomeUnknown, "the server stopped before etcd answered")
-            fail(self._queue, Unavailable, "the server is stopping")
 
-    async def _send(self, group: Group) -> None:
+    async def _send(self, group: Group, queue: _CommitQueue) -> None:
         attempt = Attempt(
             self._store,
             group,
             txn_id=self._new_id().encode(),
-            epoch=self._epoch,
+            epoch=queue.epoch,
             counters=self._counters,
             timeouts=self._timeouts,
-            on_pause=self._drop_expired,
+            on_pause=lambda: self._drop_expired(queue),
         )
         started = self._timeouts.clock()
         try:
@@ -165,7 +202,7 @@ class GroupCommit:
         for member in group.members:
             self._store.durations.observe_writes(member.transaction, seconds)
         # Ahead of the queue: conflicts of other members must not make a transaction starve.
-        self._queue[:0] = again
+        queue.waiting[:0] = again
 
     def _reduce_limits(self, group: Group, error: TooLarge) -> Sequence[Pending]:
         """etcd's limits are lower than the configured ones: make smaller groups from now on."""
@@ -179,16 +216,16 @@ class GroupCommit:
             self._limits = replace(self._limits, request_bytes=group.size // 2)
         return group.members
 
-    def _drop_expired(self) -> None:
+    def _drop_expired(self, queue: _CommitQueue) -> None:
         """Remove transactions whose caller was cancelled, and fail those that waited for too
         long."""
         oldest = self._timeouts.clock() - self._timeouts.deadline_seconds
         fresh = []
-        for pending in self._queue:
+        for pending in queue.waiting:
             if pending.outcome.done():
                 continue
             if pending.arrived < oldest:
                 pending.outcome.set_exception(Unavailable("etcd did not take the write in time"))
             else:
                 fresh.append(pending)
-        self._queue = fresh
+        queue.waiting = fresh

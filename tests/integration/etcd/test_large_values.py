@@ -1,0 +1,66 @@
+"""Transactions with a large value have a commit queue of their own."""
+
+import asyncio
+
+import pytest
+
+from apis.transactions.transaction import Committed, Conflict, Put, Transaction
+from storage.etcd.group_commit import LARGE_VALUE_BYTES
+from tests.contract.stacks import etcd_stack
+from tests.etcd_process import EtcdProcess
+from tests.integration.etcd.helpers import body, create, until, writes
+from tests.tcp_proxy import tcp_proxy
+
+pytestmark = pytest.mark.integration
+
+TXN = b"/v3/kv/txn"
+
+
+def create_large(key: str) -> Transaction:
+    return Transaction({key: 0}, [Put(key, body("x" * LARGE_VALUE_BYTES))])
+
+
+async def test_a_small_write_does_not_wait_for_a_large_one(
+    etcd_process: EtcdProcess, prefix: str
+) -> None:
+    async with (
+        tcp_proxy(etcd_process.port) as proxy,
+        etcd_stack(proxy.endpoint, prefix=prefix, attempt_seconds=600) as stack,
+    ):
+        start = await stack.store.current_revision()
+        proxy.hold_request(TXN)
+        large = asyncio.ensure_future(stack.commits.commit(create_large("large")))
+        await until(lambda: bool(proxy._held))
+
+        small = await stack.commits.commit(create("small"))
+
+        assert not large.done()
+        assert await writes(stack.store, start) == [small.revision]
+        large.cancel()
+
+
+async def test_of_a_large_and_a_small_write_of_one_key_one_gets_a_conflict(
+    etcd_process: EtcdProcess, prefix: str
+) -> None:
+    async with etcd_stack(etcd_process.endpoint, prefix=prefix) as stack:
+        both = map(stack.commits.commit, (create_large("a"), create("a")))
+        outcomes = await asyncio.gather(*both, return_exceptions=True)
+
+    assert set(map(type, outcomes)) == {Committed, Conflict}
+
+
+async def test_a_lost_answer_in_one_queue_leaves_every_write_applied_once(
+    etcd_process: EtcdProcess, prefix: str
+) -> None:
+    async with (
+        tcp_proxy(etcd_process.port) as proxy,
+        etcd_stack(proxy.endpoint, prefix=prefix) as stack,
+    ):
+        start = await stack.store.current_revision()
+        proxy.lose_answer_to(TXN)
+        large = asyncio.ensure_future(stack.commits.commit(create_large("large")))
+        await proxy.lost.wait()
+
+        outcomes = await asyncio.gather(large, stack.commits.commit(create("small")))
+
+        assert await writes(stack.store, start) == sorted(each.revision for each in outcomes)
