@@ -39,14 +39,22 @@ class LifetimeChange:
     goes_alone = False
 
     def __init__(
-        self, record: Record, quota: str, views: ViewCache, *, now: datetime, not_before: datetime
+        self,
+        record: Record,
+        shoot: Object,
+        quota: str,
+        views: ViewCache,
+        *,
+        now: datetime,
+        not_before: datetime,
     ) -> None:
-        """`quota`: its key. `not_before`: see `earlier_expiration`."""
+        """`shoot`: the record's object. `quota`: its key. `not_before`: see `earlier_expiration`."""
         self.key = record.key
         self.size_bytes = len(record.body)
         self._record = record
+        self._shoot = shoot
         self._namespace = record.key.split("/")[-2]
-        self._binding = binding_key_of(record.object())
+        self._binding = binding_key_of(shoot)
         self._quota = quota
         self._views = views
         self._now = now
@@ -69,7 +77,7 @@ class LifetimeChange:
         expires = self._expires = self._expiration(lambda key: known[key].record)
         if expires is None:
             return None
-        old = self._record.object()
+        old = self._shoot
         annotations = {**(old["metadata"].get("annotations") or {}), EXPIRATION: expires}
         new = {**old, "metadata": {**old["metadata"], "annotations": annotations}}
         now = format_rfc3339(self._now)
@@ -96,7 +104,7 @@ class LifetimeChange:
         lifetime = granted_lifetime(view.lifetime, grants or {})
         if lifetime is None or self._quota not in self._views.binding(binding).quota_keys:
             return None
-        return earlier_expiration(self._record.object(), lifetime, self._not_before)
+        return earlier_expiration(self._shoot, lifetime, self._not_before)
 
     def _target(self, quota: QuotaView) -> ChargeTarget:
         return charge_target(quota, self._namespace)

@@ -37,8 +37,9 @@ def repriced_header(record: Record, obj: Object, profile: Record | None) -> Head
 class Repricing(ChargedShoot):
     """Charges a stored shoot by its profile's present prices; the object itself stays as it is."""
 
-    def __init__(self, record: Record, views: ViewCache) -> None:
-        self._shoot = record.object()
+    def __init__(self, record: Record, shoot: Object, views: ViewCache) -> None:
+        """`shoot`: the record's object."""
+        self._shoot = shoot
         super().__init__(self._shoot, views)
         self.key = record.key
         self.size_bytes = len(record.body)

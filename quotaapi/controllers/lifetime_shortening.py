@@ -66,6 +66,7 @@ class LifetimeController:
     ) -> None:
         """`grace_seconds`: how long every cluster stays at least after its lifetime was shortened."""
         self._backend = backend
+        self._decoding = shoots.offload.decoding
         self._reader = shoots.reader
         self._transactor = shoots.transactor
         self._evaluator = evaluator
@@ -137,8 +138,8 @@ class LifetimeController:
         not_before = self._clock() + self._grace
         found: list[Record] = []
         for some in split_records(await self._select("shoots", "binding", paths, work), DECODED):
-            found += (r for r in some if earlier_expiration(r.object(), lifetime, not_before))
-            await asyncio.sleep(0)
+            due = (r for r in some if earlier_expiration(r.object(), lifetime, not_before))
+            await self._decoding.run(found.extend, due)
         return found
 
     async def _select(
@@ -164,13 +165,13 @@ class LifetimeController:
             raise next(iter(failures.values()))
 
     async def _propose(
-        self, quota_key: str, work: Record, record: Record
+        self, quota_key: str, work: Record, record: Record, shoot: Object
     ) -> tuple[Object | None, Commit[bool]]:
         if await self._was_extended(record, work):
             return None, _leave_alone
         now = self._clock()
         change = LifetimeChange(
-            record, quota_key, self._evaluator.views, now=now, not_before=now + self._grace
+            record, shoot, quota_key, self._evaluator.views, now=now, not_before=now + self._grace
         )
         known = await self._transactor.newest(change.required_keys({}).missing)
         known |= await self._transactor.newest(change.required_keys(known).shared - known.keys())

@@ -18,6 +18,7 @@ revision, so they either have the new prices or are stored before the check.
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Final
 
 from admission.interface import FencingToken
@@ -59,6 +60,7 @@ class RepricingController:
         sweep_seconds: float = SWEEP_SECONDS,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
+        self._decoding = shoots.offload.decoding
         self._reader = shoots.reader
         self._transactor = shoots.transactor
         self._evaluator = evaluator
@@ -104,7 +106,6 @@ class RepricingController:
         due: list[Record] = []
         for some in split_records(page.records, DECODED):
             due += await self._due(some)
-            await asyncio.sleep(0)
         failures = list((await self._updates.update(due, self._propose)).values())
         for failure in failures:
             if _is_transient(failure):
@@ -114,7 +115,7 @@ class RepricingController:
 
     async def _due(self, records: Sequence[Record]) -> list[Record]:
         """The shoots whose charge or price list differs from their profile's."""
-        shoots = [(record, record.object()) for record in records]
+        shoots = await self._decoding.run(lambda: [(r, r.object()) for r in records])
         profiles = await self._transactor.newest({_profile_of(obj) for _, obj in shoots})
         return [
             record
@@ -122,12 +123,12 @@ class RepricingController:
             if repriced_header(record, obj, profiles[_profile_of(obj)].record) is not None
         ]
 
-    async def _propose(self, record: Record) -> tuple[Object, Commit[bool]]:
-        return record.object(), self._commit
+    async def _propose(self, _record: Record, shoot: Object) -> tuple[Object, Commit[bool]]:
+        return shoot, partial(self._commit, shoot)
 
-    async def _commit(self, record: Record) -> bool:
+    async def _commit(self, shoot: Object, record: Record) -> bool:
         committed = await self._evaluator.admit_change(
-            Repricing(record, self._evaluator.views),
+            Repricing(record, shoot, self._evaluator.views),
             seen=Snapshot(record.key, record),
             fencing_token=self._fencing_token(),
         )

@@ -3,6 +3,7 @@
 They pass validating admission all the same, outside of any claim.
 """
 
+import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final
@@ -13,6 +14,7 @@ from apis.meta.values import Object
 from apis.transactions.record import Record
 from quotaapi.controllers.controller import FAILURES, UNREADABLE, WriteRunner
 from quotaapi.controllers.pacer import pacing
+from quotaapi.event_loop.offload import LARGE_BYTES
 from quotaapi.event_loop.split_records import PartLimit, split_records
 from quotaapi.registry.guaranteed_update import Commit, RunPlugins, guaranteed_update
 from quotaapi.registry.request_options import WriteOptions
@@ -21,10 +23,14 @@ from quotaapi.registry.store_options import StoreOptions
 CONCURRENT_SHOOTS: Final = PartLimit(64, 256 * 1024)
 """Shoots that are written at the same time: about one transaction."""
 
+_LARGE_BYTES_PER_SECOND: Final = 5_000_000
+"""Sets the pause after large shoots, whose writes keep the event loop and etcd busy."""
+
 _OPTIONS: Final = WriteOptions(field_manager="quotaapi")
 
-Propose = Callable[[Record], Awaitable[tuple[Object | None, Commit[bool]]]]
-"""The shoot as it would be stored, None if no write is expected, and the commit, which says whether it wrote."""
+Propose = Callable[[Record, Object], Awaitable[tuple[Object | None, Commit[bool]]]]
+"""Gets a record and its object, which it must not change.
+Returns the shoot as it would be stored (None if no write is expected) and the commit, which says whether it wrote."""
 
 
 class ShootUpdates:
@@ -50,15 +56,17 @@ class ShootUpdates:
         async with pacing() as pacer:
             for some in split_records(records, CONCURRENT_SHOOTS):
                 await pacer.run(*(partial(attempt, record.key) for record in some))
+                large = sum(len(each.body) for each in some if len(each.body) >= LARGE_BYTES)
+                await asyncio.sleep(large / _LARGE_BYTES_PER_SECOND)
         return failures
 
     async def _update(self, key: str, propose: Propose) -> bool | None:
         shoots, (namespace, name) = self._shoots, key.split("/")[-2:]
 
         async def admit(record: Record, run: RunPlugins) -> Commit[bool]:
-            new, commit = await propose(record)
+            old = await shoots.object_of(record)
+            new, commit = await propose(record, old)
             if new is not None:
-                old = await shoots.object_of(record)
                 attributes = UpdateAttributes(
                     shoots.resource, namespace, name, self._user, new, old, options=_OPTIONS
                 )

@@ -27,6 +27,7 @@ from contextlib import contextmanager, suppress
 from typing import Any, Final, ParamSpec, TypeVar
 
 from apis.meta import errors
+from quotaapi.event_loop.throttle import Throttle
 from storage.iteration_queue import IterationQueue
 
 P = ParamSpec("P")
@@ -42,7 +43,7 @@ overtake one of 3 MiB."""
 MAX_WAITING_BYTES: Final = 48 * 1024 * 1024
 """Half a minute's work."""
 
-_SWITCH_SECONDS: Final = 0.001
+_SWITCH_SECONDS: Final = 0.0002
 
 
 class ThreadOffload:
@@ -56,6 +57,8 @@ class ThreadOffload:
         self._free_threads = _FreeThreads(threads)
         self.next_iteration: Final = IterationQueue().wait
         """Call it before working for some milliseconds on the event loop."""
+        self.decoding: Final = Throttle(share=0.25)
+        """For decoding large records, and many small ones."""
         self.waiting_bytes = 0
         self.arriving_bytes = 0
 

@@ -70,11 +70,10 @@ class StoreOptions:
         return known.record
 
     async def object_of(self, record: Record) -> Object:
-        """`record.object()`, decoded in a thread if it is large."""
+        """`record.object()`, throttled if it is large."""
         if len(record.body) < LARGE_BYTES:
             return record.object()
-        # Size 0: the record is in memory anyway, so it does not count as waiting bytes.
-        return await self.offload.run(0, record.object)
+        return await self.offload.decoding.run(record.object)
 
     async def is_current(self, key: str, record: Record | None) -> bool:
         """Ask etcd whether `record` is still what is stored, before a refusal or a no-op relies on it."""

@@ -26,7 +26,7 @@ class ReadTimeouts:
 
     catch_up_seconds: float = 0.1
     future_seconds: float = 3.0
-    slice_seconds: float = 0.002
+    slice_seconds: float = 0.001
 
 
 READ_TIMEOUTS = ReadTimeouts()

@@ -1,6 +1,6 @@
 """Time slices on the event loop, for long loops over objects."""
 
-import asyncio
+import time
 
 from storage.iteration_queue import IterationQueue
 
@@ -25,16 +25,15 @@ class TimeSlices:
 class TimeSlice:
     """Check `is_over` after each small step, then `renew`: other tasks run before it returns."""
 
-    __slots__ = ("_clock", "_ends", "_slices")
+    __slots__ = ("_ends", "_slices")
 
     def __init__(self, slices: TimeSlices) -> None:
-        self._clock = asyncio.get_running_loop().time
         self._slices = slices
         self._ends = 0.0
 
     def is_over(self) -> bool:
-        return self._clock() >= self._ends
+        return time.monotonic() >= self._ends  # uvloop's own clock has whole milliseconds
 
     async def renew(self) -> None:
         await self._slices.queue.wait()
-        self._ends = self._clock() + self._slices.seconds
+        self._ends = time.monotonic() + self._slices.seconds

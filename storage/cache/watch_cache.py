@@ -97,8 +97,11 @@ class WatchCache:
             if last is None:
                 return None
             return deletion(raw, last.record, last.facts)
-        facts = store.facts_of(raw.record)
         last = store.entries.get(raw.key)
+        if last is not None and last.record.body == raw.record.body:  # only the header has changed
+            facts = last.facts
+        else:
+            facts = store.facts_of(raw.record)
         previous_facts = store.put(CachedObject(raw.record, facts))
         previous_record = last.record if last is not None else None
         return Event(raw.record, facts, previous_facts, previous_record)
