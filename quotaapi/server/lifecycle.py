@@ -32,6 +32,7 @@ from quotaapi.process.task_dump import dump_at_signal
 from quotaapi.server.collectors import TlsCollector
 from quotaapi.server.composition import Server, build, utc_now
 from quotaapi.server.configuration_sources import Sources, build_sources
+from quotaapi.server.handshake_queue import HandshakeQueue
 from quotaapi.server.heap import HeapTrimmer, find_trim, keep_large_apart
 from quotaapi.server.listener import Listener
 from quotaapi.server.recorders import Recorders, build_recorders
@@ -103,7 +104,8 @@ async def _run_server(
         at_exit.callback(recorders.close)
         at_exit.callback(server.offload.close)
         at_exit.push_async_callback(server.webhook_client.close)
-        listener = Listener(server.handler, serving.certificate.context)
+        handshakes = HandshakeQueue(server.mutations.wait_idle)
+        listener = Listener(server.handler, serving.certificate.context, handshakes)
         server.metrics.collectors.append(
             TlsCollector(listener, serving, server.storage.certificate)
         )

@@ -12,7 +12,9 @@ from aiohttp import HttpVersion10, hdrs, web
 
 from apis.meta import errors
 from quotaapi.endpoints.request.exchange import expects_continue
+from quotaapi.event_loop.throttle import Throttle
 from quotaapi.process.listening_socket import Acceptor, bind
+from quotaapi.server.handshake_queue import HandshakeQueue
 from quotaapi.server.server_connection import (
     Request,
     ServerConnection,
@@ -48,7 +50,8 @@ class Listener:
     A worker has no port: it calls `take` for each connection that the supervisor accepted.
     """
 
-    def __init__(self, handler: WebHandler, context: ssl.SSLContext) -> None:
+    def __init__(self, handler: WebHandler, context: ssl.SSLContext, queue: HandshakeQueue) -> None:
+        self._queue = queue
         self._handler = handler
         self._stopping = False
         self._server = web.Server(
@@ -60,9 +63,11 @@ class Listener:
         self._context = context
         self._in_handshake = 0
         self.handshake_errors = 0
-        # A handshake takes a millisecond, and so does the first request, which has the client's certificate verified.
+        # The first request takes a millisecond, since it has the client's certificate verified.
         # If hundreds of clients connect together, they wait for each other, and running requests do not.
         self._new_clients = IterationQueue()
+        # The rest of such a request takes some fifteen times as long as parsing its line.
+        self._long_lines = Throttle(share=0.02)
         self._acceptor: Acceptor | None = None
         self._handshakes: set[asyncio.Task[None]] = set()
 
@@ -76,7 +81,7 @@ class Listener:
         self._in_handshake += 1
         served = False
         try:
-            await self._new_clients.wait()
+            await self._queue.wait(self._in_handshake)
             await asyncio.get_running_loop().connect_accepted_socket(
                 self._new_connection, connection, ssl=self._context
             )
@@ -96,9 +101,10 @@ class Listener:
     def _new_connection(self) -> ServerConnection:
         return ServerConnection(
             self._server,
+            self._long_lines,
             loop=asyncio.get_running_loop(),
             keepalive_timeout=KEEPALIVE_SECONDS,
-            access_log=None,  # type: ignore[arg-type]  # None turns it off
+            access_log=None,
             max_line_size=MAX_LINE_BYTES,
             max_field_size=MAX_HEADER_BYTES,
             auto_decompress=False,  # the limit of 3 MiB is for the body as it was sent

@@ -7,7 +7,7 @@ to learn that a request's head is complete, or to bound the requests that it rea
 import asyncio
 import logging
 from http import HTTPStatus
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from aiohttp import HttpVersion, HttpVersion10, HttpVersion11, StreamReader, web
 from aiohttp.abc import AbstractStreamWriter
@@ -16,6 +16,7 @@ from aiohttp.http import RawRequestMessage
 from apis.meta import errors
 from apis.meta.encoding import codec
 from quotaapi.endpoints.streaming.long_response import WRITE_BUFFER_BYTES
+from quotaapi.event_loop.throttle import Throttle
 
 _log = logging.getLogger(__name__)
 
@@ -36,6 +37,12 @@ UNREAD_SECONDS: Final = 60.0
 
 READ_AHEAD: Final = 4
 """Requests that are read from a client that does not wait for responses."""
+
+LONG_LINE_BYTES: Final = 8 * 1024
+"""Longer request lines are throttled. Parsing one takes up to a millisecond, and hundreds can arrive in one iteration."""
+
+MAX_UNPARSED_BYTES: Final = 128 * 1024
+"""Of a throttled request. If more arrive, all are parsed at once."""
 
 _SERVED_VERSIONS: Final = (HttpVersion11, HttpVersion10)
 
@@ -82,10 +89,17 @@ class ServerConnection(web.RequestHandler):
     Data that is not HTTP is answered with a Status, like all errors.
     """
 
-    __slots__ = ("_head_timer", "_unread_timer")
+    __slots__ = ("_head_timer", "_parsing", "_throttle", "_unparsed", "_unread_timer")
 
     _head_timer: asyncio.TimerHandle | None
     _unread_timer: asyncio.TimerHandle | None
+
+    def __init__(self, server: web.Server, throttle: Throttle, **options: Any) -> None:
+        """`throttle`: for long request lines, shared by all connections. `options`: aiohttp's."""
+        super().__init__(server, **options)
+        self._throttle = throttle
+        self._unparsed = b""
+        self._parsing: asyncio.Task[None] | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
@@ -100,6 +114,8 @@ class ServerConnection(web.RequestHandler):
     def connection_lost(self, exc: BaseException | None) -> None:
         self._stop_head_timer()
         self._stop_unread_timer()
+        if self._parsing is not None:
+            self._parsing.cancel()
         super().connection_lost(exc)
 
     def pause_writing(self) -> None:
@@ -111,6 +127,28 @@ class ServerConnection(web.RequestHandler):
         super().resume_writing()
 
     def data_received(self, data: bytes) -> None:
+        if self._parsing is not None:
+            self._unparsed += data
+            if len(self._unparsed) > MAX_UNPARSED_BYTES:
+                self._parsing.cancel()
+                self._parse_unparsed()
+        elif len(data) > LONG_LINE_BYTES and self._is_long_line(data):
+            self._unparsed = data
+            parsing = self._throttle.run(self._parse_unparsed)
+            # Owned by the connection: `connection_lost` cancels it.
+            self._parsing = asyncio.get_running_loop().create_task(parsing, name="long line")
+        else:
+            self._parse(data)
+
+    def _is_long_line(self, data: bytes) -> bool:
+        awaits_head = not self._request_count or (self._waiter and not self._waiter.done())
+        return bool(awaits_head) and b"\n" not in data[:LONG_LINE_BYTES]
+
+    def _parse_unparsed(self) -> None:
+        data, self._unparsed, self._parsing = self._unparsed, b"", None
+        self._parse(data)
+
+    def _parse(self, data: bytes) -> None:
         heads = self._request_count
         super().data_received(data)
         if self._request_count != heads:

@@ -38,6 +38,7 @@ from quotaapi.filters.handler_chain import Filters, build_handler_chain
 from quotaapi.filters.max_in_flight import InFlightLimit
 from quotaapi.filters.request_metrics import RequestMetrics
 from quotaapi.metrics.metric import Collectors
+from quotaapi.server.handshake_queue import HandshakeQueue
 from quotaapi.server.listener import Listener
 from tests.fakes.rest import FakeRest
 
@@ -134,7 +135,11 @@ async def http_server(
             identify=peers.of_request,
         )
         alone = core.finder(filters.authorizer)
-        listener = Listener(build_handler_chain(filters, dispatcher(api, pages, alone)), context)
+        listener = Listener(
+            build_handler_chain(filters, dispatcher(api, pages, alone)),
+            context,
+            HandshakeQueue(api.mutations.wait_idle),
+        )
         port = await listener.start("127.0.0.1", 0)
         url = f"https://127.0.0.1:{port}"
         trusted = ssl.create_default_context(cafile=str(material.ca_cert))

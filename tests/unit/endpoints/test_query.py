@@ -128,3 +128,9 @@ def test_an_empty_number_is_invalid() -> None:
     assert refusal_of(query.integer, query.parse("limit="), "limit").message == (
         'strconv.ParseInt: parsing "": invalid syntax'
     )
+
+
+def test_escapes_in_a_long_query_are_decoded_once() -> None:
+    found = query.parse("a%2Cb=" + "%21x%2C%252C%2c%26%3D" * 100)
+
+    assert found == {"a,b": ["!x,%2C,&=" * 100]}

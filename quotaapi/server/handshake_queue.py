@@ -1,0 +1,33 @@
+"""Lets running writes go before the TLS handshakes of a burst of connections.
+
+A write takes some twenty iterations of the event loop. If hundreds of clients connect together, it would wait for a
+handshake or a first request in each of them.
+"""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+BURST: Final = 4
+"""So many connections do not wait for writes."""
+
+WRITE_SECONDS: Final = 0.05
+BUSY_SECONDS: Final = 1.0
+"""If writes do not end within WRITE_SECONDS, handshakes do not wait for them for so long."""
+
+
+class HandshakeQueue:
+    def __init__(self, writes_end: Callable[[float], Awaitable[bool]]) -> None:
+        """`writes_end` waits until no write is running; False if that takes more than so many seconds."""
+        self._writes_end = writes_end
+        self._lock = asyncio.Lock()
+        self._busy_until = 0.0
+
+    async def wait(self, connecting: int) -> None:
+        """One caller continues in each iteration. `connecting`: clients whose handshake is not complete."""
+        async with self._lock:
+            gives_way = connecting > BURST and time.monotonic() >= self._busy_until
+            if gives_way and not await self._writes_end(WRITE_SECONDS):
+                self._busy_until = time.monotonic() + BUSY_SECONDS
+            await asyncio.sleep(0)
