@@ -46,9 +46,14 @@ def charge_target(quota: QuotaView, namespace: str) -> ChargeTarget:
 
 
 def usage_key(namespace: str, quota_namespace: str, quota_name: str) -> str:
-    """The key of the QuotaUsage of a quota in a consuming namespace.
+    """The key of the QuotaUsage of a quota in a consuming namespace."""
+    return object_key("quotausages", namespace, usage_name(quota_namespace, quota_name))
 
-    Its name is `<quota namespace>.<quota name>`. Namespaces contain no dots, so names are unique. A
+
+def usage_name(quota_namespace: str, quota_name: str) -> str:
+    """The name of a quota's QuotaUsages.
+
+    It is `<quota namespace>.<quota name>`. Namespaces contain no dots, so names are unique. A
     name that would be too long begins with a digest of the whole. The digest is longer than any
     namespace, so no other quota can have this name.
     """
@@ -56,7 +61,7 @@ def usage_key(namespace: str, quota_namespace: str, quota_name: str) -> str:
     if len(name) > NAME_MAX:
         digest = hashlib.sha256(name.encode()).hexdigest()
         name = f"{digest}.{name[: NAME_MAX - len(digest) - 1].rstrip('-.')}"
-    return object_key("quotausages", namespace, name)
+    return name
 
 
 def binding_ledger_of(binding_key: str) -> str:

@@ -5,10 +5,11 @@ A busy server has some ten thousand lines, which `prometheus_client` would take 
 """
 
 from collections.abc import Iterator
+from functools import cache, lru_cache
 from itertools import accumulate
 from typing import Final
 
-from quotaapi.metrics.metric import Family, Metric
+from quotaapi.metrics.metric import Family, Labels, Metric, Value
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -34,6 +35,7 @@ def parts(family: Family) -> Iterator[bytes]:
     yield "".join(pending).encode()
 
 
+@cache
 def head(metric: Metric) -> str:
     meaning = metric.text.replace("\\", r"\\").replace("\n", r"\n")
     name = metric.name
@@ -42,24 +44,45 @@ def head(metric: Metric) -> str:
 
 def lines(family: Family) -> Iterator[str]:
     metric = family.metric
-    name = metric.name
-    template = ",".join([f'{label}="%s"' for label in metric.labels])
-    bounds = [f'le="{_number(bound)}"}}' for bound in metric.buckets] + ['le="+Inf"}']
-    for values, value in family.values.items():
-        labels = template % values
-        if labels.count('"') > 2 * len(values) or "\\" in labels or "\n" in labels:
-            labels = template % tuple(each.translate(_ESCAPES) for each in values)
-        braces = f"{{{labels}}}" if labels else ""
-        total, *counts = value
-        if counts:
-            below = list(accumulate(counts))
-            before = f"{name}_bucket{{{labels}," if labels else f"{name}_bucket{{"
-            yield "".join([f"{before}{b} {n}\n" for b, n in zip(bounds, below, strict=True)])
-            yield f"{name}_sum{braces} {_number(total)}\n{name}_count{braces} {below[-1]}\n"
-        else:
-            yield f"{name}{braces} {_number(total)}\n"
+    for labels, value in family.values.items():
+        yield (
+            line(metric, labels, value[0]) if len(value) == 1 else _histogram(metric, labels, value)
+        )
 
 
+def line(metric: Metric, labels: Labels, value: float) -> str:
+    """Of a counter or gauge."""
+    if not labels:
+        return f"{metric.name} {_number(value)}\n"
+    return f"{metric.name}{{{_pairs(metric, labels)}}} {_number(value)}\n"
+
+
+@lru_cache(maxsize=1024)  # most do not change between two scrapes
+def _histogram(metric: Metric, labels: Labels, value: Value) -> str:
+    name, pairs, below = metric.name, _pairs(metric, labels), list(accumulate(value[1:]))
+    braces, before = (f"{{{pairs}}}", f"{pairs},") if pairs else ("", "")
+    bounds = (*map(_number, metric.buckets), "+Inf")
+    buckets = [
+        f'{name}_bucket{{{before}le="{bound}"}} {count}\n'
+        for bound, count in zip(bounds, below, strict=True)
+    ]
+    total = f"{name}_sum{braces} {_number(value[0])}\n{name}_count{braces} {below[-1]}\n"
+    return "".join((*buckets, total))
+
+
+def _pairs(metric: Metric, labels: Labels) -> str:
+    joined = "".join(labels)
+    if '"' in joined or "\\" in joined or "\n" in joined:
+        labels = tuple(each.translate(_ESCAPES) for each in labels)
+    return _template(metric) % labels
+
+
+@cache
+def _template(metric: Metric) -> str:
+    return ",".join(f'{label}="%s"' for label in metric.labels)
+
+
+@lru_cache(maxsize=1024, typed=True)
 def _number(value: float) -> str:
     """As Go writes it. Bounds of buckets are labels, by which histograms of several components are added."""
     short = f"{value:g}"

@@ -4,9 +4,10 @@ An installation has thousands of quotas, of which few change between two scrapes
 until it changes. Every process has the same quotas in its cache: only the one that is scraped reports them.
 """
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Container, Sequence
 from typing import Final
 
+from admission.quota.charge_targets import usage_name
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
 from apis.meta.types.quantity import NANOS, nanos_of
@@ -16,7 +17,7 @@ from apis.transactions.record import Record
 from quotaapi.endpoints.streaming.long_response import Piece
 from quotaapi.metrics import own as declared
 from quotaapi.metrics import text_format
-from quotaapi.metrics.metric import Family, Labels
+from quotaapi.metrics.metric import Labels, Metric
 from storage.cache.time_slice import TimeSlices
 from storage.interface import Reader
 
@@ -26,6 +27,9 @@ _PIECE_QUOTAS: Final = 100
 _CHECK_RECORDS: Final = 16
 """Between two looks at the clock."""
 _PROJECT: Final = "project"
+
+Records = Sequence[Record] | None
+"""None while the watch cache is not filled."""
 
 
 @valueclass
@@ -50,16 +54,26 @@ class QuotaMetrics:
         self._slices = TimeSlices(_SLICE_SECONDS)
         self._known: dict[str, dict[str, _Lines]] = {}
         self._pieces: dict[tuple[str, int], tuple[list[bytes], Piece]] = {}
+        self._previous: tuple[list[Records], list[Piece]] = [], []
+        """Of the previous scrape."""
 
     async def pieces(self) -> AsyncIterator[Piece]:
         """All families of quotas. Other tasks run in between."""
-        quotas = await self._lines(QUOTA.plural)
+        records = [
+            self._reader.cached(resource_prefix(each.plural)) for each in (QUOTA, QUOTA_USAGE)
+        ]
+        if records != self._previous[0]:
+            self._previous = records, [piece async for piece in self._render(*records)]
+        for piece in self._previous[1]:
+            yield piece
+
+    async def _render(self, quota_records: Records, usage_records: Records) -> AsyncIterator[Piece]:
+        quotas = await self._lines(QUOTA.plural, quota_records)
         of_projects = [lines.quota for lines in quotas if lines.scope == _PROJECT]
-        reported = frozenset(of_projects[: self._max_project_quotas])
+        reported = {usage_name(*quota) for quota in of_projects[: self._max_project_quotas]}
         shown = [lines for lines in quotas if lines.scope != _PROJECT]
         if reported:
-            usages = await self._lines(QUOTA_USAGE.plural)
-            shown += [u for u in usages if u.scope == _PROJECT and u.quota in reported]
+            shown += await self._lines(QUOTA_USAGE.plural, usage_records, reported)
         for metric, texts in (
             (declared.QUOTA_USED, [lines.used for lines in shown]),
             (declared.QUOTA_HARD, [lines.hard for lines in shown]),
@@ -78,19 +92,23 @@ class QuotaMetrics:
             before = self._pieces[place] = texts, Piece(b"".join(texts))
         return before[1]
 
-    async def _lines(self, plural: str) -> Sequence[_Lines]:
-        records = self._reader.cached(resource_prefix(plural)) or ()
+    async def _lines(
+        self, plural: str, records: Records, names: Container[str] | None = None
+    ) -> Sequence[_Lines]:
+        """Of the objects with these `names`, or of all."""
         known = self._known.get(plural, {})
         found: dict[str, _Lines] = {}
         time_slice = await self._slices.begin()
-        for record in records:
+        for number, record in enumerate(records or ()):
+            if number % _CHECK_RECORDS == 0 and time_slice.is_over():
+                await time_slice.renew()
+            if names is not None and record.key.rpartition("/")[2] not in names:
+                continue
             lines = known.get(record.key)
             # Not by version: after a restore of etcd, an object can have the version of another one.
             if lines is None or lines.record is not record:
                 lines = _lines_of(record)
             found[record.key] = lines
-            if len(found) % _CHECK_RECORDS == 0 and time_slice.is_over():
-                await time_slice.renew()
         self._known[plural] = found
         return list(found.values())
 
@@ -98,24 +116,23 @@ class QuotaMetrics:
 def _lines_of(record: Record) -> _Lines:
     obj = record.object()
     metadata, spec, status = obj["metadata"], obj["spec"], obj.get("status") or {}
-    project, reference, warn_ratio = "", metadata, Family(declared.QUOTA_WARN_RATIO)
-    if "quotaRef" in spec:
-        project, reference = metadata["namespace"], spec["quotaRef"]
+    reference = spec.get("quotaRef", metadata)
     quota = reference["namespace"], reference["name"]
-    if not project:
-        warn_ratio.values[quota] = (spec.get("warnAtPercent", DEFAULT_WARN_AT_PERCENT) / 100,)
-    labels = (*quota, project)
-    return _Lines(
-        record,
-        quota,
-        spec.get("scope", ""),
-        _text(Family(declared.QUOTA_USED), labels, status.get("used") or {}),
-        _text(Family(declared.QUOTA_HARD), labels, status.get("hard") or {}),
-        "".join(text_format.lines(warn_ratio)).encode(),
-    )
+    if "quotaRef" in spec:
+        project, warn_ratio = metadata["namespace"], ""
+    else:
+        ratio = spec.get("warnAtPercent", DEFAULT_WARN_AT_PERCENT) / 100
+        project, warn_ratio = "", text_format.line(declared.QUOTA_WARN_RATIO, quota, ratio)
+    scope, used, hard = spec.get("scope", ""), b"", b""
+    if project or scope != _PROJECT:
+        used = _text(declared.QUOTA_USED, (*quota, project), status.get("used") or {})
+        hard = _text(declared.QUOTA_HARD, (*quota, project), status.get("hard") or {})
+    return _Lines(record, quota, scope, used, hard, warn_ratio.encode())
 
 
-def _text(family: Family, labels: Labels, amounts: Object) -> bytes:
-    for metric, amount in amounts.items():
-        family.values[(*labels, metric)] = (nanos_of(amount) / NANOS,)
-    return "".join(text_format.lines(family)).encode()
+def _text(metric: Metric, labels: Labels, amounts: Object) -> bytes:
+    lines = [
+        text_format.line(metric, (*labels, name), nanos_of(amount) / NANOS)
+        for name, amount in amounts.items()
+    ]
+    return "".join(lines).encode()

@@ -44,6 +44,9 @@ from quotaapi.endpoints.streaming.compression import HEADER, deflated, trailer
 
 PIECE_BYTES: Final = 64 * 1024
 
+_TLS_RECORD_BYTES: Final = 16 * 1024
+"""Compressed pieces are gathered up to this size, since each write is a system call."""
+
 WRITE_BUFFER_BYTES: Final = 64 * 1024
 """A connection with more than this in its write buffer counts as full."""
 
@@ -129,13 +132,16 @@ class ResponseWriter:
                 await self.write_bytes(request, piece.data)
             return
         crc = size = 0
-        await self.write_bytes(request, HEADER)
+        pending = HEADER
         async for piece in pieces:
             await self._next_iteration()  # compressing takes a third of a millisecond
             crc = zlib.crc32(piece.data, crc)
             size += len(piece.data)
-            await self.write_bytes(request, piece.packed)
-        await self.write_bytes(request, trailer(crc, size))
+            pending += piece.packed
+            if len(pending) >= _TLS_RECORD_BYTES:
+                await self.write_bytes(request, pending)
+                pending = b""
+        await self.write_bytes(request, pending + trailer(crc, size))
 
     async def write_bytes(self, request: web.BaseRequest, data: Bytes) -> None:
         """`write` for bytes that exist already, at most PIECE_BYTES at a time."""

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
+from admission.quota.charge_targets import usage_name
 from apis.meta.values import Object
 from apis.transactions.keys import object_key
 from apis.transactions.record import Record, encode_body
@@ -43,7 +44,10 @@ def usage(project: str, of: str, scope: str = "project") -> Object:
     reference = {"namespace": "garden-trial", "name": of}
     status = {"used": {"cpu": "1500m"}, "hard": {"cpu": "20"}}
     made = an_object(
-        "QuotaUsage", name=of, namespace=project, spec={"quotaRef": reference, "scope": scope}
+        "QuotaUsage",
+        name=usage_name("garden-trial", of),
+        namespace=project,
+        spec={"quotaRef": reference, "scope": scope},
     )
     return {**made, "status": status}
 
@@ -106,3 +110,11 @@ async def test_projects_are_reported_for_a_limited_number_of_quotas(
     used = named(found, "quotaapi_quota_used")
     assert used == [("garden-trial", name, "blue", "cpu") for name in reported]
     assert found[("quotaapi_quotas_left_out",)] == left_out
+
+
+async def test_projects_are_reported_for_a_quota_with_the_longest_name() -> None:
+    name = "q" * 253
+
+    found = await scrape(metrics_of(Cached(project_quota(name), usage("garden-blue", name))))
+
+    assert found["quotaapi_quota_used", "garden-trial", name, "garden-blue", "cpu"] == 1.5
