@@ -46,6 +46,11 @@ class Answer:
     last: float
     size: int
 
+    def expect(self, status: int) -> "Answer":
+        if self.status != status:
+            raise RuntimeError(f"unexpected status {self.status}")
+        return self
+
 
 def head(method: str, path: str, *, headers: str = "", length: int = 0) -> bytes:
     """A request's head. A relative `path` is below the group's version; `headers` are complete lines."""
@@ -79,6 +84,10 @@ class Connection:
     def get(self, path: str) -> Answer:
         return self.exchange(head("GET", path))
 
+    def post(self, path: str, body: bytes) -> Answer:
+        kind = "Content-Type: application/json\r\n"
+        return self.exchange(head("POST", path, headers=kind, length=len(body)) + body)
+
     def patch(self, path: str, body: bytes) -> Answer:
         """A merge patch."""
         kind = "Content-Type: application/merge-patch+json\r\n"
@@ -96,24 +105,24 @@ class Connection:
         """Wait for the response to what `send` has sent."""
         start, begin = self._sent, b""
         while _HEADERS_END not in begin:
-            begin += self._receive()
+            begin += self.receive()
         first = time.perf_counter() - start
         headers, _, body = begin.partition(_HEADERS_END)
         size, length = len(begin), _content_length(headers)
         if length is None:
             end = body[-len(_CHUNKS_END) :]
             while not end.endswith(_CHUNKS_END):
-                piece = self._receive()
+                piece = self.receive()
                 size += len(piece)
                 end = (end + piece)[-len(_CHUNKS_END) :]
         else:
             whole = len(headers) + len(_HEADERS_END) + length
             while size < whole:
-                size += len(self._receive())
+                size += len(self.receive())
         last = time.perf_counter() - start
         return Answer(int(headers.split(None, 2)[1]), first, last, size)
 
-    def _receive(self) -> bytes:
+    def receive(self) -> bytes:
         count = self._socket.recv_into(self._buffer)
         if not count:
             raise ConnectionError("the server closed the connection")

@@ -1,0 +1,124 @@
+"""What expensive requests cost another client's creates: python -m hack.bench.bystander [LOAD ...]"""
+
+import multiprocessing
+import os
+import sys
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import Executor, ProcessPoolExecutor, ThreadPoolExecutor
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from typing import Final
+from urllib.parse import quote
+from uuid import uuid4
+
+from apis.meta.encoding.codec import encode
+from hack.bench import fixtures
+from hack.bench.http_client import Address, Connection, head
+from hack.bench.installation import Installation, installation
+from hack.bench.open_loop import percentile
+from tests.builders import MACHINES, a_binding, a_profile, a_quota, a_shoot
+from tests.faults.loop_time import loop_seconds
+from tests.harness.api import Api
+
+_LARGE: Final = "large"
+"""The name of the large shoots' namespace, profile and quota."""
+_SHOOTS: Final = 100
+_WATCHES: Final = 300
+_ROUNDS: Final = 2
+_QUIET_SECONDS: Final = 4.0
+_PAUSE_SECONDS: Final = 0.005
+
+
+async def _prepare(api: Api) -> None:
+    quota = a_quota(name=_LARGE, metrics=fixtures.PLENTY)
+    await api.have(a_profile(name=_LARGE), quota, a_binding(namespace=_LARGE, quotas=[_LARGE]))
+    for number in range(_SHOOTS):
+        shoot = a_shoot(name=f"large-{number}", namespace=_LARGE)
+        shoot["spec"]["cloud"]["profile"] = _LARGE
+        shoot["spec"]["preserved"] = [{"number": each} for each in range(30_000)]  # nearly 512 KiB
+        await api.have(shoot)
+
+
+def deletecollection(address: Address, _round: int) -> None:
+    with Connection(address) as connection:
+        connection.exchange(head("DELETE", f"namespaces/{_LARGE}/shoots?dryRun=All")).expect(200)
+
+
+def repricing(address: Address, round_number: int) -> None:
+    """Returns when the last shoot is written."""
+    machines = {"small": {**MACHINES["small"], "cpu": str(100 + round_number)}}
+    watch = (
+        f"namespaces/{_LARGE}/shoots?watch=1&fieldSelector=metadata.name=large-{_SHOOTS - 1}"
+        "&sendInitialEvents=false&resourceVersionMatch=NotOlderThan"
+    )
+    with Connection(address) as watcher, Connection(address) as connection:
+        watcher.send(head("GET", watch))
+        watcher.receive()  # the headers
+        profile = encode(a_profile(name=_LARGE, machines=machines))
+        connection.patch(f"cloudprofiles/{_LARGE}", profile).expect(200)
+        watcher.receive()
+
+
+def watches(address: Address, _round: int) -> None:
+    """Clients connect at once, with selectors of 60 KB that are escaped as client-go does it. More than half get 429."""
+    selector = quote(",".join([f"!k{number}" for number in range(5_500)] + ["never"]))
+    path = f"namespaces/{fixtures.NAMESPACE}/shoots?watch=1&labelSelector={selector}"
+
+    def watch(_number: int) -> None:
+        connection = stack.enter_context(Connection(address))
+        connection.send(head("GET", path))
+        connection.receive()
+
+    with ExitStack() as stack, ThreadPoolExecutor(_WATCHES) as threads:
+        list(threads.map(watch, range(_WATCHES)))
+
+
+_LOADS: Final = {load.__name__: load for load in (deletecollection, repricing, watches)}
+
+
+@dataclass(slots=True)
+class Bystander:
+    """`loop_ms`: the event loop's CPU time during each create, which no single iteration can exceed."""
+
+    made: Installation
+    ms: list[float] = field(default_factory=list)
+    loop_ms: list[float] = field(default_factory=list)
+
+    def create_until(self, done: Callable[[], bool]) -> None:
+        pid, path = self.made.server.pid, f"namespaces/{fixtures.NAMESPACE}/shoots"
+        with Connection(Address.of(self.made.server)) as connection:
+            while not done():
+                body, before = encode(fixtures.shoot(f"s{uuid4().hex}")), loop_seconds(pid)
+                self.ms.append(connection.post(path, body).expect(201).last * 1e3)
+                time.sleep(_PAUSE_SECONDS)
+                self.loop_ms.append((loop_seconds(pid) - before) * 1e3)
+
+
+def _measure(made: Installation, process: Executor, name: str) -> str:
+    quiet, beside = Bystander(made), Bystander(made)
+    for number in range(_ROUNDS):
+        made.settle()
+        quiet.create_until(process.submit(time.sleep, _QUIET_SECONDS).done)
+        load = process.submit(_LOADS[name], Address.of(made.server), number)
+        beside.create_until(load.done)
+        load.result()
+    before, after = percentile(quiet.ms, 0.99), percentile(beside.ms, 0.99)
+    return (
+        f"{name}: p99 of {len(beside.ms)} creates {after:.1f} ms, {after / before:.1f} times the quiet "
+        f"{before:.1f} ms; the loop worked at most {max(beside.loop_ms):.0f} ms during one"
+    )
+
+
+def main(names: Sequence[str]) -> None:
+    context = multiprocessing.get_context("spawn")
+    with installation() as made, ProcessPoolExecutor(1, mp_context=context) as process:
+        process.submit(os.nice, 10).result()  # the other clients would have their own machines
+        made.prepare()
+        made.with_api(_prepare)
+        for name in names or _LOADS:
+            print(_measure(made, process, name), flush=True)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])
