@@ -69,7 +69,7 @@ def _note_charge(
     usages = _quotas_by_usage(frozenset(ledgers))
     _note_names(annotations, "quotas", usages.values())
     if write.stored is None and record is not None:
-        annotations[_CHARGE] = _join(dict(sorted((record.header.charge or {}).items())))
+        annotations[_CHARGE] = ",".join(map("=".join, sorted((record.header.charge or {}).items())))
     else:
         total = _parse(annotations.get(_CHARGE, ""))
         stored = write.stored.header.charge if write.stored is not None else None

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime
-from functools import lru_cache
 from http import HTTPStatus
 from typing import Any, Final
 
@@ -15,7 +14,6 @@ from quotaapi.audit.policy import (
     REQUEST_RECEIVED,
     RESPONSE_COMPLETE,
     RESPONSE_STARTED,
-    STAGES,
     Level,
     Recording,
 )
@@ -27,6 +25,7 @@ TRUNCATED: Final = "audit.k8s.io/truncated"
 """The annotation of an event without an object that was too long."""
 
 _MAX_USER_AGENT: Final = 1024
+_END: Final = b"}\n"
 
 
 @valueclass
@@ -54,43 +53,33 @@ class Body:
 
 @valueclass
 class EventWithBodies:
-    """`head` and `tail`: the line before and after the fields of the bodies."""
+    """`head`: the line without the bodies."""
 
     head: bytes
-    tail: bytes
     bodies: Mapping[str, Body]
     omit_managed_fields: bool = False
 
     def __len__(self) -> int:
         """About as long as the line."""
-        return (
-            len(self.head) + len(self.tail) + sum(len(each.data) for each in self.bodies.values())
-        )
+        return len(self.head) + sum(len(each.data) for each in self.bodies.values())
 
     def line(self) -> bytes:
         """This may take milliseconds."""
-        parts = [self.head]
+        parts = [self.head.removesuffix(_END)]
         for field, body in self.bodies.items():
             data = body.json(omit_managed_fields=self.omit_managed_fields)
             parts.append(b',"%b":%b' % (field.encode(), data))
-        return b"".join((*parts, self.tail))
+        return b"".join((*parts, _END))
 
 
 Event = bytes | EventWithBodies
 """A line, or what it is made of."""
 
 
-_START: Final = tuple(
-    b'{"kind":"Event","apiVersion":"audit.k8s.io/v1","level":"%b"' % name.encode()
-    for name in LEVEL_NAMES
-)
-_STAGE: Final = {stage: b',"stage":"%b",' % stage.encode() for stage in STAGES}
-
-
 class AuditContext:
     """Collects what is recorded of one request, and makes its events.
 
-    `request`: the fields that are known when the request arrives, without `user`. They are encoded once.
+    `request`: the fields that are known when the request arrives, without `user`.
     `reference`: the `objectRef`; None for a request outside of resources.
     `annotations`: what authorization and admission note about their decisions.
     """
@@ -98,11 +87,10 @@ class AuditContext:
     __slots__ = (
         "_bodies",
         "_emit",
+        "_event",
         "_received",
         "_recording",
         "_reference",
-        "_request",
-        "_start",
         "_started",
         "_status",
         "annotations",
@@ -122,10 +110,19 @@ class AuditContext:
         self.annotations: dict[str, str] = {}
         self._recording = recording
         self._emit = emit
-        self._start = b'%b,"auditID":%b' % (_START[recording.level], _encode(audit_id))
-        self._request = b'%b,"user":%b' % (_encode(request)[1:-1], _encode_user(user))
         self._reference = reference
         self._received = _micro_time(received)
+        self._event: Object = {
+            "kind": "Event",
+            "apiVersion": "audit.k8s.io/v1",
+            "level": LEVEL_NAMES[recording.level],
+            "auditID": audit_id,
+            "stage": "",
+            **request,
+            "user": _user_info(user),
+        }
+        if reference is not None:
+            self._event["objectRef"] = reference
         self._status: Object = {}
         self._bodies: dict[str, Body] = {}
         self._started = False
@@ -187,62 +184,41 @@ class AuditContext:
         self._status = {"status": "Failure", "message": f"{fault!r}", "reason": "InternalError"}
         self._write(PANIC, _micro_time(now), HTTPStatus.INTERNAL_SERVER_ERROR)
 
-    def _write(self, stage: str, time: bytes, code: int | None) -> None:
+    def _write(self, stage: str, time: datetime | str, code: int | None) -> None:
         recording = self._recording
         if stage in recording.omit_stages:
             return
-        head = [self._start, _STAGE[stage], self._request]
-        if self._reference is not None:
-            head += (b',"objectRef":', _encode(self._reference))
-        if code is not None and not self._status:
-            head.append(b',"responseStatus":{"metadata":{},"code":%d}' % code)
-        elif code is not None:
-            status = {"metadata": {}, **self._status, "code": code}
-            head += (b',"responseStatus":', _encode(status))
-        annotations = b""
+        event = self._event
+        event["stage"] = stage
+        if code is not None:
+            event["responseStatus"] = {"metadata": {}, **self._status, "code": code}
+        event["requestReceivedTimestamp"], event["stageTimestamp"] = self._received, time
         if self.annotations:
-            annotations = b',"annotations":%b' % _encode(self.annotations)
-        tail = b',"requestReceivedTimestamp":"%b","stageTimestamp":"%b"%b}\n' % (
-            self._received,
-            time,
-            annotations,
-        )
+            event["annotations"] = self.annotations
+        try:
+            line = codec.encode_line(event)
+        except TypeError:  # bytes of a path or header that are not UTF-8
+            line = codec.encode_line(_replace_invalid(event))
         if self._bodies:
-            bodies, omits = dict(self._bodies), recording.omit_managed_fields
-            self._emit(EventWithBodies(b"".join(head), tail, bodies, omits))
+            self._emit(EventWithBodies(line, dict(self._bodies), recording.omit_managed_fields))
         else:
-            self._emit(b"".join((*head, tail)))
-
-
-def present(**fields: Any) -> Object:
-    """The fields that are not empty."""
-    if all(fields.values()):
-        return fields
-    return {field: value for field, value in fields.items() if value}
+            self._emit(line)
 
 
 def shown_user_agent(header: str) -> str:
     return header if len(header) <= _MAX_USER_AGENT else f"{header[:_MAX_USER_AGENT]}...TRUNCATED"
 
 
-def _encode_user(user: UserInfo) -> bytes:
+def _user_info(user: UserInfo) -> Object:
     """As authentication.k8s.io/v1 UserInfo."""
+    info: Object = {"username": user.name} if user.name else {}
+    if user.uid:
+        info["uid"] = user.uid
+    if user.groups:
+        info["groups"] = user.groups
     if user.extra:
-        fields = {"username": user.name, "uid": user.uid, "groups": user.groups}
-        return _encode(present(**fields, extra=user.extra))
-    return _encode_known_user(user.name, user.uid, user.groups)
-
-
-@lru_cache(maxsize=1024)
-def _encode_known_user(name: str, uid: str, groups: tuple[str, ...]) -> bytes:
-    return _encode(present(username=name, uid=uid, groups=groups))
-
-
-def _encode(value: Any) -> bytes:
-    try:
-        return codec.encode(value)
-    except TypeError:  # bytes of a path or header that are not UTF-8
-        return codec.encode(_replace_invalid(value))
+        info["extra"] = user.extra
+    return info
 
 
 def _replace_invalid(value: Any) -> Any:
@@ -257,15 +233,9 @@ def _replace_invalid(value: Any) -> Any:
             return value
 
 
-def _micro_time(moment: datetime) -> bytes:
-    """As metav1.MicroTime, which always has six decimals. `moment` is in UTC."""
-    if not moment.microsecond:
-        return f"{moment.isoformat(timespec='microseconds')[:_MICRO_TIME]}Z".encode()
-    # A quarter of the time of isoformat.
-    return codec.encode(moment)[1 : _MICRO_TIME + 1] + b"Z"
-
-
-_MICRO_TIME: Final = len("2006-01-02T15:04:05.000000")
+def _micro_time(moment: datetime) -> datetime | str:
+    """metav1.MicroTime always has six decimals, which the encoder leaves out if they are zero. `moment` is in UTC."""
+    return moment if moment.microsecond else f"{moment:%Y-%m-%dT%H:%M:%S}.000000Z"
 
 
 def _objects(value: Any) -> Iterator[Object]:

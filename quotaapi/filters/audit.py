@@ -14,7 +14,7 @@ from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.audit.audit_log import AuditLog
-from quotaapi.audit.event import AuditContext, Body, present, shown_user_agent
+from quotaapi.audit.event import AuditContext, Body, shown_user_agent
 from quotaapi.audit.policy import LEVEL_NAMES, Evaluate, Level
 from quotaapi.audit.source_ips import source_ips
 from quotaapi.endpoints.request.exchange import Exchange, Handler
@@ -87,17 +87,17 @@ def _begin(exchange: Exchange, user: UserInfo, audit: Audit) -> AuditContext | N
     if recording.level is Level.NONE:
         return None
     request, info = exchange.request, exchange.info
+    fields: Object = {"requestURI": request.raw_path, "verb": info.verb}
+    if addresses := source_ips(request.headers, request.remote):
+        fields["sourceIPs"] = addresses
+    if agent := request.headers.get("User-Agent"):
+        fields["userAgent"] = shown_user_agent(agent)
     return AuditContext(
         recording,
         audit.log.add,
         audit_id=exchange.audit_id,
         user=user,
-        request=present(
-            requestURI=request.raw_path,
-            verb=info.verb,
-            sourceIPs=source_ips(request.headers, request.remote),
-            userAgent=shown_user_agent(exchange.header("User-Agent")),
-        ),
+        request=fields,
         reference=_reference(info) if info.resource else None,
         received=exchange.clock(),
     )

@@ -37,6 +37,7 @@ __all__ = [
     "decode_yaml_stream",
     "deep_copy",
     "encode",
+    "encode_line",
     "encode_pretty",
     "encode_sorted",
     "encode_yaml",
@@ -92,6 +93,11 @@ def decode_yaml_stream(data: bytes) -> list[Decoded]:
 
 def encode(obj: Any) -> bytes:
     return orjson.dumps(obj)
+
+
+def encode_line(obj: Any) -> bytes:
+    """Encode with a final line feed. Values may be datetimes; those in UTC end with Z."""
+    return orjson.dumps(obj, option=orjson.OPT_APPEND_NEWLINE | orjson.OPT_UTC_Z)
 
 
 def encode_sorted(obj: Any) -> bytes:

@@ -80,7 +80,7 @@ def test_a_client_cannot_suppress_its_event_with_an_unknown_field(field) -> None
     output, body = Output(), Body(encode({"metadata": {"managedFields": []}, field: 1}))
     log = AuditLog(output)
     log.start()
-    log.add(EventWithBodies(b'{"a":1', b"}\n", {"requestObject": body}, omit_managed_fields=True))
+    log.add(EventWithBodies(b'{"a":1}\n', {"requestObject": body}, omit_managed_fields=True))
     log.close(WAIT_SECONDS)
 
     assert decode_json(output.written).value["requestObject"] == {"metadata": {}, field: 1}
