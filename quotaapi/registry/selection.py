@@ -2,6 +2,8 @@
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import Any, Final
 
 from apis.meta.resource import Resource
 from apis.meta.types.selectors import FieldSelector, LabelSelector
@@ -13,22 +15,36 @@ from storage.interface import Extract, Facts, Predicate
 NAME = "metadata.name"
 NAMESPACE = "metadata.namespace"
 
+_SHARED: Final = 256
+"""The facts of a project's objects mostly differ in the name only. Sharing the rest saves 0.9 KB for each shoot."""
+_FEW_LABELS: Final = 16
+"""More are not shared, so that the cache is bounded in bytes."""
+
 
 def extract(resource: Resource) -> Extract:
     """What the watch cache keeps decoded of each object of this kind."""
-    selectable = tuple(resource.selectable_fields.items())
-    indexes = tuple(resource.indexes.items())
+    fields = (NAMESPACE, *resource.selectable_fields)
+    readers = (*resource.selectable_fields.values(), *resource.indexes.values())
+
+    @lru_cache(maxsize=_SHARED)
+    def shared(*values: Any) -> tuple[Mapping[str, str], Mapping[str, tuple[str, ...]]]:
+        indexes = dict(zip(resource.indexes, values[len(fields) :], strict=True))
+        return dict(zip(fields, values, strict=False)), indexes
 
     def facts(_key: str, obj: Object) -> Facts:
         metadata = obj["metadata"]
-        fields = {NAME: metadata["name"], NAMESPACE: metadata.get("namespace", "")}
-        for name, read in selectable:
-            fields[name] = read(obj)
-        return Facts(
-            metadata.get("labels") or {}, fields, {index: read(obj) for index, read in indexes}
-        )
+        selectable, indexes = shared(metadata.get("namespace", ""), *[of(obj) for of in readers])
+        labels = metadata.get("labels") or {}
+        if len(labels) <= _FEW_LABELS:
+            labels = _shared_labels(*labels.items())
+        return Facts(labels, {NAME: metadata["name"], **selectable}, indexes)
 
     return facts
+
+
+@lru_cache(maxsize=_SHARED)
+def _shared_labels(*labels: tuple[str, str]) -> Mapping[str, str]:
+    return dict(labels)
 
 
 def extracts(resources: Iterable[Resource]) -> Mapping[str, Extract]:

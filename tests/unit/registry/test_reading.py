@@ -158,3 +158,16 @@ async def test_an_object_is_read_as_it_is_stored() -> None:
 
     assert record is rig.memory.records[rig.key("a")]
     assert rig.store.matches(a_query()) is None
+
+
+def test_objects_share_equal_labels_and_indexes() -> None:
+    facts = extract(QUOTA)
+    objects = [a_quota(name=name) for name in "abc"]
+    for obj, team in zip(objects, ("red", "red", "blue"), strict=True):
+        obj["metadata"]["labels"] = {"team": team}
+
+    a, b, c = (facts("key", obj) for obj in objects)
+
+    assert a.labels is b.labels
+    assert a.indexes is b.indexes
+    assert (b.fields["metadata.name"], c.labels) == ("b", {"team": "blue"})
