@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from admission.attributes import Attributes
-from admission.interface import DeletePlugin, MutatingPlugin, ValidatingPlugin
+from admission.interface import DeletePlugin, MutatingPlugin, ScopedPlugin, ValidatingPlugin
 from admission.measurements import AdmissionMetrics
 from apis.meta.errors import StatusError
 from apis.meta.histogram import Histogram
@@ -29,11 +29,13 @@ class Chain:
     metrics: AdmissionMetrics = field(default_factory=AdmissionMetrics)
     before_delete: Sequence[DeletePlugin] = ()
     on_refusal: OnRefusal | None = None
-    _steps: dict[tuple[str, type], "_Step"] = field(default_factory=dict, init=False, repr=False)
+    _steps: dict[tuple[str, str, str], "_Step"] = field(
+        default_factory=dict, init=False, repr=False
+    )
 
     async def mutate(self, attributes: Attributes) -> None:
         """Change `attributes.obj` in place. Raises StatusError."""
-        step = self._steps.get(("admit", type(attributes)))
+        step = self._steps.get(("admit", attributes.resource.plural, attributes.operation))
         if step is None:
             plugins = self.before_delete if attributes.obj is None else self.mutating
             step = self._step("admit", attributes, plugins, [each.admit for each in plugins])
@@ -43,7 +45,7 @@ class Chain:
         """Check `attributes.obj`. A delete has no object to prepare, so its mutating step runs here. Raises StatusError."""
         if attributes.obj is None and self.before_delete:
             await self.mutate(attributes)
-        step = self._steps.get(("validate", type(attributes)))
+        step = self._steps.get(("validate", attributes.resource.plural, attributes.operation))
         if step is None:
             plugins = self.validating
             step = self._step("validate", attributes, plugins, [each.validate for each in plugins])
@@ -52,15 +54,14 @@ class Chain:
     def _step(
         self, kind: str, attributes: Attributes, plugins: Sequence[object], runs: Sequence[_Run]
     ) -> "_Step":
-        names = [type(plugin).__name__ for plugin in plugins]
-        step = _Step(
-            self.metrics,
-            kind,
-            attributes.operation,
-            list(zip(names, runs, strict=True)),
-            self.on_refusal,
-        )
-        self._steps[kind, type(attributes)] = step
+        resource, operation = attributes.resource, attributes.operation
+        concerned = [
+            (type(plugin).__name__, run)
+            for plugin, run in zip(plugins, runs, strict=True)
+            if not isinstance(plugin, ScopedPlugin) or plugin.handles(resource, operation)
+        ]
+        step = _Step(self.metrics, kind, operation, concerned, self.on_refusal)
+        self._steps[kind, resource.plural, operation] = step
         return step
 
 

@@ -1,8 +1,9 @@
 """What admission offers its callers: plugins, and the quota admission that commits a write."""
 
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from admission.attributes import Attributes, WriteAttributes
+from apis.meta.resource import Resource
 from apis.meta.values import valueclass
 from apis.transactions.record import Record
 from apis.transactions.transaction import Committed
@@ -34,6 +35,15 @@ class ValidatingPlugin(Protocol):
 
         May run several times for one request.
         """
+        ...
+
+
+@runtime_checkable
+class ScopedPlugin(Protocol):
+    """A plugin that is not called, and not measured, for requests that do not concern it."""
+
+    def handles(self, resource: Resource, operation: str, /) -> bool:
+        """As kube-apiserver's `Handles`. Asked once for each kind and operation."""
         ...
 
 

@@ -6,6 +6,7 @@ from apis.garden.v1beta1.shoot import CONFIRMATION
 from apis.meta import errors
 from apis.meta.field_errors import go_quote
 from apis.meta.go_format import is_true
+from apis.meta.resource import Resource
 from apis.meta.values import Object
 
 EXEMPT = frozenset(
@@ -26,6 +27,9 @@ class DeletionConfirmation:
         """`required`: the default for namespaces that do not say."""
         self._namespaces = namespaces
         self._required = required
+
+    def handles(self, resource: Resource, operation: str) -> bool:
+        return resource.plural == SHOOTS and operation == DeleteAttributes.operation
 
     async def validate(self, attributes: Attributes) -> None:
         if not isinstance(attributes, DeleteAttributes):

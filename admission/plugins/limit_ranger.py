@@ -103,7 +103,7 @@ class LimitRanger:
 
     async def _of_namespace(self, namespace: str) -> list[LimitRange]:
         records = await self._ranges.limit_ranges(namespace)
-        return [self._parsed.of_record(record) for record in records]
+        return [self._parsed.of_record(record) for record in records] if records else []
 
     async def _profile(self, shoot: Object) -> Record | None:
         name = text_at(shoot, "spec", "cloud", "profile")

@@ -10,6 +10,7 @@ from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST, unlimited_errors
 from apis.group import GROUP
 from apis.meta import errors, field_errors
+from apis.meta.resource import Resource
 
 APPROVAL = "approval"
 
@@ -18,6 +19,9 @@ class QuotaRequests:
     def __init__(self, quotas: NamespaceQuotas, rights: Rights) -> None:
         self._quotas = quotas
         self._rights = rights
+
+    def handles(self, resource: Resource, _operation: str) -> bool:
+        return resource is QUOTA_REQUEST
 
     async def validate(self, attributes: Attributes) -> None:
         if attributes.resource is not QUOTA_REQUEST:

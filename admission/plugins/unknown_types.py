@@ -15,6 +15,7 @@ from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quota import QUOTA
 from apis.garden.v1beta1.shootlimitrange import AMOUNTS, SHOOT_LIMIT_RANGE
 from apis.meta.field_errors import go_quote
+from apis.meta.resource import Resource
 from apis.meta.values import Object
 from apis.transactions.record import Record
 
@@ -71,6 +72,9 @@ class UnknownTypeWarnings:
 
     def __init__(self, profiles: AllProfiles) -> None:
         self._profiles = profiles
+
+    def handles(self, resource: Resource, _operation: str) -> bool:
+        return resource.plural in _READERS
 
     async def validate(self, attributes: Attributes) -> None:
         names_of = _READERS.get(attributes.resource.plural)

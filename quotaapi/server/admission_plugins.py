@@ -69,9 +69,10 @@ def build_plugins(
         ranges,
         UnknownTypeWarnings(newest),
     )
-    validating += _configured(config, newest, access, sources, caller, metrics)
+    if sources.exist:
+        validating += _configured(config, newest, access, sources, caller, metrics)
     webhooks: list[MutatingAdmissionWebhook] = []
-    if config.enables("MutatingAdmissionWebhook"):
+    if sources.exist and config.enables("MutatingAdmissionWebhook"):
         webhooks.append(
             MutatingAdmissionWebhook(
                 _webhooks(MUTATING_WEBHOOKS, access, sources, metrics), caller, mutating

@@ -23,6 +23,7 @@ class Sources:
     """`running`: tasks by name, which the server runs as long as it serves. `checks`: for /readyz, by name.
 
     `resource_quotas`: None without a cluster, or if their plugin is disabled. `controllers`: for the leader.
+    `exist`: False without a cluster and without a folder. There are no webhooks and policies then.
     """
 
     configuration: ConfigurationSource
@@ -32,6 +33,7 @@ class Sources:
     collectors: Sequence[Collector] = ()
     resource_quotas: ResourceQuotas | None = None
     controllers: Sequence[Controller] = ()
+    exist: bool = True
 
 
 def build_sources(
@@ -43,7 +45,7 @@ def build_sources(
     source = ManifestSource()
     configuration = WithStoredParams(source, reader)
     if config.admission_manifests_dir is None:
-        return Sources(configuration, source)
+        return Sources(configuration, source, exist=False)
     folder = ManifestFolder(config.admission_manifests_dir, source)
     return Sources(configuration, source, {"admission manifests": folder.run}, collectors=[folder])
 

@@ -68,6 +68,18 @@ class Saying:
     validate = admit
 
 
+async def test_a_plugin_is_only_called_for_the_kinds_that_it_handles() -> None:
+    class OfShoots(Saying):
+        def handles(self, resource, operation) -> bool:
+            return (resource.plural, operation) == ("shoots", "CREATE")
+
+    said: list[str] = []
+    chain = Chain(validating=[OfShoots(said, "shoots"), Saying(said, "all")])
+    await chain.validate(creating(a_binding()))
+    await chain.validate(creating(a_shoot()))
+    assert said == ["all", "shoots", "all"]
+
+
 async def test_plugins_run_in_their_order() -> None:
     said: list[str] = []
     chain = Chain([Saying(said, "a"), Saying(said, "b")], [Saying(said, "c")])
