@@ -20,11 +20,13 @@ Answer = TypeVar("Answer")
 class _SharedRequest(Generic[Answer]):
     """The keys to read, and the outcome: None until the request has ended."""
 
-    __slots__ = ("keys", "outcome")
+    __slots__ = ("ended", "keys", "outcome")
 
     def __init__(self) -> None:
         self.keys: set[str] = set()
         self.outcome: Answer | Unavailable | None = None
+        self.ended: asyncio.Event | None = None
+        """None unless a reader sends the request, or waits to send it."""
 
 
 class CoalescedReads(Generic[Answer]):
@@ -33,7 +35,7 @@ class CoalescedReads(Generic[Answer]):
     def __init__(self, send: Callable[[Collection[str]], Awaitable[Answer]]) -> None:
         self._send = send
         self._next: _SharedRequest[Answer] = _SharedRequest()
-        self._in_flight: asyncio.Event | None = None
+        self._in_flight = asyncio.Lock()
 
     async def read(self, keys: Collection[str] = ()) -> Answer:
         """The answer to a request for `keys` and for those of other readers. Raises Unavailable.
@@ -43,24 +45,25 @@ class CoalescedReads(Generic[Answer]):
         request = self._next
         request.keys.update(keys)
         while request.outcome is None:
-            if self._in_flight is None:
+            if request.ended is None:
                 return await self._carry(request)
-            await self._in_flight.wait()
+            await request.ended.wait()
         if isinstance(request.outcome, Unavailable):
             # A new exception for each reader: raised twice, one collects both tracebacks.
             raise type(request.outcome)(str(request.outcome)) from request.outcome
         return request.outcome
 
     async def _carry(self, request: _SharedRequest[Answer]) -> Answer:
-        if request is self._next:
-            self._next = _SharedRequest()
-        ended = self._in_flight = asyncio.Event()
+        ended = request.ended = asyncio.Event()
         try:
-            answer = request.outcome = await self._send(request.keys)
+            async with self._in_flight:
+                if request is self._next:
+                    self._next = _SharedRequest()
+                answer = request.outcome = await self._send(request.keys)
         except Unavailable as error:
             request.outcome = error
             raise
         finally:
-            self._in_flight = None
+            request.ended = None
             ended.set()
         return answer

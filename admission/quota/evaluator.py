@@ -46,6 +46,7 @@ mutating requests in flight bounds the number of waiters.
 import asyncio
 import itertools
 import logging
+import math
 import random
 from collections.abc import Callable
 from dataclasses import replace
@@ -110,6 +111,8 @@ class QuotaEvaluator:
         self._freed = asyncio.Event()
         self._starving: dict[int, asyncio.Task[None] | None] = {}
         self._expired = 0
+        self._expiry: asyncio.TimerHandle | None = None
+        self._expiry_time = math.inf
         self.queue_seconds = Histogram(QUEUE_SECONDS)
         """How long the waiters of all batches had waited."""
         self._processor = BatchProcessor(
@@ -135,6 +138,8 @@ class QuotaEvaluator:
                         task.cancel()
         finally:
             self._tasks = None
+            if self._expiry is not None:
+                self._expiry.cancel()
             for waiter in self._queues.all_waiters():
                 self._queues.leave(waiter)
                 waiter.fail(Unavailable("the server is shutting down"))
@@ -213,12 +218,10 @@ class QuotaEvaluator:
             return await self._write_alone(waiter, waiter.seen)
         if self._stopped.is_set():
             raise Unavailable("the server is shutting down")
-        expiry = asyncio.get_running_loop().call_later(self._timeout, self._expire, waiter)
         self._enqueue(waiter)
         try:
             return await waiter.outcome
         finally:
-            expiry.cancel()
             if self._queues.leave(waiter):
                 self._wake()
 
@@ -257,6 +260,7 @@ class QuotaEvaluator:
 
     def _enqueue(self, waiter: Waiter) -> None:
         self._queues.enter(waiter)
+        self._expire_at(waiter.since + self._timeout)
         self._wake()
 
     async def _queue_again(self, waiter: Waiter) -> None:
@@ -269,6 +273,24 @@ class QuotaEvaluator:
             # The timeout has no effect while a waiter is in a batch, so it may have passed.
             if asyncio.get_running_loop().time() - waiter.since > self._timeout:
                 self._expire(waiter)
+
+    def _expire_at(self, deadline: float) -> None:
+        """All queued waiters share one timer, which is set for the earliest deadline."""
+        if deadline < self._expiry_time:
+            if self._expiry is not None:
+                self._expiry.cancel()
+            self._expiry_time = deadline
+            self._expiry = asyncio.get_running_loop().call_at(deadline, self._expire_overdue)
+
+    def _expire_overdue(self) -> None:
+        # A timer can fire a little early.
+        now = max(self._expiry_time, asyncio.get_running_loop().time())
+        self._expiry, self._expiry_time = None, math.inf
+        for waiter in self._queues.all_waiters():
+            if waiter.since + self._timeout <= now:
+                self._expire(waiter)
+            else:
+                self._expire_at(waiter.since + self._timeout)
 
     def _expire(self, waiter: Waiter) -> None:
         if self._queues.leave(waiter):
