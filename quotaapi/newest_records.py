@@ -106,8 +106,7 @@ class NewestRecords:
         if binding is None:
             return ()
         keys = self._quota_keys.of_record(binding)
-        records = [await self._newest(key) for key in keys]
-        return [record for record in records if record is not None]
+        return [record for key in keys if (record := await self._newest(key)) is not None]
 
     async def _newest(self, key: str) -> Record | None:
         known = self._transactor.known(key)

@@ -34,13 +34,14 @@ __all__ = [
 
 @valueclass
 class Charged:
-    """`charge`: canonical metric -> canonical quantity, without zeros.
+    """`charge`: canonical metric -> canonical quantity, without zeros. `nanos`: the same as numbers.
 
     `prices`: the part of the price list that was used, to be stored with the shoot. Read-only.
     `machines`: one machine of each worker, in their order.
     """
 
     charge: dict[str, str]
+    nanos: dict[str, int]
     prices: dict[str, Any]
     machines: Sequence[Machine]
 
@@ -82,8 +83,11 @@ def charge(
     for pool, machine in zip(demand.pools, pricing.machines, strict=True):
         add_machines(totals, machine, pool.maximum)
     add_shoot(totals, demand)
-    charged = {name: quantity_text(name, amount) for name, amount in totals.items() if amount}
-    return Charged(charged, pricing.used, pricing.machines)
+    charged, nanos = {}, {}
+    for name, amount in totals.items():
+        if amount:
+            charged[name], nanos[name] = quantity_text(name, amount), amount
+    return Charged(charged, nanos, pricing.used, pricing.machines)
 
 
 def has_new_prices(prices: Mapping[str, Any], stored_prices: Mapping[str, Any] | None) -> bool:

@@ -47,13 +47,13 @@ def demand_of(shoot: Object) -> Demand:
     own_volumes = provider in OWN_VOLUMES
     pools = tuple(
         WorkerPool(
-            path=f"spec.cloud.{provider}.workers[{index}]",
-            name=worker.get("name") or "",
-            machine_type=worker.get("machineType") or "",
-            volume_type="" if own_volumes else worker.get("volumeType") or "",
-            volume_size=None if own_volumes else _size(worker.get("volumeSize")),
-            minimum=worker.get("autoScalerMin") or 0,
-            maximum=worker.get("autoScalerMax") or 0,
+            f"spec.cloud.{provider}.workers[{index}]",
+            worker.get("name") or "",
+            worker.get("machineType") or "",
+            "" if own_volumes else worker.get("volumeType") or "",
+            None if own_volumes else _size(worker.get("volumeSize")),
+            worker.get("autoScalerMin") or 0,
+            worker.get("autoScalerMax") or 0,
         )
         for index, worker in enumerate(workers)
     )

@@ -42,14 +42,14 @@ class ChargedShoot:
         self, known: Mapping[str, Snapshot], *, is_priced: bool = True
     ) -> RequiredKeys:
         """`is_priced`: the shoot's profile is needed, too."""
-        profile = frozenset((self._profile,)) if is_priced else frozenset()
         binding = known.get(self._binding)
         if binding is None:
             return RequiredKeys(missing=frozenset((self._binding,)))
-        if binding.record is None:
-            return RequiredKeys(shared=profile | {self._binding})
         if self._planned is not None and self._planned[0] is binding.record:
             return self._planned[1]
+        profile = frozenset((self._profile,)) if is_priced else frozenset()
+        if binding.record is None:
+            return RequiredKeys(shared=profile | {self._binding})
         found = self._views.charge_targets(binding.record, known)
         if not isinstance(found, ChargeTargets):
             return RequiredKeys(missing=found)

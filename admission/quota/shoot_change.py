@@ -1,7 +1,6 @@
 """Writes of shoots: a create is charged, an update pays the difference, a removal returns the charge."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import cached_property
 
 from admission.interface import ObjectWrite
 from admission.lifetimes import LIFETIMES
@@ -77,18 +76,9 @@ class ShootChange(ChargedShoot):
         self._old = attributes.old
         self._header = write.stored.header if write.stored is not None else NO_HEADER
         self.warnings: Sequence[str] = ()
-
-    @cached_property
-    def _body(self) -> bytes:
-        return encode_body(self._obj) if self._obj is not None else b""
-
-    @property
-    def size_bytes(self) -> int:
-        return len(self._body)
-
-    @cached_property
-    def metered(self) -> bool:
-        return self._obj is None or self._is_metered(self._obj)
+        self._body = encode_body(self._obj) if self._obj is not None else b""
+        self.size_bytes = len(self._body)
+        self.metered = self._obj is None or self._is_metered(self._obj)
 
     def _is_metered(self, shoot: Object) -> bool:
         if self._old is None or LIFETIMES in self._attributes.relied_on:
@@ -138,7 +128,7 @@ class ShootChange(ChargedShoot):
             return Judgement(self._header, targets, accounts, {}, {})
         self._check_binding(balances, obj)
         priced, at_new_prices = self._price(balances, obj)
-        added = difference(decode(priced.charge), stored)
+        added = difference(priced.nanos, stored) if stored else priced.nanos
         asked = dict(added)
         for metric, nanos in at_new_prices.items():
             asked[metric] = max(nanos, asked.get(metric, 0))
@@ -166,7 +156,7 @@ class ShootChange(ChargedShoot):
                 admitted = charge(obj, profile, stored, as_admitted=True)
                 if _is_dearer(priced, admitted):
                     before = charge(self._old, profile, stored)
-                    added = difference(decode(priced.charge), decode(before.charge))
+                    added = difference(priced.nanos, before.nanos)
                     priced = admitted
         except Unpriceable as unknown:
             raise self._invalid(*unknown.errors) from unknown
@@ -237,5 +227,4 @@ class ShootChange(ChargedShoot):
 
 def _is_dearer(one: Charged, other: Charged) -> bool:
     """Whether `one` charges more of any metric."""
-    charged = decode(other.charge)
-    return any(nanos > charged.get(metric, 0) for metric, nanos in decode(one.charge).items())
+    return any(nanos > other.nanos.get(metric, 0) for metric, nanos in one.nanos.items())

@@ -35,7 +35,7 @@ class ViewCache:
                 self._quotas.clear()
                 self._written.clear()
             body, view = self._written.get(record.key, _NOTHING_WRITTEN)
-            if view is None or body is not record.body:
+            if view is None or body != record.body:
                 view = quota_view(record)
             found = self._quotas[record.key] = (record, view)
         return found[1]

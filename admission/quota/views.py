@@ -35,11 +35,8 @@ class QuotaView:
 class BindingView:
     key: str
     quotas: tuple[tuple[str, str], ...]
+    quota_keys: tuple[str, ...]
     terminating: bool
-
-    @property
-    def quota_keys(self) -> tuple[str, ...]:
-        return tuple(object_key("quotas", namespace, name) for namespace, name in self.quotas)
 
 
 def quota_view(record: Record) -> QuotaView:
@@ -74,8 +71,10 @@ def quota_references(binding: Object) -> tuple[tuple[str, str], ...]:
 
 def binding_view(record: Record) -> BindingView:
     obj = record.object()
+    quotas = quota_references(obj)
     return BindingView(
         key=record.key,
-        quotas=quota_references(obj),
+        quotas=quotas,
+        quota_keys=tuple(object_key("quotas", *quota) for quota in quotas),
         terminating="deletionTimestamp" in obj["metadata"],
     )

@@ -17,10 +17,10 @@ class Trace:
     ends; None: it succeeded.
     """
 
-    __slots__ = ("_now", "annotations", "on_written", "records_body", "started", "steps", "writes")
+    __slots__ = ("annotations", "now", "on_written", "records_body", "started", "steps", "writes")
 
     def __init__(self, now: Callable[[], float]) -> None:
-        self._now = now
+        self.now = now
         self.started = now()
         self.steps: list[tuple[str, float]] = []
         self.annotations: dict[str, str] | None = None
@@ -30,7 +30,7 @@ class Trace:
 
     def step(self, name: str) -> None:
         """The step `name` ends."""
-        self.steps.append((name, self._now()))
+        self.steps.append((name, self.now()))
 
     def durations(self) -> dict[str, float]:
         """Seconds by step. Those of a repeated step are added."""
@@ -55,7 +55,7 @@ def begin(now: Callable[[], float]) -> Trace:
 def step(name: str) -> None:
     """The step `name` of the current request ends."""
     if (trace := _CURRENT.get()) is not None:
-        trace.step(name)
+        trace.steps.append((name, trace.now()))
 
 
 def annotate(key: str, value: str) -> None:

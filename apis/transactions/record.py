@@ -98,7 +98,7 @@ def encode_body(obj: Object) -> bytes:
 
     `metadata` must not be empty; a stored object has at least a name.
     """
-    metadata = {k: v for k, v in obj["metadata"].items() if k != "resourceVersion"}
-    ordered = {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": metadata}
-    ordered.update((k, v) for k, v in obj.items() if k not in ordered)
+    ordered = {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": None, **obj}
+    metadata = ordered["metadata"] = obj["metadata"].copy()
+    metadata.pop("resourceVersion", None)
     return orjson.dumps(ordered)

@@ -61,6 +61,8 @@ class PeerVerifier:
         if connection is None:
             return NO_CERTIFICATE
         verified = self._verified.get(connection)
+        if verified is not None and verified.peer is NO_CERTIFICATE:
+            return NO_CERTIFICATE
         now = self._clock()
         if verified is None or verified.generation != self._generation or now >= verified.expires:
             verified = self._verified[connection] = self._verify(connection, now)

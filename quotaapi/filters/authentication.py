@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from aiohttp import web
 
 from apis.meta import errors
-from apis.meta.user import UserInfo
 from quotaapi.auth.access_control import Identify
 from quotaapi.auth.interface import Authenticator, Credentials
 from quotaapi.endpoints.request.exchange import Exchange, Handler
@@ -16,18 +15,13 @@ from quotaapi.filters.access_metrics import ERROR, FAILURE, SUCCESS, Outcomes
 def with_authentication(
     inner: Handler, authenticators: Sequence[Authenticator], identify: Identify, outcomes: Outcomes
 ) -> Handler:
-    async def user_of(exchange: Exchange) -> UserInfo | None:
-        credentials = Credentials(exchange.request.headers, identify(exchange.request))
-        for authenticator in authenticators:
-            user = await authenticator.authenticate(credentials)
-            if user is not None:
-                return user
-        return None
-
     async def handle(exchange: Exchange) -> web.StreamResponse:
-        started = time.monotonic()
+        started, user = time.monotonic(), None
         try:
-            user = await user_of(exchange)
+            credentials = Credentials(exchange.request.headers, identify(exchange.request))
+            for authenticator in authenticators:
+                if (user := await authenticator.authenticate(credentials)) is not None:
+                    break
         except errors.StatusError:
             outcomes.observe(ERROR, started)
             raise

@@ -1,6 +1,6 @@
 """Counts requests with the labels of kube-apiserver, for /metrics."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
 from http import HTTPStatus
 from typing import Final
@@ -58,7 +58,7 @@ class Series:
         self.dry_run = dry_run
         self.what = what
         self.component = component
-        self.codes: Counter[int] = Counter()
+        self.codes: defaultdict[int, int] = defaultdict(int)
         self.seconds = Histogram(REQUEST_SECONDS)
         self.sizes = Histogram(declared.RESPONSE_SIZES.buckets) if verb in _READS else None
         self.aborted = 0

@@ -85,12 +85,13 @@ def decode(
     _check_version(obj)
 
     def managed_fields(final: Object) -> Entries:
-        manager, now = options.field_manager, store.now()
+        manager = options.field_manager
         return store.managed_fields.created(final, manager=manager, now=now, given=given)
 
     attributes = new_attributes(
         store, user, namespace, obj, options, warnings, FieldOwners(managed_fields)
     )
+    now: str = obj["metadata"]["creationTimestamp"]
     return NewObject(attributes, prepare.before_admission(attributes), body.size)
 
 

@@ -73,4 +73,6 @@ def _too_large(resource: Resource, size: int, old: Object | None) -> list[FieldE
 
 
 def _content(obj: Object) -> bytes:
-    return codec.encode({key: value for key, value in obj.items() if key != "metadata"})
+    content = obj.copy()
+    del content["metadata"]
+    return codec.encode(content)

@@ -72,9 +72,10 @@ class CacheReader:
         return self._reflector.synced
 
     def cached(self, prefix: str, *, not_older_than: int = 0) -> Sequence[Record] | None:
-        if not self.synced or self._cache.version < not_older_than:
+        if not self._reflector.synced or (not_older_than and self._cache.version < not_older_than):
             return None
-        return [entry.record for entry in self._cache.entries(prefix)]
+        entries = self._cache.entries(prefix)
+        return [entry.record for entry in entries] if entries else []
 
     def by_index(
         self, resource: str, index: str, value: str, *, limit: int = 0

@@ -60,16 +60,15 @@ def _header_rest(header: Header) -> bytes:
     """What follows the write ID in the header's line."""
     if header is NO_HEADER:
         return _EMPTY_HEADER
-    fields = {
-        name: value
-        for name, value in (
-            ("charge", None if header.charge is None else dict(header.charge)),
-            ("count", header.count),
-            ("prices", None if header.prices is None else dict(header.prices)),
-            ("grants", None if header.grants is None else dict(header.grants)),
-        )
-        if value is not None
-    }
+    fields: dict[str, object] = {}
+    if header.charge is not None:
+        fields["charge"] = dict(header.charge)
+    if header.count is not None:
+        fields["count"] = header.count
+    if header.prices is not None:
+        fields["prices"] = dict(header.prices)
+    if header.grants is not None:
+        fields["grants"] = dict(header.grants)
     return b",%b" % wire.encode(fields)[1:] if fields else _EMPTY_HEADER
 
 
@@ -112,7 +111,7 @@ def _header(encoded: bytes) -> Header | None:
     fields = wire.decode(_ZERO_ID + encoded)
     if not fields.keys() <= _FIELDS:
         return None
-    return Header(*(fields.get(name) for name in ("charge", "count", "prices", "grants")))
+    return Header(*map(fields.get, ("charge", "count", "prices", "grants")))
 
 
 def _unreadable(key: str, mod_revision: int, value: bytes) -> UnreadableRecord:

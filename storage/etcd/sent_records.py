@@ -1,14 +1,14 @@
 """Records that this process has written, reused when etcd's watch delivers them. No I/O.
 
 A delivered value with the revision and write ID of a sent one is that value. It is not decoded
-again, and its bytes are kept once. Its header is replaced by the instance that all records with an
+again, and its bytes are kept once. A shoot's header is replaced by the instance that all shoots with an
 equal header share. The watch is often faster than the answer to the write; such a record is not
 kept, since it was delivered already.
 """
 
 from collections import OrderedDict
 
-from apis.transactions.record import NO_HEADER, Record
+from apis.transactions.record import Record
 from storage.etcd import records
 
 _MAX_RECORDS = 4096
@@ -49,7 +49,7 @@ class SentRecords:
         kept_id, record = found
         if record.mod_revision != revision or kept_id != write_id:
             return None
-        if record.header is NO_HEADER:
+        if record.header.prices is None:  # the balance of a ledger is rarely shared
             return record
         header = records.interned(record.header)
         return Record(key, revision, record.position, record.body, header)

@@ -11,16 +11,13 @@ Message = dict[str, Any]
 
 decode = orjson.loads
 encode = orjson.dumps
+unb64 = a2b_base64
+"""A key or value of an answer."""
 
 
 def b64(data: bytes) -> bytes:
     """A key or value of a request."""
     return b2a_base64(data, newline=False)
-
-
-def unb64(text: str) -> bytes:
-    """A key or value of an answer."""
-    return a2b_base64(text)
 
 
 def number(message: Mapping[str, Any], name: str) -> int:

@@ -87,6 +87,7 @@ def canonical_metric(name: str) -> str | None:
     return None if found is None else found[1]
 
 
+@lru_cache(maxsize=1024)
 def format_of(metric: str) -> Format:
     """Return the quantity format of a metric, given by name or alias; DecimalSI if it is unknown."""
     found = _resolve(metric)

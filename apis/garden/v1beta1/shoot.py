@@ -120,6 +120,8 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 def _provider_errors(cloud: Object) -> list[FieldError]:
     first, *others = providers_in(cloud) or [""]
+    if first and not others:
+        return []
     choice = ", ".join(PROVIDERS)
     if not first:
         return [field_errors.required("spec.cloud", f"exactly one of {choice} must be given")]
@@ -148,8 +150,8 @@ def _worker_errors(new: Object) -> Iterator[FieldError]:
 
 def binding_of(shoot: Object) -> tuple[str, str]:
     """Return (kind, name) of the shoot's binding, which is in the shoot's namespace."""
-    kind = text_at(shoot, "spec", "cloud", "secretBindingRef", "kind") or DEFAULT_BINDING_KIND
-    return kind, text_at(shoot, "spec", "cloud", "secretBindingRef", "name")
+    ref = at(shoot, "spec", "cloud", "secretBindingRef")
+    return text_at(ref, "kind") or DEFAULT_BINDING_KIND, text_at(ref, "name")
 
 
 def _binding_keys(obj: Object) -> tuple[str, ...]:
@@ -241,7 +243,9 @@ SHOOT = Resource(
     rules=bounded(_rules),
     selectable_fields={
         "spec.cloud.profile": lambda obj: text_at(obj, "spec", "cloud", "profile"),
-        "spec.cloud.secretBindingRef.name": lambda obj: binding_of(obj)[1],
+        "spec.cloud.secretBindingRef.name": lambda obj: text_at(
+            obj, "spec", "cloud", "secretBindingRef", "name"
+        ),
     },
     indexes={
         "binding": _binding_keys,

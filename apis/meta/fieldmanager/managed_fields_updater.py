@@ -54,13 +54,14 @@ class ManagedFieldsUpdater:
 
     def created(self, obj: Object, *, manager: str, now: str, given: Any = ABSENT) -> Entries:
         """Return the entries of a new object. `given`: the managedFields that the client sent."""
-        taken, _ = compare_objects(self._types[""], _EMPTY, obj)
+        taken: FieldSet = {}
+        self._types[""].compare_fields(_EMPTY, obj, changed=taken, removed={})
         entries = self.taken_from(client_entries(given, ABSENT), taken, {})
         if not taken:
             return entries
         fields = field_set.ordered(taken) if entries else _sorted_top(taken)
         added = self.entry(manager, UPDATE, subresource="", time=now, fields=fields)
-        return in_order(self._joined(entries, added))
+        return in_order(self._joined(entries, added)) if entries else [added]
 
     def updated(
         self,

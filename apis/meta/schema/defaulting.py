@@ -57,10 +57,11 @@ def default_struct(node: Struct) -> Defaulter:
             for name in [n for n, v in value.items() if v is None and n in declared]:
                 del value[name]
         for name, convert, default in steps:
-            current = value.get(name, ABSENT)
-            if current is ABSENT:
-                if default is ABSENT:
-                    continue
+            if name in value:
+                current = value[name]
+            elif default is ABSENT:
+                continue
+            else:
                 is_mutable = type(default) in (dict, list)
                 current = value[name] = deepcopy(default) if is_mutable else default
             if convert is not None:

@@ -133,7 +133,7 @@ def _find_in_struct(node: Struct, *, root: bool) -> Finder | None:
     def find(value: Any, path: str, found: list[NearMiss]) -> None:
         if type(value) is not dict:
             return
-        if meant is not None and not value.keys() <= known:
+        if meant is not None and not known.issuperset(value):
             for name in value.keys() - known:
                 field = meant(name)
                 if field is not None and len(found) < MAX_ERRORS:

@@ -42,20 +42,16 @@ def _validate_names(metadata: Mapping[str, Any], namespaced: bool, path: str) ->
             for message in dns1123_subdomain(stem)
         ]
     if name := metadata.get("name"):
-        errors += [
-            field_errors.invalid(f"{path}.name", name, message)
-            for message in dns1123_subdomain(name)
-        ]
+        if messages := dns1123_subdomain(name):
+            errors += [field_errors.invalid(f"{path}.name", name, each) for each in messages]
     else:
         errors.append(field_errors.required(f"{path}.name", "name or generateName is required"))
     namespace = metadata.get("namespace")
     if namespaced and not namespace:
         errors.append(field_errors.required(f"{path}.namespace"))
     elif namespaced:
-        errors += [
-            field_errors.invalid(f"{path}.namespace", namespace, message)
-            for message in dns1123_label(str(namespace))
-        ]
+        if messages := dns1123_label(str(namespace)):
+            errors += [field_errors.invalid(f"{path}.namespace", namespace, m) for m in messages]
     elif namespace:
         errors.append(field_errors.forbidden(f"{path}.namespace", "not allowed on this type"))
     return errors

@@ -18,7 +18,10 @@ def _compile_pruner(node: SchemaNode) -> Pruner | None:
     """Return None if nothing below `node` can be unknown."""
     match node:
         case Struct():
-            return prune_struct(node)
+            keeps_all = node.preserve_unknown and not any(
+                map(_compile_pruner, node.fields.values())
+            )
+            return None if keeps_all else prune_struct(node)
         case ListOf():
             return _prune_items(_compile_pruner(node.items))
         case MapOf():
@@ -39,7 +42,7 @@ def prune_struct(
     def prune(value: Any, path: str, dropped: list[str]) -> None:
         if type(value) is not dict:
             return
-        if not preserve and not value.keys() <= known:
+        if not preserve and not known.issuperset(value):
             for name in [name for name in value if name not in known]:
                 del value[name]
                 if len(dropped) < MAX_ERRORS:

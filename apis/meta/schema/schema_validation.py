@@ -13,7 +13,7 @@ from apis.meta import field_errors
 from apis.meta.field_errors import MAX_ERRORS, FieldError
 from apis.meta.schema.near_misses import Meant, meaning
 from apis.meta.schema.scalar_validation import Check, scalar_check, wrong_type
-from apis.meta.schema.structural import ABSENT, ListOf, ListType, MapOf, SchemaNode, Struct
+from apis.meta.schema.structural import ListOf, ListType, MapOf, SchemaNode, Struct
 
 
 def compile_check(node: SchemaNode, *, root: bool = False) -> Check:
@@ -49,9 +49,8 @@ def _check_struct(node: Struct, *, root: bool) -> Check:
             errors.append(wrong_type(path, value, "object"))
             return
         for name, child_step, child in children:
-            item = value.get(name, ABSENT)
-            if item is not ABSENT:
-                child(item, path, child_step, errors)
+            if name in value:
+                child(value[name], path, child_step, errors)
             elif name in required:
                 why = _resembling_field(name, value, meant)
                 errors.append(field_errors.required(f"{path}{child_step}", why))

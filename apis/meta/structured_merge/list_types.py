@@ -71,10 +71,10 @@ class AssociativeListType:
         items = self._indexed(value)
         if not items:
             return LEAF
-        return {
-            ".": LEAF,
-            **{key: self._item.all_paths(items[key]) for key in sorted_elements(items)},
-        }
+        fields: FieldSet = {".": LEAF}
+        for key in sorted_elements(items):
+            fields[key] = self._item.all_paths(items[key])
+        return fields
 
     def to_field_set(self, value: Any) -> FieldSet | None:
         items = self._indexed(value)

@@ -19,7 +19,7 @@ class ObjectType:
     but have no owner.
     """
 
-    __slots__ = ("_declared", "_fallback", "_leaf_or_type", "_others", "_owners", "ignored")
+    __slots__ = ("_declared", "_elements", "_fallback", "_others", "_owners", "ignored")
 
     def __init__(
         self,
@@ -36,8 +36,8 @@ class ObjectType:
         }
         self._owners.update(dict.fromkeys(ignored))
         # For `all_paths`, which every create runs over the whole object: leaves need no call.
-        self._leaf_or_type: dict[str, Any] = {
-            name: _leaf_or_type(owner) for name, owner in self._owners.items()
+        self._elements: dict[str, tuple[str, Any]] = {
+            name: (f"f:{name}", _leaf_or_type(owner)) for name, owner in self._owners.items()
         }
         self._fallback = _leaf_or_type(others)
 
@@ -45,11 +45,13 @@ class ObjectType:
         if not value or type(value) is not dict:
             return LEAF
         fields: FieldSet = {".": LEAF}
-        owner_of, fallback = self._leaf_or_type.get, self._fallback
+        elements = self._elements
         for name in sorted(value):
-            owner = owner_of(name, fallback)
-            if owner is not None:
-                fields["f:" + name] = LEAF if owner is LEAF else owner.all_paths(value[name])
+            element, owner = elements[name] if name in elements else ("f:" + name, self._fallback)
+            if owner is LEAF:
+                fields[element] = LEAF
+            elif owner is not None:
+                fields[element] = owner.all_paths(value[name])
         return fields if len(fields) > 1 else LEAF
 
     def to_field_set(self, value: Any) -> FieldSet | None:

@@ -115,6 +115,7 @@ def _exponent(suffix: str) -> int:
     return exponent
 
 
+@lru_cache(maxsize=1024)
 def nanos_of(text: str) -> int:
     """Parse a quantity into nanos. Raises ValueError."""
     return _parse(text)[0]

@@ -82,9 +82,7 @@ def _resource_request(method: str, path: str, query: str, parts: list[str]) -> R
     resource, name, subresource = (*parts[:3], "", "")[:3]
     valid = valid and len(parts) <= 3
     verb = _verb(method, name, query, watched=watched)
-    return RequestInfo(
-        method, path, query, verb, resource, namespace, name, subresource, valid=valid
-    )
+    return RequestInfo(method, path, query, verb, resource, namespace, name, subresource, valid)
 
 
 def _verb(method: str, name: str, query: str, *, watched: bool) -> str:
