@@ -14,7 +14,7 @@ _ARM_SECONDS = 1.0
 
 
 class _Deadlines:
-    """Sets the timers of long timeouts up to a second late. Most requests have ended by then, and need none."""
+    """Starts the timers of running requests once a second, so that most requests need none. Deadlines do not move."""
 
     def __init__(self) -> None:
         self._unarmed: dict[asyncio.Timeout, float] = {}

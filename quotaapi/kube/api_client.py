@@ -1,7 +1,8 @@
 """The client of kube-apiserver, on top of the `kubernetes` library.
 
 Objects are plain dicts, since the library's models cost more time than the requests. Every request has
-a deadline, and is repeated once if the connection breaks before a response: all of them are safe to repeat.
+a deadline, and is repeated once if the connection breaks before a response. The caller learns of the lost
+response from `KubeResponse.repeated` or `KubeUnavailable.response_lost`.
 """
 
 import asyncio

@@ -51,7 +51,7 @@ def lines(family: Family) -> Iterator[str]:
 
 
 def line(metric: Metric, labels: Labels, value: float) -> str:
-    """Of a counter or gauge."""
+    """One sample of a counter or gauge."""
     if not labels:
         return f"{metric.name} {_number(value)}\n"
     return f"{metric.name}{{{_pairs(metric, labels)}}} {_number(value)}\n"

@@ -91,7 +91,7 @@ def decode(
     attributes = new_attributes(
         store, user, namespace, obj, options, warnings, FieldOwners(managed_fields)
     )
-    now: str = obj["metadata"]["creationTimestamp"]
+    now: str = obj["metadata"]["creationTimestamp"]  # set by `new_attributes`
     return NewObject(attributes, prepare.before_admission(attributes), body.size)
 
 

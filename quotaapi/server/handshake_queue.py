@@ -10,16 +10,16 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 BURST: Final = 4
-"""So many connections do not wait for writes."""
+"""Handshakes wait for writes only if more clients than this are connecting."""
 
 WRITE_SECONDS: Final = 0.05
 BUSY_SECONDS: Final = 1.0
-"""If writes do not end within WRITE_SECONDS, handshakes do not wait for them for so long."""
+"""If writes do not end within WRITE_SECONDS, the server is busy. For this time, handshakes then do not wait."""
 
 
 class HandshakeQueue:
     def __init__(self, writes_end: Callable[[float], Awaitable[bool]]) -> None:
-        """`writes_end` waits until no write is running; False if that takes more than so many seconds."""
+        """`writes_end(seconds)` waits until no write is running. It returns False after a timeout."""
         self._writes_end = writes_end
         self._lock = asyncio.Lock()
         self._busy_until = 0.0

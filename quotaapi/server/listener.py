@@ -66,7 +66,7 @@ class Listener:
         # The first request takes a millisecond, since it has the client's certificate verified.
         # If hundreds of clients connect together, they wait for each other, and running requests do not.
         self._new_clients = IterationQueue()
-        # The rest of such a request takes some fifteen times as long as parsing its line.
+        # The share is small, since serving a request takes some fifteen times as long as parsing its long line.
         self._long_lines = Throttle(share=0.02)
         self._acceptor: Acceptor | None = None
         self._handshakes: set[asyncio.Task[None]] = set()

@@ -55,7 +55,7 @@ class QuotaMetrics:
         self._known: dict[str, dict[str, _Lines]] = {}
         self._pieces: dict[tuple[str, int], tuple[list[bytes], Piece]] = {}
         self._previous: tuple[list[Records], list[Piece]] = [], []
-        """Of the previous scrape."""
+        """The records and the result of the previous scrape."""
 
     async def pieces(self) -> AsyncIterator[Piece]:
         """All families of quotas. Other tasks run in between."""
@@ -95,7 +95,7 @@ class QuotaMetrics:
     async def _lines(
         self, plural: str, records: Records, names: Container[str] | None = None
     ) -> Sequence[_Lines]:
-        """Of the objects with these `names`, or of all."""
+        """The lines of the objects with these `names`, or of all."""
         known = self._known.get(plural, {})
         found: dict[str, _Lines] = {}
         time_slice = await self._slices.begin()

@@ -42,7 +42,7 @@ LONG_LINE_BYTES: Final = 8 * 1024
 """Longer request lines are throttled. Parsing one takes up to a millisecond, and hundreds can arrive in one iteration."""
 
 MAX_UNPARSED_BYTES: Final = 128 * 1024
-"""Of a throttled request. If more arrive, all are parsed at once."""
+"""A throttled connection buffers this much. If more arrives, it is parsed without waiting."""
 
 _SERVED_VERSIONS: Final = (HttpVersion11, HttpVersion10)
 

@@ -28,7 +28,7 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
         screen = await view(visit)
     except RequestFailed as error:
         screen = Screen("error")
-        # The reads after such a write often fail as well.
+        # A failed read must not hide that a write may have been stored.
         if not isinstance(visit.error, WriteUnconfirmed):
             visit.error = error
     return _TEMPLATES.get_template(f"{screen.template}.html").render(

@@ -1,4 +1,4 @@
-"""Group commit: many transactions, one etcd Txn in flight.
+"""Group commit: many transactions, one etcd Txn in flight per queue.
 
 *Why.* etcd needs one consensus round and one fsync per Txn, and this process some 0.4 ms of CPU per
 request, however much it carries. While a Txn is in flight, further transactions queue; after the
@@ -11,7 +11,7 @@ and every write has its own position in one revision.
 
 *Large values.* etcd's gateway takes ten times as long for a value of 500 KB as for an ordinary Txn.
 So transactions with a large value have a second queue, with its own Txn in flight and its own epoch.
-The two queues are to each other what two replicas are: guards decide between them, not arrival.
+There is no order between the queues. As between two replicas, guards detect conflicts.
 
 *A failed compare* means that this copy of the Txn was not applied. All guards are then read at one
 revision. Transactions with a guard that has moved get a Conflict with the current values; the

@@ -23,7 +23,7 @@ _LONGEST_REMEMBERED: Final = 512
 """Longer texts are not cached, so that the cache is bounded in bytes."""
 _FIELD_VALIDATIONS: Final = ("", "Ignore", "Strict", "Warn")
 _BAD_ESCAPE: Final = re.compile("%(?![0-9A-Fa-f][0-9A-Fa-f]).{0,2}", re.DOTALL)
-_OF_SELECTORS: Final = [(f"%{ord(character):X}", character) for character in ",!()/"]
+_SELECTOR_ESCAPES: Final = [(f"%{ord(character):X}", character) for character in ",!()/"]
 """A long selector has thousands of these escapes, which `parse_qs` would decode one by one."""
 _INT64: Final = 2**63
 
@@ -42,7 +42,7 @@ def parse(text: str) -> Query:
     if ";" in text:
         raise errors.bad_request("invalid query: invalid semicolon separator in query")
     if len(text) > _LONGEST_REMEMBERED:
-        for escape, character in _OF_SELECTORS:
+        for escape, character in _SELECTOR_ESCAPES:
             text = text.replace(escape, character)
     try:
         return parse_qs(
