@@ -16,6 +16,9 @@ WRITE_SECONDS: Final = 0.05
 BUSY_SECONDS: Final = 1.0
 """If writes do not end within WRITE_SECONDS, the server is busy. For this time, handshakes then do not wait."""
 
+MAX_WAIT_SECONDS: Final = 3.0
+"""A connection that has waited so long gives way no more. Go's clients allow ten seconds for a handshake."""
+
 
 class HandshakeQueue:
     def __init__(self, writes_end: Callable[[float], Awaitable[bool]]) -> None:
@@ -26,8 +29,9 @@ class HandshakeQueue:
 
     async def wait(self, connecting: int) -> None:
         """One caller continues in each iteration. `connecting`: clients whose handshake is not complete."""
+        deadline = time.monotonic() + MAX_WAIT_SECONDS
         async with self._lock:
-            gives_way = connecting > BURST and time.monotonic() >= self._busy_until
+            gives_way = connecting > BURST and self._busy_until <= time.monotonic() < deadline
             if gives_way and not await self._writes_end(WRITE_SECONDS):
                 self._busy_until = time.monotonic() + BUSY_SECONDS
             await asyncio.sleep(0)

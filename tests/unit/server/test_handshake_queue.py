@@ -1,5 +1,8 @@
 """Whether TLS handshakes wait for running writes."""
 
+import asyncio
+from types import SimpleNamespace
+
 import pytest
 
 from quotaapi.server import handshake_queue
@@ -18,6 +21,7 @@ async def test_only_a_burst_waits_for_writes_and_only_if_they_end(
     connecting: int, writes_end: bool, waits: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(handshake_queue, "BUSY_SECONDS", 3600)
+    monkeypatch.setattr(handshake_queue, "MAX_WAIT_SECONDS", 3600)
     waited = []
 
     async def wait_idle(seconds: float) -> bool:
@@ -29,3 +33,21 @@ async def test_only_a_burst_waits_for_writes_and_only_if_they_end(
         await queue.wait(connecting)
 
     assert len(waited) == waits
+
+
+async def test_writes_that_each_end_in_time_do_not_hold_up_a_burst_for_long(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    waited: list[float] = []
+    monkeypatch.setattr(handshake_queue, "time", SimpleNamespace(monotonic=lambda: sum(waited)))
+
+    async def wait_idle(seconds: float) -> bool:
+        await asyncio.sleep(0)
+        waited.append(0.9 * seconds)
+        return True
+
+    queue = HandshakeQueue(wait_idle)
+    await asyncio.gather(*(queue.wait(500) for _ in range(500)))
+
+    handshake_timeout_of_client_go = 10
+    assert 0 < sum(waited) < handshake_timeout_of_client_go
