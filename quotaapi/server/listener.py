@@ -6,7 +6,7 @@ import socket
 import ssl
 from collections.abc import Awaitable, Callable
 from http import HTTPStatus
-from typing import Final
+from typing import Final, cast
 
 from aiohttp import HttpVersion10, hdrs, web
 
@@ -135,6 +135,8 @@ class Listener:
             self._acceptor.close()
         if self._server.connections:
             await asyncio.sleep(LAST_REQUEST_SECONDS)
+        for connection in self._server.connections:
+            cast("ServerConnection", connection).parse_throttled()
         # Handlers of requests that have just arrived start first; then idle connections are closed.
         await asyncio.sleep(0)
         self._server.pre_shutdown()

@@ -98,6 +98,7 @@ class ServerConnection(web.RequestHandler):
         """`throttle`: for long request lines, shared by all connections. `options`: aiohttp's."""
         super().__init__(server, **options)
         self._throttle = throttle
+        self._head_timer = None
         self._unparsed = b""
         self._parsing: asyncio.Task[None] | None = None
 
@@ -109,7 +110,7 @@ class ServerConnection(web.RequestHandler):
         self._unread_timer = None
         # Request heads that are read ahead may take megabytes each.
         self._max_msg_queue_size, self._msg_queue_resume_size = READ_AHEAD, 1
-        self._head_timer = asyncio.get_running_loop().call_later(HEAD_SECONDS, self.force_close)
+        self._start_head_timer()
 
     def connection_lost(self, exc: BaseException | None) -> None:
         self._stop_head_timer()
@@ -130,15 +131,21 @@ class ServerConnection(web.RequestHandler):
         if self._parsing is not None:
             self._unparsed += data
             if len(self._unparsed) > MAX_UNPARSED_BYTES:
-                self._parsing.cancel()
-                self._parse_unparsed()
+                self.parse_throttled()
         elif len(data) > LONG_LINE_BYTES and self._is_long_line(data):
             self._unparsed = data
+            self._start_head_timer()
             parsing = self._throttle.run(self._parse_unparsed)
             # Owned by the connection: `connection_lost` cancels it.
             self._parsing = asyncio.get_running_loop().create_task(parsing, name="long line")
         else:
             self._parse(data)
+
+    def parse_throttled(self) -> None:
+        """Parse now what waits for the throttle. Until then aiohttp takes the connection for idle."""
+        if self._parsing is not None:
+            self._parsing.cancel()
+            self._parse_unparsed()
 
     def _is_long_line(self, data: bytes) -> bool:
         awaits_head = not self._request_count or (self._waiter and not self._waiter.done())
@@ -153,9 +160,9 @@ class ServerConnection(web.RequestHandler):
         super().data_received(data)
         if self._request_count != heads:
             self._stop_head_timer()
-        elif self._head_timer is None and self._waiter is not None:
+        elif self._waiter is not None:
             # The connection was idle: these bytes start a request's head and do not complete it.
-            self._head_timer = asyncio.get_running_loop().call_later(HEAD_SECONDS, self.force_close)
+            self._start_head_timer()
 
     async def shutdown(self, timeout: float | None = 15.0) -> None:  # noqa: ASYNC109 -- aiohttp's
         """Takes `timeout` seconds at most. aiohttp's own takes twice as long, and for ever with 0."""
@@ -185,6 +192,15 @@ class ServerConnection(web.RequestHandler):
     def _abort(self) -> None:
         if self.transport is not None:
             self.transport.abort()
+
+    def _start_head_timer(self) -> None:
+        if self._head_timer is None:
+            self._head_timer = asyncio.get_running_loop().call_later(HEAD_SECONDS, self._head_due)
+
+    def _head_due(self) -> None:
+        self.parse_throttled()  # stops the timer if the client has sent the whole head
+        if self._head_timer is not None:
+            self.force_close()
 
     def _stop_head_timer(self) -> None:
         if self._head_timer is not None:

@@ -2,11 +2,17 @@
 
 import asyncio
 import re
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
 
-from tests.fakes.http_server import QUOTAS, http_server
+from quotaapi.event_loop.throttle import Throttle
+from quotaapi.server import server_connection
+from tests.fakes.http_server import QUOTAS, HttpServer, http_server
+
+LONG_QUERY = f"?unknown={'x' * server_connection.LONG_LINE_BYTES}"
 
 
 def request(target: str, more: str = "") -> bytes:
@@ -33,3 +39,61 @@ async def test_requests_behind_long_ones_are_answered_in_order(
         found = await asyncio.gather(*(statuses() for _ in range(10)))
 
     assert found == [[b"200"] * long_requests + [b"404"]] * 10
+
+
+@pytest.fixture
+def throttled(monkeypatch: pytest.MonkeyPatch) -> asyncio.Event:
+    """Set when a request waits for the throttle, which other clients keep busy for ever."""
+    waits = asyncio.Event()
+
+    async def run(*_: object) -> None:
+        waits.set()
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(Throttle, "run", run)
+    return waits
+
+
+@asynccontextmanager
+async def sent(server: HttpServer, data: bytes) -> AsyncIterator[asyncio.StreamReader]:
+    reader, writer = await asyncio.open_connection(
+        "127.0.0.1", server.port, ssl=server.client_ssl()
+    )
+    writer.write(data)
+    try:
+        yield reader
+    finally:
+        writer.transport.abort()
+
+
+async def test_a_throttled_request_is_answered_when_the_server_stops(
+    server: HttpServer, throttled: asyncio.Event
+) -> None:
+    async with sent(server, request(QUOTAS + LONG_QUERY)) as reader:
+        await throttled.wait()
+
+        await server.listener.stop(60)
+
+        assert await reader.readline() == b"HTTP/1.1 200 OK\r\n"
+
+
+async def test_a_request_is_throttled_no_longer_than_a_head_may_take(
+    server: HttpServer, throttled: asyncio.Event, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with server.session.get(QUOTAS) as first:
+        await first.read()
+    monkeypatch.setattr(server_connection, "HEAD_SECONDS", 0.01)
+
+    async with server.session.get(QUOTAS + LONG_QUERY) as response:
+        assert response.status == 200
+    assert throttled.is_set()
+
+
+@pytest.mark.usefixtures("throttled")
+async def test_a_long_line_without_an_end_loses_its_connection(
+    server: HttpServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(server_connection, "HEAD_SECONDS", 0.2)
+
+    async with sent(server, f"GET /{LONG_QUERY}".encode()) as reader:
+        assert await reader.read() == b""
