@@ -15,20 +15,17 @@ Short names are compared more strictly, because many similar ones have a meaning
 
 import re
 from collections.abc import Callable, Mapping
-from functools import lru_cache
 from typing import Any, Final
 
 from apis.meta.encoding import codec
 from apis.meta.field_errors import MAX_ERRORS
 from apis.meta.schema.structural import ListOf, MapOf, SchemaNode, Struct
+from apis.meta.text_cache import text_cache
 from apis.meta.values import Object, valueclass
 
 LONG: Final = 5
 _LONGEST: Final = 64
 """Longer names are not compared, which limits the cost of absurd input."""
-
-_CACHE_SIZE: Final = 1024
-"""Cached unknown names per struct. Manifests have about a dozen."""
 
 Meant = Callable[[str], str | None]
 """(unknown name) -> the declared field that was probably meant, or None."""
@@ -64,7 +61,7 @@ def meaning(aliases: Mapping[str, tuple[str, ...]]) -> Meant:
         _letters(alias): name for name, others in aliases.items() for alias in others
     } | declared
 
-    @lru_cache(maxsize=_CACHE_SIZE)
+    @text_cache
     def meant(name: str) -> str | None:
         if len(name) > _LONGEST:
             return None

@@ -5,8 +5,9 @@ bytes, and only ASCII characters are valid.
 """
 
 import re
-from functools import lru_cache
 from typing import Final
+
+from apis.meta.text_cache import text_cache
 
 MAX_LABEL: Final = 63
 MAX_SUBDOMAIN: Final = 253
@@ -76,7 +77,7 @@ def dns1123_subdomain(value: str) -> list[str]:
     return messages
 
 
-@lru_cache(maxsize=2048)
+@text_cache
 def label_key(value: str) -> tuple[str, ...]:
     """For the key of a label, of an annotation (in lower case), and for a finalizer (IsQualifiedName)."""
     prefix, slash, name = value.rpartition("/")
