@@ -8,7 +8,7 @@ from apis.transactions.transaction import Committed, Conflict, Put, Transaction
 from storage.etcd.group_commit import LARGE_VALUE_BYTES
 from tests.contract.stacks import etcd_stack
 from tests.etcd_process import EtcdProcess
-from tests.integration.etcd.helpers import body, create, until, writes
+from tests.integration.etcd.helpers import body, create, writes
 from tests.tcp_proxy import tcp_proxy
 
 pytestmark = pytest.mark.integration
@@ -30,7 +30,7 @@ async def test_a_small_write_does_not_wait_for_a_large_one(
         start = await stack.store.current_revision()
         proxy.hold_request(TXN)
         large = asyncio.ensure_future(stack.commits.commit(create_large("large")))
-        await until(lambda: bool(proxy._held))
+        await proxy.holding.wait()
 
         small = await stack.commits.commit(create("small"))
 
