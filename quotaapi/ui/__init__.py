@@ -1,6 +1,6 @@
 """`quotaapi ui`: web pages that call the API as the person who looks at them.
 
-A request passes `gate`, which says who is asking. `application` hands it to one of the `views` as a `Visit`. The view
+A request passes `visitors`, which says who is asking. `application` hands it to one of the `views` as a `Visit`. The view
 reads and writes through the visit and names a template, which `rendering` fills in.
 
 An open page requests its own address again as server-sent events. `live` then runs the same view whenever something

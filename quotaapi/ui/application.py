@@ -7,11 +7,11 @@ from urllib.parse import parse_qsl
 
 from aiohttp import web
 
-from quotaapi.ui.gate import Gate
 from quotaapi.ui.live import EVENT_STREAM, StreamLimit, stream
 from quotaapi.ui.rendering import render
 from quotaapi.ui.views import binding_forms, fit, projects, quota_forms, quotas, requests
 from quotaapi.ui.visit import ViewFunction, Visit
+from quotaapi.ui.visitors import Login
 from quotaapi.ui.watched_reads import WatchedReads
 
 _NAMESPACE: Final = "{namespace:[a-z0-9-]+}"
@@ -46,11 +46,11 @@ _HEADERS: Final = {
 }
 
 
-def application(gate: Gate, reads: WatchedReads) -> web.Application:
+def application(login: Login, reads: WatchedReads) -> web.Application:
     streams = StreamLimit()
 
     async def handle(view: ViewFunction, request: web.Request, *, live: bool) -> web.StreamResponse:
-        visitor = gate.admit(request)
+        visitor = login.admit(request)
         if live and request.headers.get("Accept") == EVENT_STREAM:
             with streams.slot(visitor):
                 return await stream(view, Visit(request, visitor, reads=reads))

@@ -19,7 +19,7 @@ from quotaapi.kube.client_config import CONNECTIONS, default_kubeconfig, namespa
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.options.parser import CommandParser, unreadable_files
 from quotaapi.ui.application import application
-from quotaapi.ui.gate import Gate, LocalGate, ProxyGate
+from quotaapi.ui.visitors import LocalLogin, Login, ProxyLogin
 from quotaapi.ui.watched_reads import MAX_READS, WatchedReads
 
 
@@ -39,32 +39,35 @@ async def _serve(options: argparse.Namespace, listener: socket.socket) -> None:
     stop = asyncio.Event()
     for signum in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(signum, stop.set)
-    gate = await _gate(options, *listener.getsockname()[:2])
+    login = await _login(options, *listener.getsockname()[:2])
     # Each watch occupies a connection, and a kubeconfig's client has only so many.
     capacity = MAX_READS if options.trusted_proxy else CONNECTIONS * 4 // 5
     async with AsyncExitStack() as stack:
-        stack.push_async_callback(gate.client.close)
+        stack.push_async_callback(login.client.close)
         reads = WatchedReads(await stack.enter_async_context(asyncio.TaskGroup()), capacity)
         stack.callback(reads.close)
         # No access log: it would contain the token.
         runner = web.AppRunner(
-            application(gate, reads), handler_cancellation=True, access_log=None, shutdown_timeout=1
+            application(login, reads),
+            handler_cancellation=True,
+            access_log=None,
+            shutdown_timeout=1,
         )
         await runner.setup()
         stack.push_async_callback(runner.cleanup)
         await web.SockSite(runner, listener).start()
-        print(f"quotaapi ui shows {gate.client.server}. Open\n  {gate.address}", flush=True)
+        print(f"quotaapi ui shows {login.client.server}. Open\n  {login.address}", flush=True)
         await stop.wait()
 
 
-async def _gate(options: argparse.Namespace, host: str, port: int) -> Gate:
+async def _login(options: argparse.Namespace, host: str, port: int) -> Login:
     if options.trusted_proxy:
         client = KubeClient.anonymous(options.server, options.certificate_authority, time.monotonic)
-        return ProxyGate(client, options.origin, options.trusted_proxy)
+        return ProxyLogin(client, options.origin, options.trusted_proxy)
     kubeconfig = options.kubeconfig or default_kubeconfig()
     client = await KubeClient.connect(kubeconfig, time.monotonic, context=options.context)
     origin = f"http://{f'[{host}]' if ':' in host else host}:{port}"
-    return LocalGate(client, origin, namespace_of_context(kubeconfig, options.context))
+    return LocalLogin(client, origin, namespace_of_context(kubeconfig, options.context))
 
 
 def _parse(arguments: Sequence[str]) -> argparse.Namespace:

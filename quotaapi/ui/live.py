@@ -17,9 +17,9 @@ from aiohttp import web
 
 from apis.meta.encoding import codec
 from quotaapi.client.calls import GROUP_PATH, RequestFailed
-from quotaapi.ui.gate import Visitor
 from quotaapi.ui.rendering import render
 from quotaapi.ui.visit import ViewFunction, Visit
+from quotaapi.ui.visitors import Visitor
 
 EVENT_STREAM: Final = "text/event-stream"
 HEARTBEAT_SECONDS: Final = 2.0

@@ -17,7 +17,7 @@ from apis.meta.encoding import codec
 from apis.meta.values import Object
 from quotaapi.client.calls import RequestFailed, call
 from quotaapi.kube.kube_api import KubeResponse
-from quotaapi.ui.gate import Visitor
+from quotaapi.ui.visitors import Visitor
 from quotaapi.ui.watched_reads import KEEP_SECONDS, ListRead, WatchedReads
 
 T = TypeVar("T")

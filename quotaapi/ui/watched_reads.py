@@ -17,7 +17,7 @@ from apis.meta.values import Object
 from quotaapi.client.calls import TABLE, call, path_of
 from quotaapi.kube.api_client import KubeUnavailable
 from quotaapi.kube.kube_api import METADATA_ONLY
-from quotaapi.ui.gate import Visitor
+from quotaapi.ui.visitors import Visitor
 
 MAX_READS: Final = 500
 KEEP_SECONDS: Final = 60

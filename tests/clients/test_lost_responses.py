@@ -11,9 +11,9 @@ from apis.meta.encoding import codec
 from quotaapi.client.calls import RequestFailed, call, path_of
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kubectl_quota.command import main
-from quotaapi.ui.gate import Visitor
 from quotaapi.ui.rendering import render
 from quotaapi.ui.visit import Screen, Visit
+from quotaapi.ui.visitors import Visitor
 
 PATH = path_of("quotarequests", "dev", "more")
 STORED = "may have been stored"

@@ -8,7 +8,7 @@ from typing import cast
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient, KubeUnavailable
 from quotaapi.kube.kube_api import KubeResponse
-from quotaapi.ui.gate import Visitor
+from quotaapi.ui.visitors import Visitor
 from quotaapi.ui.watched_reads import ListRead, WatchedReads
 
 

@@ -25,7 +25,7 @@ class Visitor:
     namespace: str = ""
 
 
-class Gate(ABC):
+class Login(ABC):
     """`address`: what to open in a browser."""
 
     def __init__(self, client: KubeClient, origin: str) -> None:
@@ -44,7 +44,7 @@ class Gate(ABC):
     def _identify(self, request: web.Request) -> Visitor: ...
 
 
-class LocalGate(Gate):
+class LocalLogin(Login):
     """Whoever has the printed token acts with the kubeconfig's identity."""
 
     def __init__(self, client: KubeClient, origin: str, namespace: str) -> None:
@@ -66,7 +66,7 @@ class LocalGate(Gate):
         return self._owner
 
 
-class ProxyGate(Gate):
+class ProxyLogin(Login):
     """The proxy sends each person's bearer token, and the API server checks it."""
 
     def __init__(
