@@ -50,6 +50,25 @@ def test_every_declared_metric_is_reported(server: ServerProcess) -> None:
     assert found == {name for name in METRICS if not name.startswith(WITH_OPTIONS)}
 
 
+def test_replicas_report_the_same_usage_and_their_requests_add_up(tmp_path, own_etcd_url) -> None:
+    arguments = ["--etcd-servers", own_etcd_url]
+    with (
+        ServerProcess(tmp_path / "a", arguments=arguments) as a,
+        ServerProcess(tmp_path / "b", arguments=arguments) as b,
+    ):
+        create(a, a_profile(), a_quota(metrics={"shoots": "5"}), a_binding(quotas=["quota"]))
+        create(a, a_shoot(name="one"), a_shoot(name="two"))
+        create(b, a_shoot(name="three"))
+
+        while [total(numbers(each), "quotaapi_quota_used") for each in (a, b)] != [3, 3]:
+            pass  # until both watch caches have the last write
+
+        created = [
+            total(numbers(each), "apiserver_request_total", SHOOTS, 'code="201"') for each in (a, b)
+        ]
+    assert created == [2, 1]
+
+
 def test_requests_are_counted_where_they_cause_work(server: ServerProcess) -> None:
     quota = a_quota(metrics={"shoots": "2"})
     create(server, a_profile(), quota, a_binding(quotas=["quota"]))

@@ -1,6 +1,8 @@
 """A field that is added to a kind, and a new kind, are served. Both are added to a copy of the code."""
 
 import shutil
+import subprocess
+import sys
 from collections.abc import Iterator
 
 import pytest
@@ -122,6 +124,14 @@ def test_a_new_kind_is_discovered_and_explained(changed: ServerProcess) -> None:
     (found,) = [each for each in listed if each["name"] == "seedquotas"]
     assert (found["kind"], found["namespaced"]) == ("SeedQuota", True)
     assert schemas["io.sapcloud.garden.v1beta1.SeedQuota"]["description"] == "A limit for a seed."
+
+
+def test_a_new_kind_is_in_the_roles(changed: ServerProcess) -> None:
+    command = [sys.executable, "-m", "quotaapi", "register", "--dry-run"]
+
+    printed = subprocess.check_output(command, cwd=changed.data_dir.parent / "code", timeout=60)
+
+    assert b"seedquotas" in printed
 
 
 def test_a_new_kind_is_stored_validated_and_shown_as_a_table(changed: ServerProcess) -> None:
