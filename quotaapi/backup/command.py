@@ -56,4 +56,4 @@ async def _backup(options: argparse.Namespace) -> None:
             size = await snapshot.save(client, options.file)
         finally:
             await client.close()
-    print(f"saved {options.data_dir} to {options.file} ({size / 2**20:.1f} MiB)")
+    print(f"saved {options.data_dir} to {options.file} ({size:,} bytes)")
