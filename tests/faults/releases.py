@@ -55,10 +55,10 @@ def _made(directory: Path, name: str, *, written: int) -> Release:
         (f"\nWRITTEN = {WRITTEN}\n", f"\nWRITTEN = {written}\n"),
         ('frozenset({"v", "p", "t", "charge",', 'frozenset({"v", "p", "t", "sum", "charge",'),
         (
-            'Header(*(fields.get(name) for name in ("charge", ',
-            'Header(fields.get("sum", fields.get("charge")), *(fields.get(name) for name in (',
+            'Header(*map(fields.get, ("charge", ',
+            'Header(fields.get("sum", fields.get("charge")), *map(fields.get, (',
         ),
-        *((('("charge", None', '("sum", None'),) if written == NEXT_FORMAT else ()),
+        *((('fields["charge"]', 'fields["sum"]'),) if written == NEXT_FORMAT else ()),
     ):
         assert text.count(old) == 1, f"{records} has changed: {old}"
         text = text.replace(old, new)

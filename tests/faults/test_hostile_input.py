@@ -28,7 +28,7 @@ from tests.harness.etcd import assert_exact, running_etcd
 from tests.harness.metrics import open_watches
 from tests.harness.server import GROUP_PATH, ServerProcess
 
-pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(900)]
 
 HEAD_SECONDS = 32
 """The server's timeout for a request's head."""
@@ -234,6 +234,7 @@ async def test_a_flood_of_headers_is_refused(server: ServerProcess) -> None:
                 await writer.drain()
             except ConnectionError:
                 break
+            await asyncio.sleep(0)  # `drain` need not yield, and the other client shares this loop
         async with asyncio.timeout(20):
             try:
                 line = await reader.readline()

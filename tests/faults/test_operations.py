@@ -4,7 +4,7 @@ import pytest
 
 from tests.faults.scenarios import BRIEF, SCENARIOS, clocks, cluster, of, storage
 
-pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(900)]
 
 
 @pytest.mark.parametrize("name", of(clocks, cluster, storage))

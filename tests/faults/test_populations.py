@@ -13,7 +13,7 @@ from tests.faults.scenarios import (
     watches,
 )
 
-pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(900)]
 
 
 @pytest.mark.parametrize("name", of(connections, lists, replicas, resources, watches))

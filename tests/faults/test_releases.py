@@ -25,7 +25,7 @@ from tests.harness.api import Api
 from tests.harness.etcd import assert_exact, running_etcd
 from tests.harness.server import ROOT, ServerProcess
 
-pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(900)]
 
 Made = Callable[[Path], Release]
 

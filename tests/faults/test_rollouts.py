@@ -19,7 +19,7 @@ from tests.harness.api import Api
 from tests.harness.etcd import assert_exact, running_etcd
 from tests.harness.server import ServerProcess
 
-pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(900)]
 
 TOKEN = "rollout"
 

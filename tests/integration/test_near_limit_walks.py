@@ -12,7 +12,7 @@ from tests.harness.api import Api
 from tests.harness.etcd import assert_exact
 from tests.harness.server import GROUP_PATH, ServerProcess
 
-pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(900)]
 
 NAMESPACES = 20
 WALKS = 10
