@@ -43,7 +43,7 @@ overtake one of 3 MiB."""
 MAX_WAITING_BYTES: Final = 48 * 1024 * 1024
 """Half a minute's work."""
 
-_SWITCH_SECONDS: Final = 0.0002
+_SWITCH_SECONDS: Final = 0.001
 
 
 class ThreadOffload:

@@ -13,7 +13,7 @@ from apis.meta.encoding.codec import decode_json
 from tests.etcd_process import EtcdProcess
 from tests.harness.server import ROOT
 
-AUDIT_SECONDS = 120
+AUDIT_SECONDS = 400
 
 
 @contextmanager
