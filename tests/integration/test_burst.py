@@ -4,10 +4,11 @@ from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api
 from tests.harness.burst import CLIENTS, CREATES, ROOM, burst, split
 from tests.harness.etcd import assert_exact, counters
+from tests.harness.server import ServerProcess
 
 
 async def test_a_burst_is_admitted_exactly_in_few_transactions_and_no_compare_fails(
-    api: Api, etcd_url: str
+    api: Api, etcd_url: str, server: ServerProcess
 ) -> None:
     await api.have(
         a_profile(),
@@ -27,5 +28,4 @@ async def test_a_burst_is_admitted_exactly_in_few_transactions_and_no_compare_fa
     assert await api.used("garden-trial", "burst") == {"shoots": "700", "cpu": "1400"}
     assert assert_exact(etcd_url)["shoots"] == ROOM
     assert cost.proposals < 60
-    # A transaction whose compare fails goes through raft and makes no revision.
-    assert cost.proposals == cost.revision
+    assert "\nquotaapi_etcd_failed_compares_total 0\n" in server.request("GET", "/metrics").text
