@@ -9,6 +9,7 @@ from importlib import import_module
 
 from quotaapi import __version__
 from quotaapi.options.parser import CommandParser
+from quotaapi.process.aiohttp_import import import_aiohttp
 
 _COMMANDS = {
     "serve": "run the API server",
@@ -65,6 +66,7 @@ def _serve(arguments: Sequence[str]) -> int:
     """Run the supervisor of several workers, or one server: alone, or as a worker of a supervisor."""
     # Imported here, like the other commands: imports are most of the start-up time, and a supervisor
     # would keep the memory of a server's modules, which it does not use.
+    import_aiohttp()
     from quotaapi.options.config import ConfigError
     from quotaapi.options.serve_flags import parse
     from quotaapi.workers import settings

@@ -87,6 +87,9 @@ class Client:
         self._failures = 0
         self._socket = socket_of(endpoints)
         path = self._socket.path if self._socket is not None else ""
+        has_tls = tls is not None
+        if not has_tls and any(url.lower().startswith("https:") for url in endpoints):
+            tls = tls_context()  # in a server, aiohttp's default context has no CAs
         self._connections = HttpConnections(
             tls=tls, connect_seconds=connect_seconds, clock=clock, socket_path=path
         )
@@ -95,7 +98,7 @@ class Client:
             cookie_jar=aiohttp.DummyCookieJar(),
             auto_decompress=False,
         )
-        self._endpoints = [self._endpoint(url, tls is not None) for url in endpoints]
+        self._endpoints = [self._endpoint(url, has_tls) for url in endpoints]
 
     def _endpoint(self, url: str, has_tls: bool) -> _Endpoint:
         address = _normal_url(url, has_tls)

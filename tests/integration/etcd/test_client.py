@@ -12,9 +12,11 @@ from storage.etcd import wire
 from storage.etcd.client import Client, tls_context
 from storage.etcd.etcd_errors import Unanswered
 from storage.interface import Expired
+from tests.builders import a_profile
 from tests.contract.stacks import etcd_stack
 from tests.etcd_process import BINARIES, EtcdProcess
 from tests.harness.ports import free_port
+from tests.harness.server import ServerProcess
 from tests.integration.etcd.certificates import make_certificates
 from tests.integration.etcd.helpers import create
 from tests.tcp_proxy import tcp_proxy
@@ -188,6 +190,21 @@ async def test_tls_by_ca_alone_and_with_a_client_certificate(
     finally:
         await client.close()
         await without_ca.close()
+        etcd.stop()
+
+
+def test_a_server_verifies_etcd_by_the_systems_cas(tmp_path: Path) -> None:
+    certificates = tmp_path / "certificates"
+    make_certificates(certificates)
+    etcd = TlsEtcd(tmp_path / "etcd", certificates, ask_clients=False)
+    system = {"SSL_CERT_FILE": str(certificates / "ca.crt")}
+    try:
+        etcd.launch()
+        with ServerProcess(tmp_path / "data", etcd_servers=etcd.url, environment=system) as server:
+            assert server.request("POST", "cloudprofiles", a_profile()).status_code == 201
+            # The list waits for the watch of etcd, which has its own connection.
+            assert len(server.request("GET", "cloudprofiles").json()["items"]) == 1
+    finally:
         etcd.stop()
 
 
