@@ -58,7 +58,7 @@ class ThreadOffload:
         self.next_iteration: Final = IterationQueue().wait
         """Call it before working for some milliseconds on the event loop."""
         self.decoding: Final = Throttle(share=0.25)
-        """For decoding large records, and many small ones."""
+        """For decoding large records, many small ones, and selectors."""
         self.waiting_bytes = 0
         self.arriving_bytes = 0
 

@@ -19,6 +19,9 @@ from quotaapi.filters.access_metrics import ERROR, Outcomes
 
 _COLLECTION_VERBS: Final = frozenset({"list", "watch", "deletecollection"})
 
+_LONGEST_NARROWING: Final = 1024
+"""A longer field selector needs the right to the whole collection. Parsing it would let anybody block the event loop."""
+
 _IMPERSONATION: Final = "\nimpersonate-"
 """How the names of all such headers begin, on a line of their own: -User, -Group, -Uid, -Extra-…"""
 
@@ -75,8 +78,10 @@ def _narrowed(info: RequestInfo) -> RequestInfo:
     if info.verb not in _COLLECTION_VERBS or info.name or "fieldSelector" not in info.query:
         return info
     text = query.first(query.parse(info.query), "fieldSelector")
+    if len(text) > _LONGEST_NARROWING:
+        return info
     try:
-        name = FieldSelector.parse(text or "", _ANY_FIELD).exact("metadata.name")
+        name = FieldSelector.parse(text, _ANY_FIELD).exact("metadata.name")
     except ValueError:
         return info  # the endpoint reports the error
     return replace(info, name=name) if name and not dns1123_subdomain(name) else info

@@ -160,3 +160,15 @@ async def test_a_collection_of_one_by_its_name_is_asked_for_by_that_name(
     asked = cluster.reviewed[-1]["resourceAttributes"]
     assert (status, asked["verb"], asked["name"]) == (403, verb, "mine")
     assert body["details"]["name"] == "mine"
+
+
+async def test_a_long_field_selector_needs_the_right_to_the_collection(
+    server, cluster, user, quotas
+) -> None:
+    cluster.may = lambda spec: spec["resourceAttributes"].get("name") == "mine"
+    by_name = f"{quotas}?fieldSelector=metadata.name%3Dmine"
+
+    long_labels, _ = await server.ask(f"{by_name}&labelSelector={'a,' * 1000}a", pair=user)
+    long_fields, _ = await server.ask(by_name + ",metadata.name!%3Dother" * 100, pair=user)
+
+    assert (long_labels, long_fields) == (200, 403)

@@ -63,6 +63,8 @@ _FIELDS: Final[LongSelectors[FieldSelector]] = LongSelectors()
 
 _EVERYTHING: Final = LabelSelector.parse("")
 _NO_FIELDS: Final = FieldSelector.parse("", ())
+THROTTLED_BYTES: Final = 512
+"""Longer queries are parsed one by one, since hundreds can arrive in one iteration of the event loop."""
 LONG_BYTES: Final = 4 * 1024
 """Longer queries are parsed in a thread: a selector of this length takes five milliseconds."""
 
@@ -84,8 +86,10 @@ async def read_query(
 ) -> Parsed:
     """`parse` (`list_query` or `watch_query`) applied to the request's parameters, in a thread if they are long."""
     text = exchange.info.query
-    if len(text) < LONG_BYTES:
+    if len(text) < THROTTLED_BYTES:
         return parse(resource, text)
+    if len(text) < LONG_BYTES:
+        return await exchange.offload.decoding.run(parse, resource, text)
     return await exchange.offload.run(len(text), parse, resource, text)
 
 

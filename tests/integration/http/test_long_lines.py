@@ -97,3 +97,10 @@ async def test_a_long_line_without_an_end_loses_its_connection(
 
     async with sent(server, f"GET /{LONG_QUERY}".encode()) as reader:
         assert await reader.read() == b""
+
+
+async def test_a_selector_that_is_too_short_for_a_thread_is_throttled(
+    server: HttpServer, throttled: asyncio.Event
+) -> None:
+    async with sent(server, request(f"{QUOTAS}?labelSelector={'a,' * 1000}a")), asyncio.timeout(30):
+        await throttled.wait()
