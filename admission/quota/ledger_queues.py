@@ -1,6 +1,6 @@
 """The queues of waiters, one per set of ledgers: which waiters share a batch, and in which order.
 
-No I/O. `evaluator.py` explains the rules.
+No I/O. `scheduler.py` explains the rules.
 """
 
 import asyncio

@@ -4,7 +4,7 @@
  * describes the abstractions.
  *
  *   Waiter    one request: quotaapi/registry/create.py, deletion.py; admission/quota/evaluator.py
- *   Batch     one worker: admission/quota/evaluator.py, batch.py, balances.py
+ *   Batch     one worker: admission/quota/scheduler.py, batch.py, balances.py
  *   claims    storage/claims.py: `holder` (claim_object) and `claimed` (try_claim of the ledger)
  *   cached    storage/cache/: the revision of a replica's watch cache, which advances one by one
  *   uncached  storage/uncached_writes.py and cached_transactor.py: later values that the replica knows

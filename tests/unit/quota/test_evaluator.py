@@ -187,7 +187,7 @@ async def test_a_shoot_is_admitted_while_its_quota_is_edited_without_pause(one: 
 async def test_who_queues_for_an_object_does_not_hold_up_the_end(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("admission.quota.evaluator.STARVING_SECONDS", -1.0)
+    monkeypatch.setattr("admission.quota.scheduler.STARVING_SECONDS", -1.0)
     async with replica(MemoryBackend()) as one:
         await prepare(one)
         async with one.stack.transactor.claim_object(QUOTA):

@@ -1,0 +1,263 @@
+"""Decides which waiters share a batch, and when it runs.
+
+**Queues.** Metered writes of shoots wait in *queues*, one per set of ledgers. The
+scheduler takes the queue of the oldest waiter and all queues that share a ledger with it, directly or
+through others. It fills a batch in order of arrival, up to the size of one transaction, and tries to
+claim all keys of the batch. It never waits for a claim: if a key is taken, the waiters stay queued
+until keys are released. So nothing waits while it holds the claims of a batch, writers without a common
+ledger never wait for each other, and a burst takes as few batches as there are commits.
+
+Changes of bindings and quotas go alone, since their callers hold claims that shoots need.
+
+**Starvation.** After `STARVING_SECONDS`, a waiter holds back younger shoots that need the same keys.
+Callers of shoots hold nothing that others wait for, so this cannot deadlock. The waiter also queues
+for the objects that it needs (`anti_starvation.py`), because their writers would otherwise keep
+passing them to each other.
+
+**Bounds.** `workers` batches run at a time. After `timeout_seconds` a waiter that is in no batch is
+withdrawn with a 504. One that is in a batch waits for the outcome of the transaction, which has a
+deadline of its own, so nothing is charged after the client was told otherwise. The server's limit of
+mutating requests in flight bounds the number of waiters.
+"""
+
+import asyncio
+import logging
+import math
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+
+from admission.quota.anti_starvation import claimable_objects, holding
+from admission.quota.batch import AdmissionStatistics, Batch, BatchProcessor
+from admission.quota.dependencies import RequiredKeys
+from admission.quota.ledger_queues import LedgerQueues, Waiter
+from apis.meta import errors
+from apis.meta.histogram import QUEUE_SECONDS, Histogram
+from apis.transactions.transaction import Committed, OutcomeUnknown, TooLarge, Unavailable
+from apis.transactions.transactor import Transactor
+
+log = logging.getLogger(__name__)
+
+STARVING_SECONDS = 0.25
+"""Many times the duration of a batch, and a fraction of the timeout."""
+
+
+class BatchScheduler:
+    """`plan` finds the keys that a waiter needs. It is called for waiters that a batch hands back."""
+
+    def __init__(
+        self,
+        transactor: Transactor,
+        processor: BatchProcessor,
+        plan: Callable[[Waiter], Awaitable[RequiredKeys]],
+        *,
+        workers: int,
+        timeout_seconds: float,
+    ) -> None:
+        self._transactor = transactor
+        self._processor = processor
+        self._plan = plan
+        self._workers = workers
+        self._timeout = timeout_seconds
+        self._queues = LedgerQueues(transactor.max_operations)
+        self._tasks: asyncio.TaskGroup | None = None
+        self._stopped = asyncio.Event()
+        self._running = 0
+        self._is_scheduled = False
+        self._freed = asyncio.Event()
+        self._starving: dict[int, asyncio.Task[None] | None] = {}
+        self._expired = 0
+        self._expiry: asyncio.TimerHandle | None = None
+        self._expiry_time = math.inf
+        self.queue_seconds = Histogram(QUEUE_SECONDS)
+        """How long the waiters of all batches had waited."""
+        transactor.on_release(self._wake)
+
+    async def run(self) -> None:
+        """Owns the batches. See `QuotaEvaluator.run`."""
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                self._tasks = tasks
+                self._wake()
+                await self._stopped.wait()
+                self._tasks = None
+                for task in self._starving.values():
+                    if task is not None:
+                        task.cancel()
+        finally:
+            self._tasks = None
+            if self._expiry is not None:
+                self._expiry.cancel()
+            for waiter in self._queues.all_waiters():
+                self._queues.leave(waiter)
+                waiter.fail(Unavailable("the server is shutting down"))
+
+    def close(self) -> None:
+        self._stopped.set()
+
+    def statistics(self) -> AdmissionStatistics:
+        return replace(
+            self._processor.statistics(), expired=self._expired, waiting=len(self._queues)
+        )
+
+    async def submit(self, waiter: Waiter) -> Committed | None:
+        """Queue a planned waiter and wait for its outcome. Raises like `QuotaAdmission.admit`."""
+        if self._stopped.is_set():
+            raise Unavailable("the server is shutting down")
+        self._enqueue(waiter)
+        try:
+            return await waiter.outcome
+        finally:
+            if self._queues.leave(waiter):
+                self._wake()
+
+    # -- waiting ---------------------------------------------------------------------------
+
+    def _enqueue(self, waiter: Waiter) -> None:
+        self._queues.enter(waiter)
+        self._expire_at(waiter.since + self._timeout)
+        self._wake()
+
+    async def _queue_again(self, waiter: Waiter) -> None:
+        try:
+            waiter.required_keys = await self._plan(waiter)
+        except Exception as error:  # noqa: BLE001 - it ends its own request, not the server
+            waiter.fail(error)
+        else:
+            self._enqueue(waiter)
+            # The timeout has no effect while a waiter is in a batch, so it may have passed.
+            if asyncio.get_running_loop().time() - waiter.since > self._timeout:
+                self._expire(waiter)
+
+    def _expire_at(self, deadline: float) -> None:
+        """All queued waiters share one timer, which is set for the earliest deadline."""
+        if deadline < self._expiry_time:
+            if self._expiry is not None:
+                self._expiry.cancel()
+            self._expiry_time = deadline
+            self._expiry = asyncio.get_running_loop().call_at(deadline, self._expire_overdue)
+
+    def _expire_overdue(self) -> None:
+        # A timer can fire a little early.
+        now = max(self._expiry_time, asyncio.get_running_loop().time())
+        self._expiry, self._expiry_time = None, math.inf
+        for waiter in self._queues.all_waiters():
+            if waiter.since + self._timeout <= now:
+                self._expire(waiter)
+            else:
+                self._expire_at(waiter.since + self._timeout)
+
+    def _expire(self, waiter: Waiter) -> None:
+        if self._queues.leave(waiter):
+            self._wake()
+            self._expired += 1
+            waiter.fail(
+                errors.timeout(
+                    f"no admission decision within {self._timeout:g} seconds; nothing was stored", 1
+                )
+            )
+
+    def _wake(self) -> None:
+        self._freed.set()
+        if not self._is_scheduled and self._tasks is not None and self._queues:
+            self._is_scheduled = True
+            asyncio.get_running_loop().call_soon(self._schedule)
+
+    # -- scheduling ------------------------------------------------------------------------
+
+    def _schedule(self) -> None:
+        self._is_scheduled = False
+        now = asyncio.get_running_loop().time()
+        reserved: set[str] = set()
+        for head in self._queues.heads():
+            if self._running >= self._workers or self._tasks is None:
+                return
+            if not self._queues.is_head(head):
+                continue
+            if (
+                not head.change.goes_alone
+                and reserved
+                and not reserved.isdisjoint(head.required_keys.keys)
+            ):
+                continue
+            batch = self._claim_batch(head)
+            if batch is not None:
+                self._running += 1
+                self._tasks.create_task(self._run_batch(batch))
+            elif now - head.since > STARVING_SECONDS:
+                reserved |= head.required_keys.keys
+                if head.sequence not in self._starving and claimable_objects(
+                    head.required_keys.keys
+                ):
+                    holding_objects = self._tasks.create_task(self._prevent_starvation(head))
+                    self._starving[head.sequence] = holding_objects
+
+    def _claim_batch(self, head: Waiter, held: frozenset[str] = frozenset()) -> Batch | None:
+        if head.change.goes_alone:
+            return self._try([head], held)
+        connected = self._queues.connected(head)
+        batch = self._try(self._queues.oldest(connected), held)
+        if batch is None and len(connected) > 1:
+            batch = self._try(self._queues.oldest(connected[:1]), held)
+        return batch
+
+    async def _prevent_starvation(self, head: Waiter) -> None:
+        """Claim the objects that the head needs, one by one, then run its batch while holding them."""
+        try:
+            required_keys = head.required_keys
+            async with holding(self._transactor, required_keys.keys) as held:
+                batch = await self._claim_rest(head, required_keys, held)
+                self._starving[head.sequence] = None  # no longer to be cancelled
+                if batch is not None:
+                    await self._run_batch(batch)
+        finally:
+            del self._starving[head.sequence]
+
+    async def _claim_rest(
+        self, head: Waiter, required_keys: RequiredKeys, held: frozenset[str]
+    ) -> Batch | None:
+        """None if the head no longer waits, or needs other keys by now."""
+        while head.is_queued and head.required_keys is required_keys:
+            if self._running < self._workers:
+                batch = self._claim_batch(head, held) or self._try([head], held)
+                if batch is not None:
+                    self._running += 1
+                    return batch
+            self._freed.clear()
+            await self._freed.wait()
+        return None
+
+    def _try(self, waiters: list[Waiter], held: frozenset[str] = frozenset()) -> Batch | None:
+        """Claim and dequeue. `held`: keys that the caller has claimed for the duration of the batch."""
+        exclusive: frozenset[str] = frozenset().union(*(w.required_keys.exclusive for w in waiters))
+        shared = frozenset().union(*(w.required_keys.shared for w in waiters)) - exclusive
+        claim = self._transactor.try_claim(exclusive - held, shared - held)
+        if claim is None:
+            return None
+        now = asyncio.get_running_loop().time()
+        for waiter in waiters:
+            self._queues.leave(waiter)
+            self.queue_seconds.observe(now - waiter.since)
+        return Batch(waiters, claim, exclusive | shared, exclusive)
+
+    # -- a batch ---------------------------------------------------------------------------
+
+    async def _run_batch(self, batch: Batch) -> None:
+        try:
+            await self._processor.decide(batch)
+        except (Unavailable, OutcomeUnknown, TooLarge, errors.StatusError) as error:
+            self._fail(batch, error)
+        except Exception as error:  # a fault of one batch ends its requests, not the server
+            log.exception("a batch of %d admissions failed", len(batch.waiters))
+            self._fail(batch, error)
+        finally:
+            self._fail(batch, OutcomeUnknown("the server stopped while the write was under way"))
+            batch.claim.release()
+            self._running -= 1
+            for waiter in batch.again:
+                await self._queue_again(waiter)
+            self._wake()
+
+    @staticmethod
+    def _fail(batch: Batch, error: BaseException) -> None:
+        for waiter in batch.waiters:
+            waiter.fail(error)
