@@ -25,18 +25,30 @@ from pathlib import Path
 from statistics import fmean, median, stdev
 from typing import Final
 
+from apis.meta.encoding.codec import encode
 from hack.bench import fixtures
 from hack.bench.http_client import Address, Connection, head
 from hack.bench.installation import Installation, installation
 from hack.bench.plots import number
 from hack.bench.processes import resident_mb
 from hack.bench.report import table
+from tests.builders import a_profile
 from tests.faults.releases import START
 from tests.harness.server import ROOT
 
 _SHOOTS: Final = f"namespaces/{fixtures.NAMESPACE}/shoots"
-_LOADS: Final = {"create:1": 30, "create:20": 120, "create:100": 300, "get:20": 300}
-"""Requests in a round, by verb and number of connections."""
+_LOADS: Final = {
+    "create:1": 30,
+    "create:20": 120,
+    "create:100": 300,
+    "get:20": 300,
+    "list:1": 3,
+    "watch:100": 20,
+}
+"""Requests in a round, by verb and number of connections. For `watch`, one connection patches while 100 watch.
+`list` returns all shoots that were created so far."""
+_WATCHED: Final = "cloudprofiles"
+_PROFILE: Final = "watched"
 _CONNECTIONS: Final = 100
 _CPU: Final = "µs of CPU"
 
@@ -47,24 +59,27 @@ Samples = defaultdict[str, defaultdict[int, list[float]]]
 class Variant:
     """A running server. Its connections stay open, unlike wrk's, so that short rounds do not measure TLS handshakes."""
 
-    def __init__(self, made: Installation, connections: Sequence[Connection]) -> None:
+    def __init__(
+        self,
+        made: Installation,
+        connections: Sequence[Connection],
+        watchers: Sequence[Connection] = (),
+    ) -> None:
         self.made = made
         self._connections = connections
-        self._names = (f"shoot-{serial}" for serial in itertools.count())
+        self._watchers = watchers
+        self._serial = 0
 
     def round(self, load: str) -> Mapping[str, float]:
-        """A closed loop: each connection sends the next request when it has a response."""
         verb, width = load.split(":")
-        connections, count = self._connections[: int(width)], _LOADS[load]
+        count = _LOADS[load]
         requests = [self._request(verb) for _ in range(count)]
         cpu, started = self.made.server_cpu(), time.perf_counter()
-        for connection in connections:
-            connection.send(requests.pop())
-        for connection in itertools.islice(itertools.cycle(connections), count):
-            if (status := connection.answer().status) not in (200, 201):
-                raise RuntimeError(f"unexpected status {status}")
-            if requests:
-                connection.send(requests.pop())
+        if verb == "watch":
+            _closed_loop(self._connections[:1], requests)
+            self._receive_events()
+        else:
+            _closed_loop(self._connections[: int(width)], requests)
         return {
             "per second": count / (time.perf_counter() - started),
             _CPU: (self.made.server_cpu() - cpu) / count * 1e6,
@@ -72,10 +87,38 @@ class Variant:
 
     def _request(self, verb: str) -> bytes:
         if verb == "get":
-            return head("GET", f"{_SHOOTS}/shoot-0")
-        body = fixtures.template().replace("NAME", next(self._names)).encode()
-        kind = "Content-Type: application/json\r\n"
-        return head("POST", _SHOOTS, headers=kind, length=len(body)) + body
+            return head("GET", f"{_SHOOTS}/shoot-1")
+        self._serial += 1
+        if verb == "list":
+            # Lists with equal selectors would share their work.
+            return head("GET", f"{_SHOOTS}?labelSelector=team!={self._serial}")
+        if verb == "watch":
+            body = b'{"metadata":{"labels":{"serial":"%d"}}}' % self._serial
+            method, path, kind = "PATCH", f"{_WATCHED}/{_PROFILE}", "merge-patch+json"
+        else:
+            body = fixtures.template().replace("NAME", f"shoot-{self._serial}").encode()
+            method, path, kind = "POST", _SHOOTS, "json"
+        headers = f"Content-Type: application/{kind}\r\n"
+        return head(method, path, headers=headers, length=len(body)) + body
+
+    def _receive_events(self) -> None:
+        last = b'"serial":"%d"' % self._serial
+        for watcher in self._watchers:
+            received = b""
+            while last not in received:
+                received = received[-len(last) :] + watcher.receive()
+
+
+def _closed_loop(connections: Sequence[Connection], requests: Sequence[bytes]) -> None:
+    """Each connection sends the next request when it has a response."""
+    unsent = iter(requests)
+    for connection in connections:
+        connection.send(next(unsent))
+    for connection in itertools.islice(itertools.cycle(connections), len(requests)):
+        if (status := connection.answer().status) not in (200, 201):
+            raise RuntimeError(f"unexpected status {status}")
+        if request := next(unsent, None):
+            connection.send(request)
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
@@ -128,7 +171,13 @@ def _served(description: str) -> Iterator[Variant]:
         made.prepare()
         address = Address.of(made.server)
         connections = [stack.enter_context(Connection(address)) for _ in range(_CONNECTIONS)]
-        variant = Variant(made, connections)
+        watchers = [stack.enter_context(Connection(address)) for _ in range(_CONNECTIONS)]
+        connections[0].post(_WATCHED, encode(a_profile(name=_PROFILE))).expect(201)
+        for watcher in watchers:
+            watcher.send(head("GET", f"{_WATCHED}?watch=1&timeoutSeconds=86400"))
+            if not watcher.receive().startswith(b"HTTP/1.1 200"):
+                raise RuntimeError("a watch was refused")
+        variant = Variant(made, connections, watchers)
         variant.round("create:100")  # warms up
         yield variant
 
