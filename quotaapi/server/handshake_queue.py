@@ -12,11 +12,15 @@ from typing import Final
 BURST: Final = 4
 """Handshakes wait for writes only if more clients than this are connecting."""
 
-WRITE_SECONDS: Final = 0.05
+PAUSE_SECONDS: Final = 0.001
+"""A handshake and a write each take a few iterations to start. Without a pause, four handshakes would start ahead of a
+write that has already arrived."""
+
+WRITE_SECONDS: Final = 0.15
 BUSY_SECONDS: Final = 1.0
 """If writes do not end within WRITE_SECONDS, the server is busy. For this time, handshakes then do not wait."""
 
-MAX_WAIT_SECONDS: Final = 3.0
+MAX_WAIT_SECONDS: Final = 6.0
 """A connection that has waited so long gives way no more. Go's clients allow ten seconds for a handshake."""
 
 
@@ -28,10 +32,10 @@ class HandshakeQueue:
         self._busy_until = 0.0
 
     async def wait(self, connecting: int) -> None:
-        """One caller continues in each iteration. `connecting`: clients whose handshake is not complete."""
+        """At most one caller continues in each iteration. `connecting`: clients whose handshake is not complete."""
         deadline = time.monotonic() + MAX_WAIT_SECONDS
         async with self._lock:
             gives_way = connecting > BURST and self._busy_until <= time.monotonic() < deadline
             if gives_way and not await self._writes_end(WRITE_SECONDS):
                 self._busy_until = time.monotonic() + BUSY_SECONDS
-            await asyncio.sleep(0)
+            await asyncio.sleep(PAUSE_SECONDS if gives_way else 0)
