@@ -1,6 +1,6 @@
 """Batched quota admission: charges, limits, and one transaction for the object and its ledgers.
 
-evaluator.py        QuotaEvaluator: the way of a write through a batch. Start here
+evaluator.py        QuotaEvaluator: how a write passes through a batch. Start here
 scheduler.py        which writes share a batch, and when it runs
 batch.py            runs one batch until each of its waiters has an outcome
 ledger_queues.py    the waiters, in one queue per set of ledgers

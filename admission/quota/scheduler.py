@@ -1,4 +1,4 @@
-"""Decides which waiters share a batch, and when it runs.
+"""Decides which waiters share a batch, and when it runs. A waiter is a write that waits for admission.
 
 **Queues.** Metered writes of shoots wait in *queues*, one per set of ledgers. The
 scheduler takes the queue of the oldest waiter and all queues that share a ledger with it, directly or
@@ -73,7 +73,7 @@ class BatchScheduler:
         transactor.on_release(self._wake)
 
     async def run(self) -> None:
-        """Owns the batches. See `QuotaEvaluator.run`."""
+        """Run batches until `close`. Queued waiters then fail with Unavailable."""
         try:
             async with asyncio.TaskGroup() as tasks:
                 self._tasks = tasks

@@ -58,7 +58,9 @@ class ThreadOffload:
         self.next_iteration: Final = IterationQueue().wait
         """Call it before working for some milliseconds on the event loop."""
         self.decoding: Final = Throttle(share=0.25)
-        """For decoding large records, many small ones, and selectors."""
+        """For decoding large records, and many small ones."""
+        self.queries: Final = Throttle(share=0.25)
+        """For parsing queries. It is separate, so that readers cannot delay deletions and controllers."""
         self.waiting_bytes = 0
         self.arriving_bytes = 0
 

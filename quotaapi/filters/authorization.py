@@ -19,8 +19,8 @@ from quotaapi.filters.access_metrics import ERROR, Outcomes
 
 _COLLECTION_VERBS: Final = frozenset({"list", "watch", "deletecollection"})
 
-_LONGEST_NARROWING: Final = 1024
-"""A longer field selector needs the right to the whole collection. Parsing it would let anybody block the event loop."""
+_LONGEST_NARROWING: Final = 512
+"""A longer field selector needs permission for the whole collection. Parsing it would let anybody block the event loop."""
 
 _IMPERSONATION: Final = "\nimpersonate-"
 """How the names of all such headers begin, on a line of their own: -User, -Group, -Uid, -Extra-…"""

@@ -1,7 +1,7 @@
 """Imports aiohttp without the system's CAs.
 
 The import makes two default TLS contexts, and parses all CAs for each: an eighth of the server's start-up time, and
-2 MB. The server uses neither context, since every client passes its own.
+2 MB. The server verifies nothing with them, since its clients pass their own contexts.
 """
 
 import os

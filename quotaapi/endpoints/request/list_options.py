@@ -84,12 +84,12 @@ class WatchQuery:
 async def read_query(
     exchange: Exchange, resource: Resource, parse: Callable[[Resource, str], Parsed]
 ) -> Parsed:
-    """`parse` (`list_query` or `watch_query`) applied to the request's parameters, in a thread if they are long."""
+    """`parse` (`list_query` or `watch_query`) applied to the request's parameters. Long ones are throttled, or go to a thread."""
     text = exchange.info.query
     if len(text) < THROTTLED_BYTES:
         return parse(resource, text)
     if len(text) < LONG_BYTES:
-        return await exchange.offload.decoding.run(parse, resource, text)
+        return await exchange.offload.queries.run(parse, resource, text)
     return await exchange.offload.run(len(text), parse, resource, text)
 
 
