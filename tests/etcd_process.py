@@ -11,6 +11,9 @@ from collections.abc import Mapping
 from importlib.util import find_spec
 from pathlib import Path
 
+import pytest
+
+from storage.etcd.durability import answers_before_it_is_durable
 from tests.harness.ports import reserved_port
 
 _START_SECONDS = 20.0
@@ -74,13 +77,12 @@ class EtcdProcess:
         """The etcdctl of the same release."""
         return str(Path(self._binary).with_name("etcdctl"))
 
-    @property
-    def answers_before_it_is_durable(self) -> bool:
-        """Whether a single member may lose its last acknowledged write in a crash: etcd issue #14370, fixed in
-        3.4.21 and 3.5.5."""
+    def skip_unless_durable(self) -> None:
+        """For tests that kill etcd and expect every acknowledged write afterwards."""
         said = subprocess.run([self._binary, "--version"], capture_output=True, check=True).stdout
-        version = tuple(map(int, said.split(b"\n")[0].rpartition(b" ")[2].split(b".")))
-        return version < (3, 4, 21) or (3, 5, 0) <= version < (3, 5, 5)
+        major, minor, patch = map(int, said.split(b"\n")[0].rpartition(b" ")[2].split(b"."))
+        if answers_before_it_is_durable((major, minor, patch)):
+            pytest.skip(f"etcd {major}.{minor}.{patch} loses writes in a crash; Debian's does not")
 
     def start(self) -> None:
         self.launch()

@@ -2,8 +2,8 @@
 
 A single member of these releases answers a write before it is on disk (etcd issue 14370, fixed in
 3.4.21 and 3.5.5). If it is killed at that instant, it restarts without its last answered
-transaction. Balances stay exact, since objects and their charges are lost together, but a client
-was told of a write that is gone.
+transaction. 3.5.1 can also lose an earlier one and keep those that follow (seen once in 87 kills).
+Balances are then wrong until the next recount.
 """
 
 import asyncio
@@ -35,6 +35,6 @@ async def durability_warning(binary: str, *, timeout_seconds: float = 5.0) -> st
     if not answers_before_it_is_durable((major, minor, patch)):
         return ""
     return (
-        f"etcd {major}.{minor}.{patch} may lose its last answered write when it is killed or loses "
+        f"etcd {major}.{minor}.{patch} may lose acknowledged writes when it is killed or loses "
         "power; for more than trying, set QUOTAAPI_ETCD to 3.5.5 or newer, or use --etcd-servers"
     )

@@ -49,6 +49,7 @@ async def test_a_server_that_is_killed_in_a_burst_leaves_exact_accounts(
 async def test_an_etcd_that_is_killed_in_a_burst_loses_nothing_that_was_answered(
     tmp_path: Path, own_etcd: EtcdProcess, after: int
 ) -> None:
+    own_etcd.skip_unless_durable()
     with ServerProcess(tmp_path / "server", etcd_servers=own_etcd.endpoint) as server:
         async with server.client() as session:
             api = Api(session)

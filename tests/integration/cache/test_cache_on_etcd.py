@@ -145,6 +145,7 @@ async def test_writers_of_two_replicas_lose_no_update(
 
 @pytest.mark.slow
 async def test_a_watch_survives_a_crash_of_etcd(own_etcd: EtcdProcess) -> None:
+    own_etcd.skip_unless_durable()
     async with (
         a_replica(own_etcd.endpoint) as replica,
         replica.stack.reader.watch(SHOOTS, 0, None) as watch,

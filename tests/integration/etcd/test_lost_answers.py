@@ -393,11 +393,11 @@ async def test_an_etcd_that_refuses_connections_is_unavailable_at_once(
 async def test_every_outcome_is_true_if_etcd_is_killed_during_a_burst(
     own_etcd: EtcdProcess,
 ) -> None:
+    own_etcd.skip_unless_durable()
     async with etcd_stack(own_etcd.endpoint, attempt_seconds=1.0) as stack:
         names = (f"k{n}" for n in range(1_000_000))
         outcomes: dict[str, Committed | BaseException] = {}
         finishing = asyncio.Event()
-        lost_by_etcd: set[int] = set()
 
         async def client() -> None:
             while not finishing.is_set():
@@ -415,10 +415,6 @@ async def test_every_outcome_is_true_if_etcd_is_killed_during_a_burst(
                 enough = stack.commits.statistics().committed + 200
                 await until(lambda enough=enough: stack.commits.statistics().committed >= enough)  # type: ignore[misc]
                 own_etcd.kill()
-                if own_etcd.answers_before_it_is_durable:
-                    # The last answer may still be in the socket.
-                    newest = stack.store.newest_revision
-                    lost_by_etcd |= {newest, newest + 1}
                 own_etcd.launch()
                 await asyncio.to_thread(own_etcd.wait_until_healthy)
             finishing.set()
@@ -427,15 +423,7 @@ async def test_every_outcome_is_true_if_etcd_is_killed_during_a_burst(
         told = {k: out.records[k] for k, out in outcomes.items() if isinstance(out, Committed)}
         refused = {k for k, out in outcomes.items() if isinstance(out, Unavailable)}
         unknown = outcomes.keys() - told.keys() - refused
-        durable = {
-            k: record for k, record in told.items() if record.mod_revision not in lost_by_etcd
-        }
-        if lost_by_etcd:
-            # Before 3.5.3, etcd can also skip one entry when it replays its log, which renumbers later revisions.
-            skipped = {record.mod_revision for k, record in durable.items() if k not in exist}
-            assert len(skipped) <= 1
-        else:
-            assert durable.items() <= exist.items()
+        assert told.items() <= exist.items()
         assert not refused & exist.keys()
         assert {type(outcomes[key]) for key in unknown} <= {OutcomeUnknown}
         assert len(told) >= 600

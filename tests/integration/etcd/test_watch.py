@@ -272,6 +272,7 @@ async def test_a_value_in_an_unknown_format_is_refused_and_its_key_is_named(
 
 
 async def test_a_watch_survives_a_kill_of_etcd_by_resuming(own_etcd: EtcdProcess) -> None:
+    own_etcd.skip_unless_durable()
     async with etcd_stack(own_etcd.endpoint) as stack:
         first = await stack.commits.commit(create("a"))
         async with watching(stack.store, first.revision) as events:

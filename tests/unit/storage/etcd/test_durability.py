@@ -25,7 +25,7 @@ async def test_an_etcd_that_may_lose_writes_is_reported(tmp_path: Path) -> None:
     binary.write_text("#!/bin/sh\necho etcd Version: 3.5.1\necho Git SHA: e8732fb5f\n")
     binary.chmod(0o755)
 
-    assert "etcd 3.5.1 may lose its last answered write" in await durability_warning(str(binary))
+    assert "etcd 3.5.1 may lose acknowledged writes" in await durability_warning(str(binary))
 
 
 async def test_a_binary_without_a_version_is_not_reported(tmp_path: Path) -> None:
