@@ -64,9 +64,9 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 def _serve(arguments: Sequence[str]) -> int:
     """Run the supervisor of several workers, or one server: alone, or as a worker of a supervisor."""
+    import_aiohttp()
     # Imported here, like the other commands: imports are most of the start-up time, and a supervisor
     # would keep the memory of a server's modules, which it does not use.
-    import_aiohttp()
     from quotaapi.options.config import ConfigError
     from quotaapi.options.serve_flags import parse
     from quotaapi.workers import settings

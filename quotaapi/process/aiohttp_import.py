@@ -1,6 +1,6 @@
 """Imports aiohttp without the system's CAs.
 
-The import makes two default TLS contexts, and parses all CAs for each: an eighth of the server's start-up time, and
+The import makes two default TLS contexts, and parses all CAs for each: an eighth of the server's import time, and
 2 MB. The server verifies nothing with them, since its clients pass their own contexts.
 """
 

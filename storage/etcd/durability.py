@@ -3,7 +3,7 @@
 A single member of these releases answers a write before it is on disk (etcd issue 14370, fixed in
 3.4.21 and 3.5.5). If it is killed at that instant, it restarts without its last answered
 transaction. 3.5.1 can also lose an earlier one and keep those that follow (seen once in 87 kills).
-Balances are then wrong until the next recount.
+Balances can then be wrong until the next recount.
 """
 
 import asyncio
