@@ -4,10 +4,12 @@ import re
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from apis.meta.encoding.codec import decode_json
+from apis.meta.encoding.codec import decode_json, encode
+from apis.meta.fieldmanager.managed_fields import in_order
 from tests.conformance.deviations import DEVIATIONS
 from tests.harness.server import ServerProcess
 from tests.shared_material import SHARED
@@ -46,7 +48,23 @@ def compared(tmp_path_factory: pytest.TempPathFactory) -> str:
         identity = ("--cert", data / "admin.crt", "--key", data / "admin.key")
         exchange("record", server.url, got, scenarios, *identity)
     assert exchanges(got) == exchanges(golden)
+    got.write_bytes(encode(within_one_second(decode_json(got.read_bytes()).value)))
     return exchange("compare", golden, got)
+
+
+def within_one_second(value: Any) -> Any:
+    """Sorts all managedFields again, now that their times are one placeholder.
+
+    Both servers sort entries by their time in seconds, so the order depends on whether a second ends between two writes.
+    """
+    if isinstance(value, list):
+        return [within_one_second(each) for each in value]
+    if isinstance(value, dict):
+        return {
+            key: in_order(each) if key == "managedFields" else within_one_second(each)
+            for key, each in value.items()
+        }
+    return value
 
 
 def exchanges(path: Path) -> int:
