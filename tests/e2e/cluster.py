@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 
 from apis.meta.encoding.codec import decode_json, encode_yaml
 from tests.frontproxy.pki import Authority, Pair
-from tests.harness.ports import free_port
+from tests.harness.ports import reserved_port
 
 Object = dict[str, Any]
 START_SECONDS = 120.0
@@ -30,7 +30,7 @@ class RealCluster:
         self._binaries = binaries
         self._directory = directory
         self._etcd_url = etcd_url
-        self.port = free_port()
+        self.port = reserved_port(self)
         self.users = Authority(directory, "users-ca")
         self.proxies = Authority(directory, "proxies-ca")
         self.kube = Authority(directory, "kube-ca")
@@ -85,7 +85,7 @@ class RealCluster:
         deadline = time.monotonic() + seconds
         while not holds():
             assert time.monotonic() < deadline, "it did not come about in time"
-            time.sleep(0.2)  # other processes are at work
+            time.sleep(0.5)  # most conditions start kubectl
 
     def kubectl(
         self, *arguments: str, config: Path | None = None, stdin: bytes = b"", check: bool = True
@@ -96,7 +96,8 @@ class RealCluster:
             capture_output=True,
             timeout=120,
             check=False,
-            env={**os.environ, "HOME": str(self._directory)},
+            # kubectl is most of a run's CPU time, and ends before its garbage matters.
+            env={**os.environ, "HOME": str(self._directory), "GOGC": "off", "GOMAXPROCS": "1"},
         )
         assert not check or done.returncode == 0, done.stderr.decode()
         return done
@@ -106,8 +107,7 @@ class RealCluster:
         return found
 
     def apply(self, *objects: Object) -> None:
-        for obj in objects:
-            self.kubectl("apply", "-f", "-", stdin=encode_yaml(obj))
+        self.kubectl("apply", "-f", "-", stdin=b"---\n".join(map(encode_yaml, objects)))
 
     def _run(self, name: str, arguments: Sequence[str]) -> None:
         with (self._directory / f"{name}.log").open("ab") as log:
@@ -149,12 +149,9 @@ class RealCluster:
     def _controllers(self) -> Sequence[str]:
         return (
             f"--kubeconfig={self.admin}",
-            f"--authentication-kubeconfig={self.admin}",
-            f"--authorization-kubeconfig={self.admin}",
             f"--service-account-private-key-file={self._accounts.key}",
             f"--root-ca-file={self.kube.path}",
-            "--bind-address=127.0.0.1",
-            f"--secure-port={free_port()}",
+            "--secure-port=0",
             "--leader-elect=false",
             "--use-service-account-credentials=true",
         )

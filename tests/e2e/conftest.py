@@ -25,7 +25,7 @@ from tests.e2e.cluster import RealCluster
 from tests.e2e.people import a_core
 from tests.frontproxy.pki import Pair
 from tests.harness.etcd import running_etcd
-from tests.harness.ports import free_port
+from tests.harness.ports import reserved_port
 from tests.harness.server import ROOT, ServerProcess
 
 BINARIES = ("kube-apiserver", "kube-controller-manager")
@@ -103,14 +103,14 @@ def environment(kube_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Ite
         running_etcd(directory / "etcd") as etcd,
         RealCluster(kube_bin, directory / "cluster", etcd.endpoint) as cluster,
     ):
-        port = free_port()
+        port = reserved_port(cluster)
         quotaapi(cluster, "register", "--external-name", "localhost", "--port", str(port))
         token = cluster.kubectl("create", "token", "quotaapi", "-n", "quotaapi").stdout.decode()
         config = cluster.kubeconfig("quotaapi", token=token.strip())
         pair = _serving_pair(cluster, directory)
         server, replica = (
             Served(directory / name, port=at, kubeconfig=config, etcd_url=etcd.endpoint, pair=pair)
-            for name, at in (("data", port), ("replica", free_port()))
+            for name, at in (("data", port), ("replica", reserved_port(cluster)))
         )
         with server:
             for holds in (_available, _discovered, _aggregated):
@@ -161,8 +161,10 @@ def server(environment: Environment) -> Served:
 def namespace(cluster: RealCluster) -> Iterator[str]:
     """A namespace with a binding to a shared secret and a quota of 20 cpus."""
     name = f"garden-{uuid4().hex[:8]}"
-    cluster.apply(a_core("Namespace", name), a_core("Secret", "account", name), a_profile())
     cluster.apply(
+        a_core("Namespace", name),
+        a_core("Secret", "account", name),
+        a_profile(),
         a_quota(namespace=name),
         a_binding(namespace=name, quotas=["quota"], quota_namespace=name),
     )

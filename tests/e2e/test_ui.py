@@ -4,7 +4,7 @@ import pytest
 
 from tests.e2e.cluster import RealCluster
 from tests.e2e.people import a_core, member, wait_allowed
-from tests.harness.ports import free_port
+from tests.harness.ports import reserved_port
 from tests.harness.server import ROOT
 from tests.ui.browser import chromium
 from tests.ui.installation import running_ui
@@ -23,7 +23,7 @@ def sponsor_arguments(cluster: RealCluster, namespace: str) -> list[str]:
 
 
 def proxy_arguments(cluster: RealCluster) -> list[str]:
-    address = f"127.0.0.1:{free_port()}"
+    address = f"127.0.0.1:{reserved_port(cluster)}"
     return [
         *(f"--listen={address}", f"--origin=http://{address}", "--trusted-proxy=127.0.0.1"),
         *(f"--server={cluster.url}", f"--certificate-authority={cluster.kube.path}"),
