@@ -25,6 +25,8 @@ _LARGE: Final = "large"
 """The name of the large shoots' namespace, profile and quota."""
 _SHOOTS: Final = 100
 _WATCHES: Final = 300
+_LONG_SELECTOR: Final = quote("".join(f"!k{number}," for number in range(5_500)))
+"""60 KB, escaped as client-go does it."""
 _ROUNDS: Final = 2
 _QUIET_SECONDS: Final = 4.0
 _PAUSE_SECONDS: Final = 0.005
@@ -61,20 +63,44 @@ def repricing(address: Address, round_number: int) -> None:
 
 
 def watches(address: Address, _round: int) -> None:
-    """Clients connect at once, with selectors of 60 KB that are escaped as client-go does it. More than half get 429."""
-    selector = quote(",".join([f"!k{number}" for number in range(5_500)] + ["never"]))
-    path = f"namespaces/{fixtures.NAMESPACE}/shoots?watch=1&labelSelector={selector}"
+    """Clients connect at once, with the same selector. More than half get 429."""
+    _connect_and_watch(address, [_long_watch("never")] * _WATCHES)
 
-    def watch(_number: int) -> None:
+
+def different_watches(address: Address, _round: int) -> None:
+    """Each client has its own selector."""
+    _connect_and_watch(address, [_long_watch(f"never{each}") for each in range(_WATCHES)])
+
+
+def connected_watches(address: Address, _round: int) -> None:
+    """The clients are connected already, so all requests arrive together."""
+    with ExitStack() as stack:
+        connections = [stack.enter_context(Connection(address)) for _ in range(_WATCHES)]
+        for connection in connections:
+            connection.send(_long_watch("never"))
+        for connection in connections:
+            connection.receive()
+
+
+def _long_watch(label: str) -> bytes:
+    path = f"namespaces/{fixtures.NAMESPACE}/shoots?watch=1&labelSelector={_LONG_SELECTOR}{label}"
+    return head("GET", path)
+
+
+def _connect_and_watch(address: Address, requests: Sequence[bytes]) -> None:
+    def watch(request: bytes) -> None:
         connection = stack.enter_context(Connection(address))
-        connection.send(head("GET", path))
+        connection.send(request)
         connection.receive()
 
     with ExitStack() as stack, ThreadPoolExecutor(_WATCHES) as threads:
-        list(threads.map(watch, range(_WATCHES)))
+        list(threads.map(watch, requests))
 
 
-_LOADS: Final = {load.__name__: load for load in (deletecollection, repricing, watches)}
+_LOADS: Final = {
+    load.__name__: load
+    for load in (deletecollection, repricing, watches, different_watches, connected_watches)
+}
 
 
 @dataclass(slots=True)

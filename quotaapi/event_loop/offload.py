@@ -20,8 +20,9 @@ interpreter several times per request, so `shorten_switch_interval` lowers the i
 
 import asyncio
 import sys
+import time
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from typing import Any, Final, ParamSpec, TypeVar
@@ -45,6 +46,8 @@ MAX_WAITING_BYTES: Final = 48 * 1024 * 1024
 
 _SWITCH_SECONDS: Final = 0.001
 
+_PACE_SECONDS: Final = 0.0003
+
 
 class ThreadOffload:
     """The thread pool, its queue, and the bytes that large requests hold in memory."""
@@ -61,6 +64,8 @@ class ThreadOffload:
         """For decoding large records, and many small ones."""
         self.queries: Final = Throttle(share=0.25)
         """For parsing queries. It is separate, so that readers cannot delay deletions and controllers."""
+        self.long_queries: Final = asyncio.Lock()
+        """Held while a query is parsed in a thread, so that the other thread stays free for writes."""
         self.waiting_bytes = 0
         self.arriving_bytes = 0
 
@@ -175,6 +180,16 @@ class _FreeThreads:
                     released.set_result(None)
                     return
         self._free += 1
+
+
+def paced(items: Iterable[T]) -> Iterator[T]:
+    """For a long loop in a thread. It works and sleeps in turn, so that the event loop rarely waits for the interpreter."""
+    due = time.monotonic() + _PACE_SECONDS
+    for item in items:
+        if time.monotonic() > due:
+            time.sleep(_PACE_SECONDS)
+            due = time.monotonic() + _PACE_SECONDS
+        yield item
 
 
 def shorten_switch_interval() -> None:

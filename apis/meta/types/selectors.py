@@ -5,13 +5,13 @@ compiled into closures over dictionary look-ups.
 """
 
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NoReturn
 
 from apis.meta import field_errors
 from apis.meta.types import names
-from apis.meta.types.requirements import Matcher, Requirement, all_of, is_int64, matcher
+from apis.meta.types.requirements import Matcher, Pace, Requirement, all_of, is_int64, matcher
 
 
 @dataclass(frozen=True, slots=True, weakref_slot=True)
@@ -23,9 +23,9 @@ class LabelSelector:
     matches: Matcher = field(compare=False, repr=False)
 
     @classmethod
-    def parse(cls, text: str) -> "LabelSelector":
+    def parse(cls, text: str, pace: Pace = iter) -> "LabelSelector":
         """Parse a label selector. Raises ValueError."""
-        return cls._of(_LabelSelectorParser(text).requirements())
+        return cls._of(_LabelSelectorParser(text, pace).requirements(), pace)
 
     @classmethod
     def of_object(cls, selector: Mapping[str, Any]) -> "LabelSelector":
@@ -47,9 +47,9 @@ class LabelSelector:
         return cls._of([_checked(each) for each in requirements])
 
     @classmethod
-    def _of(cls, requirements: list[Requirement]) -> "LabelSelector":
+    def _of(cls, requirements: list[Requirement], pace: Pace = iter) -> "LabelSelector":
         ordered = sorted(requirements, key=lambda each: each.key)
-        return cls(",".join(str(each) for each in ordered), not ordered, matcher(ordered))
+        return cls(",".join(map(str, pace(ordered))), not ordered, matcher(ordered, pace))
 
     def __str__(self) -> str:
         return self.text
@@ -62,7 +62,7 @@ _OBJECT_OPERATORS: Final = {
     "DoesNotExist": "!",
 }
 
-_WORD = re.compile(r"[ \t\r\n]*(==|!=|[=!(),><]|[^ \t\r\n=!(),><]+)")
+_WORD = re.compile(r"==|!=|[=!(),><]|[^ \t\r\n=!(),><]+")
 _SYMBOLS: Final = frozenset(("==", "!=", "=", "!", "(", ")", ",", ">", "<"))
 _OPERATORS: Final = ("in", "notin", "=", "==", "!=", "gt", "lt")
 _BINARY: Final = frozenset(("in", "notin", "=", "==", "!=", ">", "<"))
@@ -72,17 +72,16 @@ _END: Final = ""
 class _LabelSelectorParser:
     """Recursive-descent parser over tokens; the last token is empty."""
 
-    def __init__(self, text: str) -> None:
-        self._words = [match[1] for match in _WORD.finditer(text)]
-        self._words.append(_END)
-        self._at = 0
+    def __init__(self, text: str, pace: Pace) -> None:
+        self._pace = pace
+        self._words: Iterator[str] = pace(match[0] for match in _WORD.finditer(text))
+        self._word = next(self._words, _END)
 
     def _peek(self) -> str:
-        return self._words[self._at]
+        return self._word
 
     def _next(self) -> str:
-        word = self._words[self._at]
-        self._at = min(self._at + 1, len(self._words) - 1)
+        word, self._word = self._word, next(self._words, _END)
         return word
 
     def requirements(self) -> list[Requirement]:
@@ -121,7 +120,7 @@ class _LabelSelectorParser:
         if operator not in _BINARY:
             _unexpected(operator, ", ".join(_OPERATORS))
         values = self._values() if operator in ("in", "notin") else {self._exact_value()}
-        return _checked(Requirement(key, operator, tuple(sorted(values))))
+        return _checked(Requirement(key, operator, tuple(sorted(values))), self._pace)
 
     def _exact_value(self) -> str:
         if self._peek() in (_END, ","):
@@ -167,12 +166,12 @@ def _unexpected(word: str, expected: str) -> NoReturn:
     raise ValueError(f"found '{word}', expected: {expected}")
 
 
-def _checked(requirement: Requirement) -> Requirement:
+def _checked(requirement: Requirement, pace: Pace = iter) -> Requirement:
     errors: list[field_errors.FieldError] = []
     if requirement.operator in (">", "<") and not is_int64(requirement.values[0]):
         detail = "for 'Gt', 'Lt' operators, the value must be an integer"
         errors.append(field_errors.invalid("values[0]", requirement.values[0], detail))
-    for i, value in enumerate(requirement.values):
+    for i, value in enumerate(pace(requirement.values)):
         if messages := names.label_value(value):
             path = f"values[{i}][{requirement.key}]"
             errors.append(field_errors.invalid(path, value, "; ".join(messages)))
@@ -197,13 +196,15 @@ class FieldSelector:
     _exact: Mapping[str, str] = field(default_factory=dict, repr=False)
 
     @classmethod
-    def parse(cls, text: str, supported: Collection[str]) -> "FieldSelector":
+    def parse(cls, text: str, supported: Collection[str], pace: Pace = iter) -> "FieldSelector":
         """Parse a field selector. Raises ValueError, also for fields that are not `supported`."""
-        terms = [_parse_term(text, part) for part in sorted(_split_terms(text)) if part]
+        terms = [_parse_term(text, part) for part in pace(sorted(_split_terms(text))) if part]
         for name, _, _ in terms:
             if name not in supported:
                 raise ValueError(f"field label not supported: {name}")
-        canonical = ",".join(f"{name}{operator}{_escape(value)}" for name, operator, value in terms)
+        canonical = ",".join(
+            f"{name}{operator}{_escape(value)}" for name, operator, value in pace(terms)
+        )
         exact: dict[str, str] = {}
         for name, operator, value in terms:
             if operator == "=":

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Collection, Hashable
 from dataclasses import dataclass
+from functools import partial
 from threading import Lock
 from typing import Final, Generic, TypeVar
 from weakref import WeakValueDictionary
@@ -9,10 +10,12 @@ from weakref import WeakValueDictionary
 from apis.meta import errors, field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.resource import Resource
+from apis.meta.types.requirements import Pace
 from apis.meta.types.selectors import FieldSelector, LabelSelector
 from quotaapi.endpoints.request import query as parameters
 from quotaapi.endpoints.request.exchange import Exchange
 from quotaapi.endpoints.request.query import Query
+from quotaapi.event_loop.offload import paced
 from quotaapi.registry.rest import ListQuery
 
 Parsed = TypeVar("Parsed")
@@ -39,13 +42,13 @@ class LongSelectors(Generic[Selector]):
         self._lock = Lock()
         self._parsed: WeakValueDictionary[Hashable, Selector] = WeakValueDictionary()
 
-    def parsed(self, key: str, text: str, parse: Callable[[], Selector]) -> Selector:
-        """The result of `parse()`, shared by calls with the same `key` and `text`.
+    def parsed(self, key: str, text: str, parse: Callable[[Pace], Selector]) -> Selector:
+        """The result of `parse`, shared by calls with the same `key` and `text`.
 
         Raises what `parse` raises, and 429 if the selectors in use are too long.
         """
         if len(text) < LONG_BYTES:
-            return parse()
+            return parse(iter)
         with self._lock:
             found = self._parsed.get((key, text))
             if found is None:
@@ -54,7 +57,7 @@ class LongSelectors(Generic[Selector]):
                     raise errors.too_many_requests(
                         "Too many long selectors, please try again later."
                     )
-                found = self._parsed[key, text] = parse()
+                found = self._parsed[key, text] = parse(paced)
         return found
 
 
@@ -90,7 +93,8 @@ async def read_query(
         return parse(resource, text)
     if len(text) < LONG_BYTES:
         return await exchange.offload.queries.run(parse, resource, text)
-    return await exchange.offload.run(len(text), parse, resource, text)
+    async with exchange.offload.long_queries:
+        return await exchange.offload.run(len(text), parse, resource, text)
 
 
 def list_query(resource: Resource, text: str) -> ListQuery:
@@ -143,7 +147,7 @@ def _labels(query: Query) -> LabelSelector:
     if not text:
         return _EVERYTHING
     try:
-        return _LABELS.parsed("", text, lambda: LabelSelector.parse(text))
+        return _LABELS.parsed("", text, partial(LabelSelector.parse, text))
     except ValueError as error:
         raise errors.bad_request(str(error)) from None
 
@@ -154,7 +158,7 @@ def _fields(resource: Resource, query: Query) -> FieldSelector:
         return _NO_FIELDS
     try:
         allowed = selectable(resource)
-        return _FIELDS.parsed(resource.plural, text, lambda: FieldSelector.parse(text, allowed))
+        return _FIELDS.parsed(resource.plural, text, partial(FieldSelector.parse, text, allowed))
     except ValueError as error:
         raise errors.bad_request(str(error)) from None
 

@@ -149,7 +149,7 @@ def test_long_selectors_are_bounded_in_bytes_and_freed_after_use() -> None:
     selectors: LongSelectors[LabelSelector] = LongSelectors(max_bytes=2 * len(LONG))
 
     def parsed(text: str) -> LabelSelector:
-        return selectors.parsed("", text, lambda: LabelSelector.parse(text))
+        return selectors.parsed("", text, lambda pace: LabelSelector.parse(text, pace))
 
     kept = [parsed(LONG), parsed(LONG)]
     with pytest.raises(StatusError) as refused:
@@ -167,7 +167,7 @@ def test_long_selectors_are_parsed_in_several_threads_at_once() -> None:
 
     def parsed(number: int) -> LabelSelector:
         text = f"{LONG}{number}"
-        return selectors.parsed("", text, lambda: replace(template))
+        return selectors.parsed("", text, lambda _pace: replace(template))
 
     sys.setswitchinterval(1e-6)
     try:
