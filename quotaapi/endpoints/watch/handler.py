@@ -44,6 +44,13 @@ WRITE_SECONDS: Final = 60.0
 
 
 async def serve_watch(watches: OpenWatches, rest: Rest, exchange: Exchange) -> web.StreamResponse:
+    # Counted before the query is parsed: this bounds the long queries that wait for the parser too.
+    length = len(exchange.info.query)
+    with watches.counted(length if length >= LONG_BYTES else 0):
+        return await _serve(watches, rest, exchange)
+
+
+async def _serve(watches: OpenWatches, rest: Rest, exchange: Exchange) -> web.StreamResponse:
     info, resource = exchange.info, rest.resource
     representation = streamed(exchange.header("Accept"))
     transform.check_shape(representation, is_list=False)
@@ -62,26 +69,24 @@ async def serve_watch(watches: OpenWatches, rest: Rest, exchange: Exchange) -> w
         ends_at=now + watches.lifetime_seconds(wanted.timeout_seconds),
         bookmark_at=now + watches.bookmark_interval_seconds(),
     )
-    length = len(info.query)
-    with watches.counted(length if length >= LONG_BYTES else 0):
-        try:
-            initial, since = await _starting_point(rest, info.namespace, wanted)
-            async with rest.watch(info.namespace, wanted.query, since) as subscription:
-                await server.response.prepare(exchange.request)
-                if exchange.audit is not None:
-                    exchange.audit.response_started(HTTPStatus.OK, exchange.clock())
-                await server.stream(subscription, initial)
-        except StatusError as error:
-            await server.fail(exchange, error)
-        except ConnectionError:
-            raise  # the client is gone
-        # After the first byte the outermost filter can no longer send a status: what it does for
-        # other requests is done here.
-        except Exception:
-            if not server.response.prepared:
-                raise
-            _log.exception("watch of %r failed, audit id %s", info.path, exchange.audit_id)
-            await server.fail(exchange, respond.unexpected(exchange))
+    try:
+        initial, since = await _starting_point(rest, info.namespace, wanted)
+        async with rest.watch(info.namespace, wanted.query, since) as subscription:
+            await server.response.prepare(exchange.request)
+            if exchange.audit is not None:
+                exchange.audit.response_started(HTTPStatus.OK, exchange.clock())
+            await server.stream(subscription, initial)
+    except StatusError as error:
+        await server.fail(exchange, error)
+    except ConnectionError:
+        raise  # the client is gone
+    # After the first byte the outermost filter can no longer send a status: what it does for
+    # other requests is done here.
+    except Exception:
+        if not server.response.prepared:
+            raise
+        _log.exception("watch of %r failed, audit id %s", info.path, exchange.audit_id)
+        await server.fail(exchange, respond.unexpected(exchange))
     return server.response
 
 

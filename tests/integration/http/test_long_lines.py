@@ -8,6 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from quotaapi.endpoints.request.list_options import LONG_BYTES
+from quotaapi.endpoints.watch import open_watches
+from quotaapi.event_loop.offload import ThreadOffload
 from quotaapi.event_loop.throttle import Throttle
 from quotaapi.server import server_connection
 from tests.fakes.http_server import QUOTAS, HttpServer, http_server
@@ -104,3 +107,22 @@ async def test_a_selector_that_is_too_short_for_a_thread_is_throttled(
 ) -> None:
     async with sent(server, request(f"{QUOTAS}?labelSelector={'a,' * 1000}a")), asyncio.timeout(30):
         await throttled.wait()
+
+
+async def test_watches_that_wait_for_the_parser_count_against_the_limit(
+    server: HttpServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    parsing = asyncio.Event()
+
+    async def run(*_: object) -> None:
+        parsing.set()
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(ThreadOffload, "run", run)
+    monkeypatch.setattr(open_watches, "MAX_QUERY_BYTES", LONG_BYTES)
+    watch = f"{QUOTAS}?watch=1&unknown={'x' * LONG_BYTES}"
+
+    async with sent(server, request(watch)), asyncio.timeout(30):
+        await parsing.wait()
+        async with server.session.get(watch) as second:
+            assert second.status == 429

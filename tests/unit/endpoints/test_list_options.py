@@ -3,6 +3,8 @@
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from itertools import count
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,6 +12,7 @@ from apis.garden.v1beta1.register import CLOUD_PROFILE, QUOTA
 from apis.meta.errors import StatusError
 from apis.meta.types.selectors import LabelSelector
 from quotaapi.endpoints.request.list_options import LongSelectors, list_query, watch_query
+from quotaapi.event_loop import offload
 
 
 def refusal_of(call, text: str) -> StatusError:
@@ -137,6 +140,26 @@ def test_long_selectors_of_equal_text_are_parsed_once_while_they_are_in_use() ->
 
     assert first is second
     assert first is not other
+
+
+@pytest.mark.parametrize(
+    ("query", "pauses"),
+    [
+        pytest.param(f"labelSelector=paused,{LONG}", True, id="labels"),
+        pytest.param(f"fieldSelector={'metadata.name!=a,' * 500}", True, id="fields"),
+        pytest.param("labelSelector=a,b&fieldSelector=metadata.name=a", False, id="short"),
+    ],
+)
+def test_parsing_pauses_only_in_selectors_that_are_long_enough_for_a_thread(
+    query: str, pauses: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    slept: list[float] = []
+    clock = SimpleNamespace(monotonic=count().__next__, sleep=slept.append)
+    monkeypatch.setattr(offload, "time", clock)
+
+    list_query(QUOTA, query)
+
+    assert bool(slept) is pauses
 
 
 def test_short_selectors_are_not_shared() -> None:
