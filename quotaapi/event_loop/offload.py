@@ -6,7 +6,7 @@ block the event loop for a second. So the size decides where a function runs:
 
     found = await offload.run_if_large(size, function, obj)
 
-Callers that know better at which size their work gets slow (YAML, selectors) decide themselves and call `run`.
+Callers that know better at which size their work gets slow (YAML) decide themselves and call `run`.
 
 An offloaded function must be pure: it changes nothing but the object of its own request, which nothing else uses until
 the function has returned. It holds no claims and touches no caches.
@@ -47,6 +47,7 @@ MAX_WAITING_BYTES: Final = 48 * 1024 * 1024
 _SWITCH_SECONDS: Final = 0.001
 
 _PACE_SECONDS: Final = 0.0003
+"""How long `paced` works, and then sleeps."""
 
 
 class ThreadOffload:
@@ -56,6 +57,7 @@ class ThreadOffload:
         self, *, threads: int = _THREADS, max_waiting_bytes: int = MAX_WAITING_BYTES
     ) -> None:
         self._threads = ThreadPoolExecutor(threads, thread_name_prefix="offload")
+        self._query_thread = ThreadPoolExecutor(1, thread_name_prefix="queries")
         self._max_waiting_bytes = max_waiting_bytes
         self._free_threads = _FreeThreads(threads)
         self.next_iteration: Final = IterationQueue().wait
@@ -64,8 +66,6 @@ class ThreadOffload:
         """For decoding large records, and many small ones."""
         self.queries: Final = Throttle(share=0.25)
         """For parsing queries. It is separate, so that readers cannot delay deletions and controllers."""
-        self.long_queries: Final = asyncio.Lock()
-        """Held while a query is parsed in a thread, so that the other thread stays free for writes."""
         self.waiting_bytes = 0
         self.arriving_bytes = 0
 
@@ -93,6 +93,20 @@ class ThreadOffload:
         if size < LARGE_BYTES:
             return function(*args, **kwargs)
         return await self._run(size, lambda: function(*args, **kwargs), begins=False)
+
+    async def parse_long_query(self, parse: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+        """`parse(...)` in a separate thread, so that writes never wait behind queries. Raises 503 after `close`.
+
+        The limits of requests in flight and of watches with long queries bound the queue.
+        """
+        try:
+            parsed = asyncio.wrap_future(self._query_thread.submit(parse, *args, **kwargs))
+        except RuntimeError:
+            raise errors.service_unavailable("the server is shutting down") from None
+        try:
+            return await parsed
+        finally:
+            del parsed  # as in `_run`
 
     def count_arriving(self, size: int) -> None:
         """Add `size` bytes of a large body that is still being received; negative once it is complete or
@@ -139,6 +153,7 @@ class ThreadOffload:
         """Running functions return; new ones are refused with 503, or without a response if their request
         had started."""
         self._threads.shutdown(wait=False, cancel_futures=True)
+        self._query_thread.shutdown(wait=False, cancel_futures=True)
 
 
 class _FreeThreads:

@@ -175,6 +175,8 @@ def _checked(requirement: Requirement, pace: Pace = iter) -> Requirement:
         if messages := names.label_value(value):
             path = f"values[{i}][{requirement.key}]"
             errors.append(field_errors.invalid(path, value, "; ".join(messages)))
+            if len(errors) >= field_errors.MAX_ERRORS:
+                break
     if len(errors) == 1:
         raise ValueError(str(errors[0]))
     if errors:
@@ -198,7 +200,8 @@ class FieldSelector:
     @classmethod
     def parse(cls, text: str, supported: Collection[str], pace: Pace = iter) -> "FieldSelector":
         """Parse a field selector. Raises ValueError, also for fields that are not `supported`."""
-        terms = [_parse_term(text, part) for part in pace(sorted(_split_terms(text))) if part]
+        parts = sorted(match[1] for match in pace(_TERMS.finditer(text)))
+        terms = [_parse_term(text, part) for part in pace(parts) if part]
         for name, _, _ in terms:
             if name not in supported:
                 raise ValueError(f"field label not supported: {name}")
@@ -222,10 +225,6 @@ class FieldSelector:
 _TERMS = re.compile(r"((?:[^\\,]|\\.|\\\Z)*)(?:,|\Z)", re.DOTALL)
 _OPERATOR = re.compile("!=|==|=")
 _UNESCAPED = re.compile(r"\\(.?)|([,=])", re.DOTALL)
-
-
-def _split_terms(text: str) -> list[str]:
-    return [match[1] for match in _TERMS.finditer(text)]
 
 
 def _parse_term(text: str, term: str) -> tuple[str, str, str]:

@@ -93,8 +93,7 @@ async def read_query(
         return parse(resource, text)
     if len(text) < LONG_BYTES:
         return await exchange.offload.queries.run(parse, resource, text)
-    async with exchange.offload.long_queries:
-        return await exchange.offload.run(len(text), parse, resource, text)
+    return await exchange.offload.parse_long_query(parse, resource, text)
 
 
 def list_query(resource: Resource, text: str) -> ListQuery:

@@ -118,7 +118,7 @@ async def test_watches_that_wait_for_the_parser_count_against_the_limit(
         parsing.set()
         await asyncio.Event().wait()
 
-    monkeypatch.setattr(ThreadOffload, "run", run)
+    monkeypatch.setattr(ThreadOffload, "parse_long_query", run)
     monkeypatch.setattr(open_watches, "MAX_QUERY_BYTES", LONG_BYTES)
     watch = f"{QUOTAS}?watch=1&unknown={'x' * LONG_BYTES}"
 

@@ -10,6 +10,7 @@ import pytest
 
 from apis.garden.v1beta1.register import CLOUD_PROFILE, QUOTA
 from apis.meta.errors import StatusError
+from apis.meta.field_errors import MAX_ERRORS
 from apis.meta.types.selectors import LabelSelector
 from quotaapi.endpoints.request.list_options import LongSelectors, list_query, watch_query
 from quotaapi.event_loop import offload
@@ -160,6 +161,14 @@ def test_parsing_pauses_only_in_selectors_that_are_long_enough_for_a_thread(
     list_query(QUOTA, query)
 
     assert bool(slept) is pauses
+
+
+def test_a_selector_reports_a_bounded_number_of_invalid_values() -> None:
+    values = ",".join(f"-{number}" for number in range(3 * MAX_ERRORS))
+
+    refusal = refusal_of(list_query, f"labelSelector=k in ({values})")
+
+    assert refusal.status()["message"].count("Invalid value") == MAX_ERRORS
 
 
 def test_short_selectors_are_not_shared() -> None:
