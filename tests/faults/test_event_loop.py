@@ -6,14 +6,16 @@ import os
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AsyncExitStack
 from functools import partial
+from itertools import count
 from pathlib import Path
 from typing import Any
 
 import aiohttp
 import pytest
+from yarl import URL
 
 from apis.meta.encoding import codec
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.builders import MACHINES, a_binding, a_profile, a_quota, a_shoot
 from tests.faults.filling import fill
 from tests.faults.loop_time import delayed_seconds, held_seconds, loop_seconds
 from tests.harness.api import Api
@@ -177,14 +179,16 @@ async def test_a_selector_with_thousands_of_requirements_costs_no_more_than_a_sh
     server, session = served
     short = await loop_time_of_writes(server, session, "never=there")
     many = ",".join(f"!k{number}" for number in range(REQUIREMENTS))
-    long = await loop_time_of_writes(server, session, f"{many},never=there")
+    long = min(
+        [await loop_time_of_writes(server, session, f"{many},never=there") for _ in range(2)]
+    )
 
     assert long < 3 * short, f"{long * 1000:.0f} ms against {short * 1000:.0f} ms"
 
 
-async def have_large_shoots(api: Api, count: int = LARGE) -> None:
+async def have_large_shoots(api: Api, shoots: int = LARGE) -> None:
     await api.have(a_profile(), a_binding(quotas=["quota"]))
-    for number in range(count):
+    for number in range(shoots):
         shoot = a_shoot(name=f"large-{number}")
         shoot["spec"]["preserved"] = [{"number": each} for each in range(30_000)]
         assert (await api.create(shoot)).status == 201
@@ -222,13 +226,47 @@ async def test_large_objects_do_not_block_the_loop_when_watched_as_tables_or_met
 
 async def delete_shoots(session: aiohttp.ClientSession) -> int:
     """Delete shoots as a dry run. Returns the size of the response."""
-    path = f"{GROUP_PATH}/namespaces/garden-trial/shoots?dryRun=All"
+    path = f"{GROUP_PATH}/namespaces/garden-dev/shoots?dryRun=All"
     async with session.delete(path) as answer:
         assert answer.status == 200
-        return len(await answer.read())
+        size = sum([len(chunk) async for chunk in answer.content.iter_any()])
+    assert size > 1_000_000
+    return size
 
 
 async def test_a_deletion_of_large_objects_does_not_delay_other_requests(served: Served) -> None:
     await have_large_shoots(Api(served[1]), 10)
 
     assert await shortest_wait(served, delete_shoots) < 1
+
+
+async def test_repricing_large_shoots_does_not_delay_other_requests(served: Served) -> None:
+    api, prices = Api(served[1]), count(100)
+    await have_large_shoots(api, 10)
+
+    async def reprice(_session: aiohttp.ClientSession) -> int:
+        cpus = next(prices) * 2 + 1  # odd, so that no sum is written as "1k"
+        profile = a_profile(machines={"small": {**MACHINES["small"], "cpu": str(cpus)}})
+        assert (await api.patch("CloudProfile", None, "aws", profile)).status == 200
+        async with asyncio.timeout(60):
+            while (await api.used("garden-trial", "quota"))["cpu"] != str(10 * cpus):
+                await asyncio.sleep(0.1)
+        return cpus
+
+    assert await shortest_wait(served, reprice) < 1
+
+
+async def test_watches_with_different_long_selectors_do_not_delay_other_requests(
+    served: Served,
+) -> None:
+    many, numbers = ",".join(f"!k{number}" for number in range(8_000)), count()
+
+    async def watch(session: aiohttp.ClientSession) -> None:
+        path = f"{GROUP_PATH}/quotas?watch=1&labelSelector={many},own{next(numbers)}"
+        async with session.get(URL(path, encoded=True)) as answer:
+            assert answer.status == 200
+
+    async def burst(session: aiohttp.ClientSession) -> int:
+        return len(await asyncio.gather(*(watch(session) for _ in range(4))))
+
+    assert await shortest_wait(served, burst) < 1

@@ -7,12 +7,14 @@ from pathlib import Path
 
 import pytest
 
+from apis.meta.encoding.codec import decode_json
 from quotaapi import __version__
 from quotaapi.__main__ import main
 from quotaapi.options.config import Config, ConfigError
 from quotaapi.options.durations import parse_duration
 from quotaapi.options.serve_flags import add_serve_flags, config_of, parse
 from storage.etcd.embedded import MAX_TXN_OPERATIONS
+from tests.harness.server import ROOT
 
 
 def test_without_flags_it_is_a_stand_alone_server_on_loopback() -> None:
@@ -79,6 +81,17 @@ def test_a_stand_alone_server_can_be_exposed_with_a_certificate_and_a_list_of_us
     for two in combinations(named, 2):
         with pytest.raises(ConfigError, match="loopback addresses only"):
             parse([*address, *chain(*two)])
+
+
+def test_the_image_listens_on_all_addresses_and_on_the_port_that_it_exposes() -> None:
+    lines = (ROOT / "Dockerfile").read_text().splitlines()
+    instructions = dict(line.split(" ", 1) for line in lines if line.startswith(("CMD", "EXPOSE")))
+    command, *flags = decode_json(instructions["CMD"].encode()).value
+
+    config = parse([*flags, "--kubeconfig", __file__])
+
+    assert (command, config.bind_address) == ("serve", "0.0.0.0")
+    assert config.secure_port == int(instructions["EXPOSE"])
 
 
 def test_log_level_takes_precedence_over_verbosity() -> None:
