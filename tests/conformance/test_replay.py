@@ -48,20 +48,20 @@ def compared(tmp_path_factory: pytest.TempPathFactory) -> str:
         identity = ("--cert", data / "admin.crt", "--key", data / "admin.key")
         exchange("record", server.url, got, scenarios, *identity)
     assert exchanges(got) == exchanges(golden)
-    got.write_bytes(encode(within_one_second(decode_json(got.read_bytes()).value)))
+    got.write_bytes(encode(with_sorted_managed_fields(decode_json(got.read_bytes()).value)))
     return exchange("compare", golden, got)
 
 
-def within_one_second(value: Any) -> Any:
+def with_sorted_managed_fields(value: Any) -> Any:
     """Sorts all managedFields again, now that their times are one placeholder.
 
     Both servers sort entries by their time in seconds, so the order depends on whether a second ends between two writes.
     """
     if isinstance(value, list):
-        return [within_one_second(each) for each in value]
+        return [with_sorted_managed_fields(each) for each in value]
     if isinstance(value, dict):
         return {
-            key: in_order(each) if key == "managedFields" else within_one_second(each)
+            key: in_order(each) if key == "managedFields" else with_sorted_managed_fields(each)
             for key, each in value.items()
         }
     return value

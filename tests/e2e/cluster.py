@@ -96,7 +96,7 @@ class RealCluster:
             capture_output=True,
             timeout=120,
             check=False,
-            # kubectl is most of a run's CPU time, and ends before its garbage matters.
+            # kubectl takes most of the CPU time. It is short-lived, so it needs no garbage collector.
             env={**os.environ, "HOME": str(self._directory), "GOGC": "off", "GOMAXPROCS": "1"},
         )
         assert not check or done.returncode == 0, done.stderr.decode()

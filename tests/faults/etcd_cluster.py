@@ -17,7 +17,7 @@ import requests
 
 from tests.etcd_process import BINARIES
 from tests.faults.chaos_proxy import ChaosProxy, chaos_proxy
-from tests.harness.ports import free_port
+from tests.harness.ports import reserved_port
 
 _START_SECONDS = 30.0
 
@@ -139,7 +139,7 @@ async def three_members(directory: Path, seed: int) -> AsyncIterator[Cluster]:
     async with AsyncExitStack() as ending:
         members = []
         for number in range(3):
-            port, peer_port = free_port(), free_port()
+            port, peer_port = reserved_port(ending), reserved_port(ending)
             proxy = await ending.enter_async_context(chaos_proxy(peer_port, seed=seed))
             name = f"m{number}"
             members.append(Member(name, directory / name, port, peer_port, proxy))

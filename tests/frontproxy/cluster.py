@@ -12,7 +12,7 @@ from aiohttp import web
 from apis.meta.encoding.codec import decode_json, encode
 from tests.frontproxy.admission_objects import DISCOVERY, KINDS, Key, key_of, page
 from tests.frontproxy.pki import Authority, Pair
-from tests.harness.ports import free_port
+from tests.harness.ports import reserved_port
 
 Object = dict[str, Any]
 
@@ -40,7 +40,7 @@ class Cluster:
     """
 
     def __init__(self, authority: Authority) -> None:
-        self.port = free_port()
+        self.port = reserved_port(self)
         self.tokens: dict[str, Object] = {}
         self.may: Callable[[Object], bool] = lambda _spec: True
         self.namespaces: dict[str, Object] = {}

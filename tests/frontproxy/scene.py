@@ -15,7 +15,7 @@ import requests
 from apis.meta.encoding.codec import encode_yaml
 from tests.frontproxy.cluster import TOKEN, Cluster
 from tests.frontproxy.pki import Authority, Pair
-from tests.harness.ports import free_port
+from tests.harness.ports import reserved_port
 from tests.harness.server import GROUP_PATH, ROOT, ServerProcess
 
 USER = "alice"
@@ -159,7 +159,7 @@ def forwarding(
     authorities: Authorities, backends: Sequence[BehindCluster], pair: Pair
 ) -> Iterator[str]:
     """The front proxy, as a process; its URL."""
-    port = free_port()
+    port = reserved_port(authorities.serving)
     serving = authorities.serving.server("proxy-serving")
     process = subprocess.Popen(
         [

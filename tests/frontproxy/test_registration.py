@@ -19,7 +19,7 @@ from quotaapi.certificates.authorities import ServerCertificate
 from tests.frontproxy.cluster import Cluster
 from tests.frontproxy.pki import Pair
 from tests.frontproxy.scene import Authorities, kubeconfig
-from tests.harness.ports import free_port
+from tests.harness.ports import reserved_port
 from tests.harness.server import ROOT
 
 pytestmark = pytest.mark.integration
@@ -304,7 +304,7 @@ class TestOwnCertificate:
         self, config, authorities
     ) -> None:
         done = run(
-            config, "register", "--external-name", "127.0.0.1", "--port", str(free_port()),
+            config, "register", "--external-name", "127.0.0.1", "--port", str(reserved_port()),
             "--ca-file", str(authorities.serving.path),
         )  # fmt: skip
 

@@ -1,20 +1,13 @@
 """Loopback ports for servers that tests start."""
 
 import socket
+import sys
 import weakref
 
 
-def free_port() -> int:
-    """A port that is free now, but not reserved."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port: int = probe.getsockname()[1]
-        return port
-
-
-def reserved_port(owner: object) -> int:
+def reserved_port(owner: object = sys) -> int:
     """A port that no other process gets while `owner` exists, not even for an outgoing connection. So a
-    server can be restarted on it. Servers bind it with SO_REUSEADDR."""
+    server can be restarted on it. Servers bind it with SO_REUSEADDR. The default owner lasts as long as this process."""
     holder = bound()
     weakref.finalize(owner, holder.close)
     port: int = holder.getsockname()[1]

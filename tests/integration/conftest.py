@@ -34,7 +34,9 @@ def etcd_url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 @pytest.fixture(scope="module")
 def server(etcd_url: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
     directory = tmp_path_factory.mktemp("server") / "data"
-    with ServerProcess(directory, etcd_servers=etcd_url) as process:
+    # A compaction writes a key, and tests check that etcd's revision has not changed.
+    arguments = ("--etcd-compaction-interval", "1h")
+    with ServerProcess(directory, etcd_servers=etcd_url, arguments=arguments) as process:
         yield process
 
 

@@ -15,7 +15,7 @@ import requests
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api, path_of
 from tests.harness.etcd import assert_exact, counters, running_etcd
-from tests.harness.ports import free_port
+from tests.harness.ports import reserved_port
 from tests.harness.server import ROOT, ServerProcess
 
 QUOTA_KEY = "/registry/garden.sapcloud.io/quotas/garden-trial/quota"
@@ -175,7 +175,7 @@ def test_what_others_keep_in_the_same_etcd_is_passed_over(filled: str) -> None:
 
 
 def test_an_etcd_that_is_not_there_is_no_verdict() -> None:
-    code, text = audit(f"http://127.0.0.1:{free_port()}")
+    code, text = audit(f"http://127.0.0.1:{reserved_port()}")
 
     assert code == 2
     assert "Traceback" not in text

@@ -12,7 +12,7 @@ import pytest
 
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api
-from tests.harness.ports import free_port
+from tests.harness.ports import reserved_port
 from tests.harness.server import ServerProcess
 
 grpc = pytest.importorskip("grpc")
@@ -29,7 +29,7 @@ class Collector:
 
     def __init__(self) -> None:
         self.spans: Queue[Any] = Queue()
-        self.endpoint = f"127.0.0.1:{free_port()}"
+        self.endpoint = f"127.0.0.1:{reserved_port()}"
         self.server = grpc.server(ThreadPoolExecutor(1))
         collector.add_TraceServiceServicer_to_server(self, self.server)
         self.server.add_insecure_port(self.endpoint)
@@ -101,7 +101,7 @@ def test_without_a_caller_a_part_of_the_requests_is_traced(tmp_path, received) -
 
 
 def test_a_server_without_its_collector_serves_and_stops(tmp_path) -> None:
-    text = f"endpoint: 127.0.0.1:{free_port()}\nsamplingRatePerMillion: 1000000"
+    text = f"endpoint: 127.0.0.1:{reserved_port()}\nsamplingRatePerMillion: 1000000"
     with traced(tmp_path, text) as server:
         assert server.request("GET", "/version").status_code == 200
         assert server.stop() == 0

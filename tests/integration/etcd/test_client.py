@@ -15,7 +15,7 @@ from storage.interface import Expired
 from tests.builders import a_profile
 from tests.contract.stacks import etcd_stack
 from tests.etcd_process import BINARIES, EtcdProcess
-from tests.harness.ports import free_port
+from tests.harness.ports import reserved_port
 from tests.harness.server import ServerProcess
 from tests.integration.etcd.certificates import make_certificates
 from tests.integration.etcd.helpers import create
@@ -30,7 +30,7 @@ RANGE = "/kv/range"
 async def test_construction_sends_no_request(monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patched:
         patched.setattr(socket.socket, "connect", None)
-        client = Client([f"http://127.0.0.1:{free_port()}"])
+        client = Client([f"http://127.0.0.1:{reserved_port()}"])
     with pytest.raises(Unavailable):
         await client.read(RANGE, READ)
     await client.close()
@@ -52,7 +52,7 @@ async def test_a_client_created_before_etcd_works_once_etcd_is_up(
 async def test_reads_and_writes_go_to_the_next_endpoint_when_one_refuses(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:
-    gone = f"http://127.0.0.1:{free_port()}"
+    gone = f"http://127.0.0.1:{reserved_port()}"
     async with etcd_stack(gone, etcd_process.endpoint, prefix=prefix) as stack:
         committed = await stack.commits.commit(create("a"))
         assert (await stack.store.read(["a"]))[0] == committed.revision
@@ -210,7 +210,7 @@ def test_a_server_verifies_etcd_by_the_systems_cas(tmp_path: Path) -> None:
 
 class TlsEtcd(EtcdProcess):
     def __init__(self, directory: Path, certificates: Path, ask_clients: bool) -> None:
-        port = free_port()
+        port = reserved_port()
         self.url = f"https://127.0.0.1:{port}"
         arguments = [
             f"--listen-client-urls={self.url}",
