@@ -43,6 +43,7 @@ QUERIES = {
 DELETED = 2_000
 WATCHERS = 50
 LARGE = 6
+MANY_LARGE = 60
 REQUIREMENTS = 5_000
 WRITES = 40
 
@@ -57,7 +58,7 @@ async def served(tmp_path: Path) -> AsyncIterator[Served]:
         ServerProcess(tmp_path / "server", etcd_servers=etcd.endpoint) as server,
     ):
         async with server.client() as session:
-            await Api(session).have(a_quota())
+            await Api(session).have(a_quota(metrics={"cpu": "1k"}))
             yield server, session
 
 
@@ -235,21 +236,26 @@ async def delete_shoots(session: aiohttp.ClientSession) -> int:
 
 
 async def test_a_deletion_of_large_objects_does_not_delay_other_requests(served: Served) -> None:
-    await have_large_shoots(Api(served[1]), 10)
+    await have_large_shoots(Api(served[1]), MANY_LARGE)
 
     assert await shortest_wait(served, delete_shoots) < 1
 
 
 async def test_repricing_large_shoots_does_not_delay_other_requests(served: Served) -> None:
     api, prices = Api(served[1]), count(100)
-    await have_large_shoots(api, 10)
+    await have_large_shoots(api, MANY_LARGE)
 
-    async def reprice(_session: aiohttp.ClientSession) -> int:
+    async def reprice(session: aiohttp.ClientSession) -> int:
         cpus = next(prices) * 2 + 1  # odd, so that no sum is written as "1k"
         profile = a_profile(machines={"small": {**MACHINES["small"], "cpu": str(cpus)}})
-        assert (await api.patch("CloudProfile", None, "aws", profile)).status == 200
-        async with asyncio.timeout(60):
-            while (await api.used("garden-trial", "quota"))["cpu"] != str(10 * cpus):
+        path, headers = (
+            f"{GROUP_PATH}/cloudprofiles/aws",
+            {"Content-Type": "application/merge-patch+json"},
+        )
+        async with session.patch(path, data=codec.encode(profile), headers=headers) as answer:
+            assert answer.status == 200
+        async with asyncio.timeout(180):
+            while (await api.used("garden-trial", "quota"))["cpu"] != str(MANY_LARGE * cpus):
                 await asyncio.sleep(0.1)
         return cpus
 
