@@ -3,6 +3,9 @@
 import ipaddress
 from collections.abc import Mapping
 
+_MAX_FORWARDED = 100
+"""A header has room for 32,000 entries. The last ones count, since proxies append theirs."""
+
 
 def source_ips(headers: Mapping[str, str], remote: str | None) -> list[str]:
     """The client, the proxies that say they forwarded its request, and the connection's address, in this order.
@@ -15,7 +18,9 @@ def source_ips(headers: Mapping[str, str], remote: str | None) -> list[str]:
 
 
 def _forwarded(headers: Mapping[str, str], remote: str | None) -> list[str]:
-    found = [each.strip() for each in headers.get("X-Forwarded-For", "").split(",")]
+    found = [
+        each.strip() for each in headers.get("X-Forwarded-For", "").split(",")[-_MAX_FORWARDED:]
+    ]
     real = headers.get("X-Real-Ip", "").strip()
     if real not in found:
         found.append(real)

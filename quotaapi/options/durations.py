@@ -5,7 +5,8 @@ import re
 _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
 _MAX_SECONDS = 2**63 / 1e9
 """Go counts nanoseconds in an int64."""
-_DURATION = re.compile(r"(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:h|ms|us|µs|ns|m|s))+")
+_DURATION = re.compile(r"(?:(?:[0-9]++\.?[0-9]*+|\.[0-9]++)(?:h|ms|us|µs|ns|m|s))+")
+"""Possessive: trying each way to split the digits takes exponential time."""
 _PART = re.compile(r"([0-9.]+)([a-zµ]+)")
 
 

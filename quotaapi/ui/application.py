@@ -1,5 +1,6 @@
 """The addresses of the views, and the headers of every response."""
 
+import asyncio
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -35,6 +36,8 @@ FORM_VIEWS: Final[dict[str, ViewFunction]] = {
     f"/requests/{_OBJECT}": requests.decide,
     f"/requests/{_OBJECT}/withdraw": requests.withdraw,
 }
+
+_MAX_FIELDS: Final = 10_000
 
 _HEADERS: Final = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; "
@@ -78,9 +81,15 @@ def application(login: Login, reads: WatchedReads) -> web.Application:
 async def _form(request: web.Request) -> dict[str, str]:
     """Pasted YAML keeps its indentation."""
     try:
-        fields = parse_qsl((await request.read()).decode(), keep_blank_values=True)
+        text = (await request.read()).decode()
+        # A megabyte of escapes takes a second.
+        fields = await asyncio.to_thread(
+            parse_qsl, text, keep_blank_values=True, max_num_fields=_MAX_FIELDS
+        )
     except UnicodeDecodeError:
         raise web.HTTPBadRequest(text="A form must be URL-encoded UTF-8.") from None
+    except ValueError:
+        raise web.HTTPBadRequest(text="The form has too many fields.") from None
     return {
         name: value.replace("\r\n", "\n") if "\n" in value else value.strip()
         for name, value in fields

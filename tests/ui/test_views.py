@@ -196,6 +196,14 @@ def test_one_person_cannot_take_all_live_updates(site) -> None:
         asyncio.run(eventually(lambda: connect(greedy) == 200))
 
 
+def test_a_form_with_too_many_fields_is_refused(site) -> None:
+    headers, form = {"Origin": site.url}, b"a&" * 20_000
+
+    answer = fetch("POST", f"{site.url}/quotas/new", SPONSOR, data=form, headers=headers)
+
+    assert (answer.status_code, answer.text) == (400, "The form has too many fields.")
+
+
 @pytest.mark.parametrize("charset", ["utf-8", "unknown", "unicode_escape"])
 def test_a_malformed_form_is_refused(site, charset) -> None:
     media_type = f"application/x-www-form-urlencoded; charset={charset}"

@@ -20,6 +20,7 @@ from apis.meta.encoding.decoded import (
     INT_MAX,
     INT_MIN,
     MAX_DEPTH,
+    MAX_PATH,
     MAX_REPORTED_DUPLICATES,
     Decoded,
     DecodeError,
@@ -175,7 +176,7 @@ def _paths(value: Any, repeated: dict[int, list[str]]) -> list[str]:
             prefix = f"{path}." if path else ""
             found.extend(f"{prefix}{name}" for name in repeated.get(id(node), ()))
             for key, child in node.items():
-                walk(child, f"{prefix}{key}")
+                walk(child, f"{prefix}{key}"[:MAX_PATH])
         elif isinstance(node, list):
             for i, child in enumerate(node):
                 walk(child, f"{path}[{i}]")

@@ -14,6 +14,7 @@ import yaml
 
 from apis.meta.encoding.decoded import (
     MAX_DEPTH,
+    MAX_PATH,
     MAX_REPORTED_DUPLICATES,
     DecodeError,
     too_deep,
@@ -26,6 +27,12 @@ MAX_NODES = 100_000
 
 MAX_ALIASED_BYTES = 1 << 20
 """The total size, as JSON, to which the aliases of a document may expand."""
+
+_MAX_TAG_DIRECTIVES = 100
+"""libyaml compares each with all others, in one call."""
+
+_MAX_TAG_PREFIX = 256
+"""libyaml copies it for each node that uses it."""
 
 _UNSET: Any = object()
 _MERGE: Any = object()
@@ -50,6 +57,8 @@ def compose_all(data: bytes) -> Iterator[tuple[Any, tuple[str, ...]]]:
 
 
 def _events(data: bytes) -> Iterator[yaml.Event]:
+    if data.replace(b"\0", b"").count(b"%TAG") > _MAX_TAG_DIRECTIVES:  # UTF-16 has the zeros
+        raise yaml_error(f"%TAG occurs more than {_MAX_TAG_DIRECTIVES} times")
     try:
         yield from yaml.parse(data, Loader=yaml.CSafeLoader)
     except yaml.YAMLError as e:
@@ -90,6 +99,7 @@ class _Builder:
         self._anchors: dict[str, Any] = {}
         self._encoded: dict[str, bytes] = {}
         self._nodes = 0
+        self._repeated = 0
         self._aliased = 0
         self._documents = 0
 
@@ -109,6 +119,8 @@ class _Builder:
             self._documents += 1
             if self._documents > 1:
                 raise yaml_error("only one document is accepted")
+            if event.tags and max(map(len, event.tags.values())) > _MAX_TAG_PREFIX:
+                raise yaml_error(f"a %TAG prefix has more than {_MAX_TAG_PREFIX} characters")
 
     def _count(self) -> None:
         self._nodes += 1
@@ -170,8 +182,11 @@ class _Builder:
             frame.key = _UNSET
 
     def _report_duplicate(self) -> None:
-        path = "".join(_path_parts(self._stack)).removeprefix(".")
-        if len(self.duplicates) < MAX_REPORTED_DUPLICATES and path not in self.duplicates:
+        self._repeated += 1
+        if self._repeated > MAX_REPORTED_DUPLICATES:
+            return
+        path = "".join(_path_parts(self._stack))[:MAX_PATH].removeprefix(".")
+        if path not in self.duplicates:
             self.duplicates.append(path)
 
     def _remember(self, anchor: str, value: Any) -> None:

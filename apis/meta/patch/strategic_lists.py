@@ -1,5 +1,6 @@
 """Merging and ordering of lists in strategic merge patch."""
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -14,6 +15,9 @@ SCALARS = ""
 """The merge key of lists of scalars, which are identified by their value."""
 
 DIRECTIVE = "$patch"
+
+_MAX_MERGES = 16
+"""Into one item. Each takes time in proportion to the item, however small the change."""
 
 
 def merge_key(node: SchemaNode | None) -> str | None:
@@ -49,6 +53,7 @@ def merged_items(current: Items, changes: Items, *, key: str, merge: Merge) -> I
     current, changes = _directives(current, changes, key)
     merged = list(current)
     places = _places(current, key)
+    merges: Counter[int] = Counter()
     for change in changes:
         mark = _identity(change, key, required=True)
         at = places.get(mark)
@@ -56,6 +61,9 @@ def merged_items(current: Items, changes: Items, *, key: str, merge: Merge) -> I
             places[mark] = len(merged)
             merged.append(merge({}, change))
         else:
+            merges[at] += 1
+            if merges[at] > _MAX_MERGES:
+                raise errors.bad_request(f"more than {_MAX_MERGES} list items have the same {key}")
             merged[at] = merge(merged[at], change)
     return _sorted(merged, changes, current, key)
 

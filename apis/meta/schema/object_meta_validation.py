@@ -92,7 +92,7 @@ def _validate_owners(owners: Sequence[Mapping[str, Any]], path: str) -> list[Fie
         errors += _validate_owner(owner, path)
         if not owner.get("controller"):
             continue
-        found = f"{owner.get('kind', '')}/{owner.get('name', '')}"
+        found = f"{owner.get('kind', '')}/{owner.get('name', '')}"[: field_errors.MAX_SHOWN]
         if controller:
             detail = (
                 'Only one reference can have Controller set to true. Found "true" in references '

@@ -69,6 +69,8 @@ def _check_string(node: String) -> Check:
                 error = check_string(value, parent, step)
                 if error is not None:
                     errors.append(error)
+                    if error.type is field_errors.ErrorType.TOO_LONG:
+                        break  # matching megabytes would hold the interpreter
             return
         path = parent + step
         errors.append(wrong_type(path, value, "string"))
@@ -123,7 +125,7 @@ def _check_date_time(value: str, parent: str, step: str) -> FieldError | None:
         times.parse_rfc3339(value)
     except ValueError:
         path = parent + step
-        detail = f"{path} in body must be of type date-time: {field_errors.go_quote(value)}"
+        detail = f"{path} in body must be of type date-time: {field_errors.show(value)}"
         return field_errors.type_invalid(path, value, detail)
     return None
 

@@ -11,6 +11,8 @@ from apis.meta.text_cache import text_cache
 
 MAX_LABEL: Final = 63
 MAX_SUBDOMAIN: Final = 253
+_LONGEST_MATCHED: Final = 4096
+"""A longer value is only reported as too long: a match holds the interpreter, even in a thread."""
 
 _ALPHANUMERIC_ENDS = (
     "must consist of alphanumeric characters, '-', '_' or '.', "
@@ -61,6 +63,8 @@ def dns1123_label(value: str) -> list[str]:
     messages = []
     if _is_longer(value, MAX_LABEL):
         messages.append(f"must be no more than {MAX_LABEL} characters")
+        if len(value) > _LONGEST_MATCHED:
+            return messages
     if not _LABEL.fullmatch(value):
         dotted = _SUBDOMAIN.fullmatch(value)
         messages.append("must not contain dots" if dotted else _BAD_LABEL)
@@ -72,6 +76,8 @@ def dns1123_subdomain(value: str) -> list[str]:
     messages = []
     if _is_longer(value, MAX_SUBDOMAIN):
         messages.append(f"must be no more than {MAX_SUBDOMAIN} characters")
+        if len(value) > _LONGEST_MATCHED:
+            return messages
     if not _SUBDOMAIN.fullmatch(value):
         messages.append(_BAD_SUBDOMAIN)
     return messages
@@ -95,6 +101,8 @@ def label_key(value: str) -> tuple[str, ...]:
         messages.append("name part must be non-empty")
     elif _is_longer(name, MAX_LABEL):
         messages.append(f"name part must be no more than {MAX_LABEL} bytes")
+        if len(name) > _LONGEST_MATCHED:
+            return tuple(messages)
     if not _KEY.fullmatch(name):
         messages.append(f"name part {_BAD_KEY}")
     return tuple(messages)
@@ -104,6 +112,8 @@ def label_value(value: str) -> list[str]:
     messages = []
     if _is_longer(value, MAX_LABEL):
         messages.append(f"must be no more than {MAX_LABEL} bytes")
+        if len(value) > _LONGEST_MATCHED:
+            return messages
     if not _VALUE.fullmatch(value):
         messages.append(_BAD_VALUE)
     return messages

@@ -29,7 +29,7 @@ _UNITS: dict[str, tuple[int, Format]] = {
     **{suffix: (NANOS * 1024**i, "BinarySI") for i, suffix in enumerate(_BINARY_SUFFIXES) if i},
 }
 
-_QUANTITY = re.compile(r"([+-]?)([0-9]*)(\.?)([0-9]*)([eEinumkKMGTP]*[+-]?[0-9]*)")
+_QUANTITY = re.compile(r"([+-]?)([0-9]*+)(\.?)([0-9]*+)([eEinumkKMGTP]*[+-]?[0-9]*)")
 _EXPONENT = re.compile(r"[eE]([+-]?[0-9]+)")
 
 _BAD_FORMAT = (

@@ -15,7 +15,7 @@ from apis.meta.values import Object
 from quotaapi.auth.interface import MASTERS, Authorizer
 from quotaapi.endpoints.builtin_apis import protobuf
 from quotaapi.endpoints.request import query
-from quotaapi.endpoints.request.body import read_object
+from quotaapi.endpoints.request.body import decode, read_object
 from quotaapi.endpoints.request.exchange import Exchange, Handler, read_body
 from quotaapi.endpoints.request.negotiation import accepted
 from quotaapi.endpoints.response import respond
@@ -137,8 +137,9 @@ async def _review(exchange: Exchange, kind: str) -> Object:
     if media_type != protobuf.MEDIA_TYPE:
         read: Object = (await read_object(exchange, kind)).value
         return read
+    body = await read_body(exchange)
     try:
-        return protobuf.decode(await read_body(exchange), _PROTOBUF[kind])
+        return await decode(exchange, lambda data: protobuf.decode(data, _PROTOBUF[kind]), body)
     except ValueError as error:
         raise errors.unrecognized(kind, str(error)) from None
 

@@ -16,6 +16,8 @@ MEDIA_TYPES = (JSON, YAML)
 
 _LONGEST_REMEMBERED = 512
 """Longer headers are not cached, so that the cache is bounded in bytes."""
+_MAX_CLAUSES = 100
+"""Further ones are ignored: a header has room for 32,000."""
 
 
 class Shape(StrEnum):
@@ -86,7 +88,7 @@ class Clause:
 
 def clauses(header: str) -> list[Clause]:
     """The alternatives, the preferred first."""
-    found = [_clause(text) for text in header.split(",")]
+    found = [_clause(text) for text in header.split(",")[:_MAX_CLAUSES]]
     found.sort(key=lambda clause: -clause.quality)  # stable: the client's order decides ties
     return found
 

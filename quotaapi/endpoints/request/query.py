@@ -156,9 +156,10 @@ def dry_run_faults(values: Sequence[str]) -> list[FieldError]:
 
 
 def _manager_faults(manager: str) -> list[FieldError]:
-    faults = []
     if len(manager.encode()) > MAX_MANAGER_BYTES:
-        faults.append(field_errors.too_long("fieldManager", MAX_MANAGER_BYTES))
+        # No error for each character, since each would quote the whole name.
+        return [field_errors.too_long("fieldManager", MAX_MANAGER_BYTES)]
+    faults = []
     at = 0  # in bytes, as Go counts
     for char in manager:
         if not char.isprintable():

@@ -1,5 +1,6 @@
 """Built-in APIs of kube-apiserver that a stand-alone server provides itself."""
 
+import threading
 from pathlib import Path
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.auth.interface import AuthorizationAttributes, Decision
+from quotaapi.endpoints.builtin_apis import protobuf
 from tests.builders import a_quota
 from tests.fakes.http_server import QUOTAS, http_server
 
@@ -90,6 +92,18 @@ async def test_a_question_that_is_none_is_refused(server, spec) -> None:
 )
 async def test_another_kind_is_refused(server, body) -> None:
     assert (await server.session.post(ACCESS, json=body)).status == 400
+
+
+async def test_a_large_protobuf_body_is_decoded_in_a_thread(server, monkeypatch) -> None:
+    def decode(*_args: object) -> None:
+        raise ValueError(threading.current_thread().name)
+
+    monkeypatch.setattr(protobuf, "decode", decode)
+    answer = await server.session.post(
+        ACCESS, data=bytes(20_000), headers={"Content-Type": PROTOBUF}
+    )
+
+    assert "offload" in await answer.text()
 
 
 async def test_a_question_in_protobuf_is_answered_in_json(server) -> None:
