@@ -111,4 +111,4 @@ def _refuse_impersonation(exchange: Exchange) -> None:
     user's rights, mostly fewer ones, so the request must not run with its own.
     """
     if _IMPERSONATION in "\n".join(("", *exchange.request.headers)).lower():
-        raise errors.forbidden_path("impersonation is kube-apiserver's: send the request there")
+        raise errors.forbidden_path("impersonation only works through a kube-apiserver")

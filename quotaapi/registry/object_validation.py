@@ -8,6 +8,7 @@ from apis.meta.resource import Resource
 from apis.meta.schema.object_meta_validation import validate_object_meta
 from apis.meta.values import Object
 from quotaapi.registry import metadata
+from quotaapi.registry.applied_nulls import applied_null_errors
 
 _NOT_CORRECTABLE = frozenset({ErrorType.TYPE_INVALID, ErrorType.TOO_MANY})
 
@@ -40,6 +41,7 @@ def check(
         if old is not None:
             found += resource.schema.validate_update(new, old)
         found += resource.rules(new, old)
+        found += applied_null_errors(resource, new, old)
     if found:
         _refuse(resource, new, field_errors.explain_defaults(found, defaulted))
 

@@ -21,7 +21,7 @@ def team(namespace) -> Object:
     return a_quota(name="team", namespace=namespace, metrics={"cpu": "4", "memory": "8Gi"})
 
 
-def with_cpu(quota: Object, cpu: str) -> Object:
+def with_cpu(quota: Object, cpu: str | None) -> Object:
     changed = copy.deepcopy(quota)
     changed["spec"]["metrics"]["cpu"] = cpu
     return changed
@@ -411,3 +411,10 @@ def test_objects_that_only_the_server_writes_are_read_only(kubectl, namespace) -
     said = kubectl.error("create", "--validate=false", "-f", "-", objects=[usage])
 
     assert "MethodNotAllowed" in said
+
+
+def test_apply_refuses_a_null_amount_in_a_new_and_in_a_stored_quota(kubectl, team) -> None:
+    for _ in range(2):
+        refusal = kubectl.error("apply", "-f", "-", objects=[with_cpu(team, None)])
+        assert "null is not an amount" in refusal
+        kubectl.output("apply", "-f", "-", objects=[team])

@@ -43,7 +43,10 @@ async def test_the_namespace_may_be_left_to_the_path(api: Api) -> None:
     ("spec", "fault"),
     [
         ({}, "spec.metrics: Required value"),
-        ({"metrics": {"cpu": None}}, "use 0 to allow none, or remove the metric for no limit"),
+        (
+            {"metrics": {"cpu": None}},
+            "use 0 for none, or leave the metric out; a quota then does not limit it",
+        ),
         ({"metrics": {"pods": "1"}}, 'Unsupported value: "pods"'),
         ({"metrics": {}, "clusterLifetimeDays": 0}, "spec.clusterLifetimeDays: Invalid value: 0"),
     ],

@@ -115,7 +115,7 @@ def metric_quantities(doc: str, *, minimum: str = "0") -> MapOf:
     value = QuantityText(
         minimum=minimum,
         doc="The amount of the metric.",
-        instead_of_null="null is not an amount: use 0 to allow none, or remove the metric for no limit",
+        instead_of_null="null is not an amount: use 0 for none, or leave the metric out; a quota then does not limit it",
     )
     return MapOf(doc=doc, values=value, max_properties=MAX_METRICS)
 

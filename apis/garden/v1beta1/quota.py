@@ -55,7 +55,7 @@ _SPEC = Struct(
             "The maximum that clusters may use together, by metric. A metric that is not listed is "
             "unlimited; 0 allows none. Clusters count at their maximum number of machines. "
             f"Metrics: {describe_metrics()}. "
-            "null is rejected, except in merge patches and client-side kubectl apply, where it removes "
+            "null is rejected, except in merge patches, where it removes "
             "the metric."
         ),
         "clusterLifetimeDays": Integer(

@@ -6,15 +6,20 @@ from typing import Any
 import pytest
 
 from apis.garden.v1beta1.register import QUOTA, RESOURCES, SHOOT_LIMIT_RANGE
+from apis.meta.encoding.codec import encode
 from apis.meta.errors import StatusError
+from apis.meta.fieldmanager.last_applied import LAST_APPLIED
 from apis.meta.patch.patches import parse_json_patch, parse_merge_patch
 from apis.meta.patch.strategic_merge import parse_strategic_merge_patch
 from apis.meta.schema.structural import ListOf, MapOf, QuantityText, SchemaNode, Struct
 from apis.meta.values import Object
+from quotaapi.registry.applied_nulls import applied_null_errors
 from tests.builders import a_quota, an_object
 from tests.fakes.registry_rig import NAMESPACE, Rig
 
-TOLD = "null is not an amount: use 0 to allow none, or remove the metric for no limit"
+TOLD = (
+    "null is not an amount: use 0 for none, or leave the metric out; a quota then does not limit it"
+)
 
 
 def quota(**metrics: Any) -> Object:
@@ -97,6 +102,24 @@ async def test_a_limit_range_refuses_null_amounts_too(field: str) -> None:
 
     with pytest.raises(StatusError, match=TOLD):
         await Rig(SHOOT_LIMIT_RANGE).create(limits)
+
+
+def applied(manifest: str) -> Object:
+    return {"metadata": {"annotations": {LAST_APPLIED: manifest}}}
+
+
+def test_a_null_in_an_applied_manifest_is_refused_unless_that_is_stored_already() -> None:
+    limits = applied(encode({"spec": {"limits": [{"min": None, "max": {"cpu": None}}]}}).decode())
+
+    (error,) = applied_null_errors(SHOOT_LIMIT_RANGE, limits, applied("{}"))
+
+    assert error.field == "spec.limits[0].max[cpu]"
+    assert applied_null_errors(SHOOT_LIMIT_RANGE, limits, limits) == []
+
+
+@pytest.mark.parametrize("manifest", ["null", "{null", "[null]", '{"spec":{"metrics":[null]}}'])
+def test_a_malformed_applied_manifest_is_ignored(manifest: str) -> None:
+    assert applied_null_errors(QUOTA, applied(manifest), None) == []
 
 
 def quantity_maps(node: SchemaNode) -> Iterator[QuantityText]:
