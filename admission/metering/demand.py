@@ -9,7 +9,7 @@ from typing import Any
 
 from admission.metering.price_lists import nanos
 from apis.garden.v1beta1.workers import OWN_VOLUMES, PROVIDERS
-from apis.meta.field_errors import FieldError, not_supported
+from apis.meta.field_errors import MAX_ERRORS, FieldError, not_supported
 from apis.meta.values import Object, valueclass
 
 
@@ -108,13 +108,19 @@ def forbidden_machine_types(
     kept: dict[tuple[str, str], int] = {}
     if old is not None:
         kept = {(p.name, p.machine_type): p.maximum for p in demand_of(old).pools}
-    listed = sorted(allowed)
-    return [
-        not_supported(f"{pool.path}.machineType", pool.machine_type, listed)
+    wrong = [
+        pool
         for pool in demand_of(shoot).pools
         if pool.machine_type
         and pool.machine_type not in allowed
         and kept.get((pool.name, pool.machine_type), -1) < pool.maximum
+    ]
+    if not wrong:
+        return []
+    listed = sorted(allowed)
+    return [
+        not_supported(f"{pool.path}.machineType", pool.machine_type, listed)
+        for pool in wrong[:MAX_ERRORS]
     ]
 
 

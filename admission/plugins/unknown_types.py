@@ -5,6 +5,7 @@ These are not errors: a quota may be created before the profile, and a profile m
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Final
 
 from admission.attributes import Attributes
@@ -90,12 +91,13 @@ class UnknownTypeWarnings:
             return
         # The cache may lag behind a profile that has just been written.
         found = _unknown(new, await self._profiles.profiles(newest=True))
-        attributes.warnings.extend(found[:MAX_WARNINGS])
+        attributes.warnings.extend(found)
 
 
 def _unknown(names: Iterable[NamedType], profiles: Sequence[Record]) -> list[str]:
     known_types = KnownTypes.of(map(of_record, profiles))
-    return [known_types.warning(named) for named in names if known_types.lacks(named)]
+    unknown = islice(filter(known_types.lacks, names), MAX_WARNINGS)
+    return [known_types.warning(named) for named in unknown]
 
 
 def _in_quota(quota: Object) -> Iterator[NamedType]:

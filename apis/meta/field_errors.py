@@ -88,7 +88,12 @@ def type_invalid(path: str, value: object, detail: str) -> FieldError:
 
 def not_supported(path: str, value: object, allowed: Iterable[str]) -> FieldError:
     """`allowed` is listed in the given order. Sort it unless the order has a meaning."""
-    listed = ", ".join(go_quote(item) for item in allowed)
+    listed = ""
+    for item in allowed:
+        if len(listed) > MAX_SHOWN:
+            listed += ", ..."
+            break
+        listed += f", {show(item)}" if listed else show(item)
     detail = f"supported values: {listed}" if listed else ""
     message = _join(f"Unsupported value: {show(value)}", detail)
     return FieldError(ErrorType.NOT_SUPPORTED, path, message)

@@ -27,7 +27,6 @@ from quotaapi.controllers.owner_graph import (
     ORPHAN,
     GraphNode,
     OwnerGraph,
-    OwnerReference,
 )
 from quotaapi.controllers.pacer import pacing
 from quotaapi.event_loop.split_records import PartLimit, split_records
@@ -155,7 +154,7 @@ class GarbageCollector:
         return True
 
     async def _delete_if_unowned(self, graph: OwnerGraph, node: GraphNode) -> None:
-        states = {owner.uid: await self._state(node, owner) for owner in node.owners}
+        states = await self._owner_states(node)
         if not states:
             return
         found = set(states.values())
@@ -183,22 +182,20 @@ class GarbageCollector:
             "deleted %s %s/%s, whose owners are absent", node.plural, node.namespace, node.name
         )
 
-    async def _state(self, node: GraphNode, owner: OwnerReference) -> _OwnerState:
-        rest = self._by_kind.get((owner.api_version, owner.kind))
-        if rest is None or (rest.resource.namespaced and not node.namespace):
-            return _OwnerState.SOLID
-        namespace = node.namespace if rest.resource.namespaced else ""
-        try:
-            record = await rest.get(namespace, owner.name)
-        except StatusError as error:
-            if error.reason != "NotFound":
-                raise
-            return _OwnerState.ABSENT
-        metadata = record.object()["metadata"]
-        if metadata["uid"] != owner.uid:
-            return _OwnerState.ABSENT
-        waits = "deletionTimestamp" in metadata and FOREGROUND in metadata.get("finalizers", ())
-        return _OwnerState.WAITING_FOR_DEPENDENTS if waits else _OwnerState.SOLID
+    async def _owner_states(self, node: GraphNode) -> dict[str, _OwnerState]:
+        """By uid. Each name is read once: thousands of references may name one large object."""
+        states: dict[str, _OwnerState] = {}
+        read: dict[tuple[str, str], dict[str, _OwnerState]] = {}
+        for owner in node.owners:
+            rest = self._by_kind.get((owner.api_version, owner.kind))
+            if rest is None or (rest.resource.namespaced and not node.namespace):
+                states[owner.uid] = _OwnerState.SOLID
+                continue
+            key = owner.kind, owner.name
+            if key not in read:
+                read[key] = await _read_owner(rest, node.namespace, owner.name)
+            states[owner.uid] = read[key].get(owner.uid, _OwnerState.ABSENT)
+        return states
 
     async def _orphan(self, graph: OwnerGraph, node: GraphNode) -> None:
         for dependent in list(graph.dependents(node.uid)):
@@ -212,6 +209,19 @@ class GarbageCollector:
     async def _change(self, node: GraphNode, change: Transform) -> None:
         rest = self._rests[node.plural]
         await self._run_write(rest.patch(USER, node.namespace, node.name, change, _OPTIONS))
+
+
+async def _read_owner(rest: Rest, namespace: str, name: str) -> dict[str, _OwnerState]:
+    """The object's state by its uid; empty if there is no such object."""
+    try:
+        record = await rest.get(namespace if rest.resource.namespaced else "", name)
+    except StatusError as error:
+        if error.reason != "NotFound":
+            raise
+        return {}
+    metadata = record.object()["metadata"]
+    waits = "deletionTimestamp" in metadata and FOREGROUND in metadata.get("finalizers", ())
+    return {metadata["uid"]: _OwnerState.WAITING_FOR_DEPENDENTS if waits else _OwnerState.SOLID}
 
 
 async def _error_of(work: Coroutine[Any, Any, NoReturn]) -> StatusError:

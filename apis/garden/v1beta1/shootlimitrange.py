@@ -42,6 +42,9 @@ _DEFAULTED: Mapping[str, tuple[str, ...]] = {
 
 _GIBI = 2**30 * NANOS
 
+_MAX_TYPE_NAME = 253
+"""A default is copied into each worker group."""
+
 
 def whole_machines(nanos: int) -> int | None:
     """Return a valid value for autoScalerMin or autoScalerMax; None if the amount is not one."""
@@ -242,10 +245,12 @@ SHOOT_LIMIT_RANGE = Resource(
                         "defaultMachineType": String(
                             doc="The machine type of worker groups that do not specify one.",
                             min_length=1,
+                            max_length=_MAX_TYPE_NAME,
                         ),
                         "defaultVolumeType": String(
                             doc="The volume type of worker groups that do not specify one.",
                             min_length=1,
+                            max_length=_MAX_TYPE_NAME,
                         ),
                     },
                 )

@@ -11,7 +11,7 @@ MAX_REPORTED_DUPLICATES = 100
 """Paths of duplicate fields that are reported. A body could have a hundred thousand."""
 
 MAX_PATH = 1024
-"""Characters of such a path. A long key would be copied for each value below it."""
+"""Characters of a path in a message. A long key would be copied for each value below it."""
 
 INT_MIN, INT_MAX = -(2**63), 2**64 - 1
 """Integers that can be stored. Others would silently become floats."""

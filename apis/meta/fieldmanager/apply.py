@@ -192,10 +192,7 @@ def _pruned(
     members = kind.ensure_named_fields_are_members
     before = members(last)
     everything = members(kind.to_field_set(merged) or {})
-    all_owned: FieldSet = {}
-    for fields in owned:
-        all_owned = field_set.union(all_owned, fields)
-    all_owned = members(all_owned)
+    all_owned = members(field_set.union_all(owned))
     kept = members(kind.to_field_set(kind.remove_items(merged, before)) or {})
     kept = field_set.union(kept, all_owned)
     pruned = kind.remove_items(merged, field_set.difference(everything, kept))

@@ -1,8 +1,9 @@
 """Conflicts of an apply with the fields of other managers, in kube-apiserver's words."""
 
 from collections.abc import Iterator
+from itertools import islice
 
-from apis.meta.errors import StatusError
+from apis.meta.errors import MAX_CAUSES, StatusError
 from apis.meta.field_errors import go_quote
 from apis.meta.fieldmanager.managed_fields import UPDATE, Entries, Entry, identity
 from apis.meta.structured_merge import field_set
@@ -33,12 +34,14 @@ def without_fields(conflicts: Conflicts, fields: FieldSet) -> Conflicts:
 
 
 def conflict_status(conflicts: Conflicts) -> StatusError:
-    """Return the 409 with a cause for every field."""
-    fields = [
-        (_describe_manager(entry), path)
+    """Return the 409 with a cause for each of the first MAX_CAUSES fields."""
+    found = (
+        (entry, path)
         for entry, conflicting in sorted(conflicts, key=lambda conflict: identity(conflict[0]))
         for path in field_set.paths(conflicting)
-    ]
+    )
+    fields = [(_describe_manager(entry), path) for entry, path in islice(found, MAX_CAUSES)]
+    left_out = sum(1 for _ in found)
     causes = [
         {"reason": "FieldManagerConflict", "message": f"conflict with {manager}", "field": path}
         for manager, path in fields
@@ -48,7 +51,9 @@ def conflict_status(conflicts: Conflicts) -> StatusError:
         message = f"Apply failed with 1 conflict: conflict with {manager}: {path}"
     else:
         lines = "\n".join(_lines_by_manager(fields))
-        message = f"Apply failed with {len(fields)} conflicts: {lines}"
+        message = f"Apply failed with {len(fields) + left_out} conflicts: {lines}"
+        if left_out:
+            message += f"\nand {left_out} more"
     return StatusError(409, "Conflict", message, details={"causes": causes})
 
 

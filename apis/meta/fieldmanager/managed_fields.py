@@ -72,33 +72,35 @@ def capped(entries: Entries) -> Entries:
         return entries
     updates.sort(key=lambda entry: (entry.get("time", ""), *_identity_text(entry)))
     kept = [entry for entry in entries if entry["operation"] != UPDATE]
-    buckets = {entry["apiVersion"]: entry for entry in updates if _is_ancient(entry)}
+    buckets = {entry["apiVersion"]: [entry] for entry in updates if _is_ancient(entry)}
     rest: Entries = []
     for entry in updates:
         version = entry["apiVersion"]
         if _is_ancient(entry):
             continue
         if version not in buckets:
-            buckets[version] = entry
+            buckets[version] = [entry]
         elif surplus > 0:
             surplus -= 1
-            buckets[version] = _merged_ancient(buckets[version], entry)
+            buckets[version].append(entry)
         else:
             rest.append(entry)
-    return [*kept, *buckets.values(), *rest]
+    return [*kept, *map(_merged_ancient, buckets.values()), *rest]
 
 
 def _is_ancient(entry: Entry) -> bool:
     return entry.get("manager") == ANCIENT and not entry.get("subresource")
 
 
-def _merged_ancient(bucket: Entry, entry: Entry) -> Entry:
-    """Merge an entry into that of ANCIENT. The later time is kept."""
-    fields = field_set.union(entry["fieldsV1"], bucket["fieldsV1"])
-    merged = {**bucket, "manager": ANCIENT, "fieldsV1": fields}
+def _merged_ancient(bucket: Entries) -> Entry:
+    """Merge several entries into that of ANCIENT. The latest time is kept."""
+    if len(bucket) == 1:
+        return bucket[0]
+    fields = field_set.union_all([entry["fieldsV1"] for entry in bucket])
+    merged = {**bucket[0], "manager": ANCIENT, "fieldsV1": fields}
     merged.pop("subresource", None)
-    if "time" in entry:
-        merged["time"] = max(entry["time"], bucket.get("time", ""))
+    if time := max(entry.get("time", "") for entry in bucket):
+        merged["time"] = time
     return merged
 
 

@@ -19,6 +19,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from apis.meta.encoding import codec
+from apis.meta.encoding.decoded import MAX_PATH
 from apis.meta.field_errors import go_quote
 
 FieldSet = dict[str, Any]
@@ -74,6 +75,21 @@ def union(one: FieldSet, other: FieldSet) -> FieldSet:
     if result is None:
         return one
     return _in_order(result) if added else result
+
+
+def union_all(sets: list[FieldSet]) -> FieldSet:
+    """Sorts each level once. Repeated calls of `union` would take quadratic time."""
+    if len(sets) == 1:
+        return sets[0]
+    children: dict[str, list[FieldSet]] = {}
+    for fields in sets:
+        for key, child in fields.items():
+            children.setdefault(key, []).append(child)
+    result: FieldSet = {}
+    for key in sorted_elements(children):
+        nodes = children[key]
+        result[key] = union_all([node or _MEMBER for node in nodes]) if any(nodes) else LEAF
+    return result
 
 
 def difference(one: FieldSet, other: FieldSet) -> FieldSet:
@@ -180,8 +196,7 @@ def parse(value: Any) -> FieldSet:
         if element == _SELF:
             fields[_SELF] = LEAF
         else:
-            element = _canonical(element)
-            fields[element] = union(fields[element], node) if element in fields else node
+            fields[_canonical(element)] = node  # the last spelling counts, like a duplicate field
     return _in_order({key: _collapsed(child) for key, child in fields.items()})
 
 
@@ -212,7 +227,7 @@ def _paths(level: FieldSet, path: str) -> Iterator[str]:
             yield path + element_text(element)
     for element, child in level.items():
         if child:
-            yield from _paths(child, path + element_text(element))
+            yield from _paths(child, (path + element_text(element))[:MAX_PATH])
 
 
 def element_text(element: str) -> str:

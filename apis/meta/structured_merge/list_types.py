@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from apis.meta.encoding import codec
+from apis.meta.encoding.decoded import MAX_PATH
 from apis.meta.field_errors import MAX_ERRORS
 from apis.meta.go_format import go_quoted, go_value
 from apis.meta.structured_merge.field_set import (
@@ -148,7 +149,7 @@ class AssociativeListType:
                 # Without an identity, errors in the item have no path. Go stops here, too.
                 errors.append(f"{path}: element {index}: {self.element_error(item)}")
                 break
-            shown = element_text(element)
+            shown = element_text(element)[:MAX_PATH]
             if element in seen:
                 errors.append(f"{path}: duplicate entries for key {shown}")
             seen.add(element)

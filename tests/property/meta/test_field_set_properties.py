@@ -1,5 +1,7 @@
 """Laws of sets of field paths, against plain sets of texts."""
 
+from functools import reduce
+
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -24,6 +26,11 @@ def members(fields: FieldSet) -> set[str]:
 @given(sets, sets)
 def test_a_union_has_exactly_the_members_of_both(one: FieldSet, other: FieldSet) -> None:
     assert members(field_set.union(one, other)) == members(one) | members(other)
+
+
+@given(st.lists(sets, min_size=1, max_size=4))
+def test_a_union_of_many_equals_repeated_unions(many: list[FieldSet]) -> None:
+    assert codec.encode(field_set.union_all(many)) == codec.encode(reduce(field_set.union, many))
 
 
 @given(sets, sets)

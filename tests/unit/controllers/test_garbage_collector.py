@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
 from contextlib import asynccontextmanager
 from typing import Any
+from unittest.mock import patch
 
 from apis.garden.v1beta1.register import QUOTA
 from apis.meta.encoding.codec import Decoded, decode_json
@@ -101,6 +102,18 @@ async def test_an_object_is_deleted_with_its_only_owner() -> None:
         await garden.delete("owner", "Background")
 
         await garden.until_left("other")
+
+
+async def test_references_to_one_name_share_a_read() -> None:
+    async with collected() as garden:
+        owner, store = await garden.quota("owner"), type(garden.quotas)
+        gone = [owner | {"metadata": {"name": "owner", "uid": str(n)}} for n in range(50)]
+
+        with patch.object(store, "get", autospec=True, side_effect=store.get) as get:
+            await garden.quota("dependent", *gone, owner)
+            await until(lambda: garden.owners("dependent"), ["owner"])
+
+        assert 0 < sum("owner" in call.args for call in get.call_args_list) < 10
 
 
 async def test_a_chain_of_owners_is_deleted_completely() -> None:
