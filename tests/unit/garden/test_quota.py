@@ -61,8 +61,8 @@ def test_numbers_are_quantities() -> None:
 
 def test_null_is_not_an_amount() -> None:
     assert faults(with_spec(metrics={"cpu": None, "gpu": "1"})) == [
-        'spec.metrics[cpu]: Invalid value: "null": null is not an amount: use 0 to allow '
-        "none, or remove the metric for no limit"
+        'spec.metrics[cpu]: Invalid value: "null": null is not an amount: use 0 for none, '
+        "or leave the metric out; a quota then does not limit it"
     ]
 
 
