@@ -1,11 +1,19 @@
 """Input that is made to be slow costs about as much as harmless input of its size, or meets a limit."""
 
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import pytest
 
-from apis.meta.encoding.codec import DecodeError, decode_json, decode_yaml
+from apis.meta.encoding.codec import (
+    DecodeError,
+    decode_json,
+    decode_yaml,
+    encode,
+    encode_pretty,
+    encode_yaml,
+)
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import FieldError
 from apis.meta.patch.strategic_merge import merge_object
@@ -17,6 +25,7 @@ from apis.meta.types import names
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.selectors import LabelSelector
 from quotaapi.audit.source_ips import source_ips
+from quotaapi.endpoints.request import request_info
 from quotaapi.endpoints.request.negotiation import clauses
 from quotaapi.endpoints.request.query import create_options
 from quotaapi.options.durations import parse_duration
@@ -24,12 +33,16 @@ from tests.pace import times_longer
 
 LONG = "a" * 100_000
 REPEATED_KEYS = b"{" + b"a," * 5000 + b"}"
+QUOTAS = "/apis/garden.sapcloud.io/v1beta1/quotas"
+TARGET = partial(request_info.parse, "GET")
 
 # The parser, costly input, harmless input, and the greatest ratio of their CPU times.
 PAIRS: dict[str, Any] = {
     "trailing blanks": (LabelSelector.parse, "a" + " " * 4000, " " * 4000 + "a", 100),
     "duration terms": (parse_duration, "1111s" * 10 + "x", "1111s" * 10, 100),
     "duration digits": (parse_duration, "0" * 4000, "0" * 4000 + "s", 100),
+    "escaped path": (TARGET, "/%" * 30_000, "/a" * 30_000, 10),
+    "escaped parameters": (TARGET, f"{QUOTAS}?{'%&' * 30_000}", f"{QUOTAS}?{'%&' * 100}", 20),
     "quantity": (nanos_of, "1" * 255 + "x", "x" * 256, 100),
     "YAML digits": (decode_yaml, b"1" * 300_000 + b"x", b"1" * 300_000, 5),
     "YAML duplicates": (decode_yaml, b"- " * 220 + REPEATED_KEYS, REPEATED_KEYS, 5),
@@ -119,3 +132,16 @@ def test_only_the_first_alternatives_of_accept_are_read() -> None:
 
 def test_only_the_last_forwarded_addresses_are_read() -> None:
     assert source_ips({"X-Forwarded-For": "::1" + ",::2" * 100}, None) == ["::2"] * 100
+
+
+@pytest.mark.parametrize("write", [encode_pretty, encode_yaml])
+@pytest.mark.parametrize("depth", [15, 200])
+@pytest.mark.parametrize("value", [[0] * 5000, "a\n" * 5000], ids=["items", "lines"])
+def test_indentation_does_not_multiply_the_size_of_a_response(write, depth: int, value) -> None:
+    for _ in range(depth):
+        value = {"a": value}
+
+    text = write(value)
+
+    assert len(text) < 4 * len(encode(value))
+    assert decode_yaml(text).value == value

@@ -51,6 +51,12 @@ _ENCODABLE_DEPTH = 254
 _WRAPPING = _ENCODABLE_DEPTH - MAX_DEPTH
 """Lists around a value that turn orjson's limit into MAX_DEPTH."""
 
+_INDENTED_DEPTH = 20
+_MAX_GROWTH = 4
+_SHORT_BYTES = 64 * 1024
+"""Indentation can make a value 200 times as large. It is left out for deeper values, and if a result that is not short
+has grown by more than this factor."""
+
 _DIGITS = bytes.maketrans(b"123456789", b"000000000")
 _LONG_NUMBER = b"0" * 19
 
@@ -107,8 +113,13 @@ def encode_sorted(obj: Any) -> bytes:
 
 
 def encode_pretty(obj: Any) -> bytes:
-    """Encode with indentation, for `?pretty=true`."""
-    return orjson.dumps(obj, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
+    """Encode with indentation, for `?pretty=true`, unless the result would be too large."""
+    try:
+        _encode_bounded(obj, _ENCODABLE_DEPTH - _INDENTED_DEPTH)
+    except DecodeError:
+        return encode_line(obj)
+    text = orjson.dumps(obj, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
+    return encode_line(obj) if _has_grown_too_much(text, obj) else text
 
 
 def deep_copy(value: Any) -> Any:
@@ -123,7 +134,13 @@ def deep_copy(value: Any) -> Any:
 
 
 def encode_yaml(obj: Any) -> bytes:
-    return serialise(obj)
+    """In block style. If the result would be too large, only the top level is."""
+    text = serialise(obj, _INDENTED_DEPTH)
+    return serialise(obj, 1) if _has_grown_too_much(text, obj) else text
+
+
+def _has_grown_too_much(text: bytes, obj: Any) -> bool:
+    return len(text) > _SHORT_BYTES and len(text) > _MAX_GROWTH * len(encode(obj))
 
 
 def json_type(value: Any) -> str:
@@ -132,10 +149,10 @@ def json_type(value: Any) -> str:
     return names.get(type(value), "number")
 
 
-def _encode_bounded(value: Any) -> bytes:
-    """Encode `value` inside `_WRAPPING` lists. Raises DecodeError if it is nested deeper than MAX_DEPTH."""
+def _encode_bounded(value: Any, wrapping: int = _WRAPPING) -> bytes:
+    """Encode `value` inside `wrapping` lists. Raises DecodeError if that exceeds `_ENCODABLE_DEPTH`."""
     wrapped = value
-    for _ in range(_WRAPPING):
+    for _ in range(wrapping):
         wrapped = [wrapped]
     try:
         return orjson.dumps(wrapped)

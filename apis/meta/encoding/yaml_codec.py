@@ -7,6 +7,7 @@ expansion of aliases are limited while the value grows. Scalars are resolved as 
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from io import BytesIO
 from typing import Any
 
 import orjson
@@ -263,14 +264,34 @@ _Dumper.add_representer(str, _represent_text)
 _Dumper.add_representer(float, _represent_float)
 
 
-def serialise(obj: Any) -> bytes:
-    text: bytes = yaml.dump(
-        obj,
-        Dumper=_Dumper,
-        default_flow_style=False,
-        sort_keys=True,
-        allow_unicode=True,
-        width=1 << 20,  # never fold lines, as kubectl
-        encoding="utf-8",
-    )
-    return text
+def serialise(obj: Any, block_levels: int) -> bytes:
+    """Sorts fields. Collections below `block_levels` are in flow style, which has no indentation."""
+    text = BytesIO()
+    dumper = _Dumper(text, allow_unicode=True, width=1 << 20)  # never fold lines, as kubectl
+    dumper.emit(yaml.StreamStartEvent(encoding="utf-8"))
+    dumper.emit(yaml.DocumentStartEvent())
+    _emit(dumper, obj, block_levels)
+    dumper.emit(yaml.DocumentEndEvent())
+    dumper.emit(yaml.StreamEndEvent())
+    return text.getvalue()
+
+
+def _emit(dumper: _Dumper, value: Any, block_levels: int) -> None:
+    """`yaml.dump` would first build a node for each value: up to 150 times the size of the JSON."""
+    if isinstance(value, dict):
+        dumper.emit(yaml.MappingStartEvent(None, None, True, flow_style=block_levels <= 0))
+        for key in sorted(value):
+            _emit(dumper, key, block_levels - 1)
+            _emit(dumper, value[key], block_levels - 1)
+        dumper.emit(yaml.MappingEndEvent())
+    elif isinstance(value, list | tuple):
+        dumper.emit(yaml.SequenceStartEvent(None, None, True, flow_style=block_levels <= 0))
+        for item in value:
+            _emit(dumper, item, block_levels - 1)
+        dumper.emit(yaml.SequenceEndEvent())
+    else:
+        node: Any = dumper.represent_data(value)
+        is_text = isinstance(value, str)
+        plain = node.tag == dumper.resolve(yaml.ScalarNode, node.value, (True, False))  # type: ignore[no-untyped-call]
+        style = '"' if is_text and block_levels < 0 else node.style  # escapes line breaks
+        dumper.emit(yaml.ScalarEvent(None, node.tag, (plain, is_text), node.value, style=style))

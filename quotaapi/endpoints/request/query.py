@@ -14,11 +14,11 @@ from apis.meta import errors, field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.fieldmanager.managed_fields import MAX_MANAGER_BYTES, default_field_manager
 from apis.meta.go_format import parse_uint, strconv_error
+from quotaapi.endpoints.request.request_info import MAX_PARAMETERS
 from quotaapi.registry.request_options import WriteOptions
 
 Query = Mapping[str, Sequence[str]]
 
-_MAX_PARAMETERS: Final = 100
 _LONGEST_REMEMBERED: Final = 512
 """Longer texts are not cached, so that the cache is bounded in bytes."""
 _FIELD_VALIDATIONS: Final = ("", "Ignore", "Strict", "Warn")
@@ -46,7 +46,7 @@ def parse(text: str) -> Query:
             text = text.replace(escape, character)
     try:
         return parse_qs(
-            text, keep_blank_values=True, errors="strict", max_num_fields=_MAX_PARAMETERS
+            text, keep_blank_values=True, errors="strict", max_num_fields=MAX_PARAMETERS
         )
     except ValueError as error:
         raise errors.bad_request(f"invalid query: {error}") from None

@@ -12,6 +12,12 @@ _VERBS: Final = {"GET": "get", "HEAD": "get", "POST": "create", "PUT": "update",
 _PREFIX: Final = ("apis", GROUP, VERSION)
 _WATCH_VALUES_OFF: Final = ("0", "false")
 
+# Anybody can send a target of 64 KiB, and unescaping all of it takes a tenth of a second.
+MAX_PARAMETERS: Final = 100
+_MAX_ESCAPED_PATH: Final = 4096
+_UNESCAPED_CHARACTERS: Final = 16
+"""Of a parameter's name and value: more than `watch` and `false` have with each letter escaped."""
+
 
 @valueclass
 class RequestInfo:
@@ -50,7 +56,7 @@ def parse(method: str, target: str) -> RequestInfo:
     path, _, query = target.partition("?")
     parts = path.strip("/").split("/")
     if "%" in path:
-        decoded = [_decode(part) for part in parts]
+        decoded = [_decode(part) for part in parts] if len(path) <= _MAX_ESCAPED_PATH else [None]
         if None in decoded:
             return RequestInfo(method, path, query, method.lower(), valid=False)
         parts = [part for part in decoded if part is not None]
@@ -103,8 +109,8 @@ def _verb(method: str, name: str, query: str, *, watched: bool) -> str:
 
 def _asks_to_watch(query: str) -> bool:
     """As in kube-apiserver, the first value counts, and everything but `0` and `false` is true."""
-    for pair in query.split("&"):
+    for pair in query.split("&", MAX_PARAMETERS):
         key, _, value = pair.partition("=")
-        if unquote_plus(key) == "watch":
-            return unquote_plus(value).lower() not in _WATCH_VALUES_OFF
+        if unquote_plus(key[:_UNESCAPED_CHARACTERS]) == "watch":
+            return unquote_plus(value[:_UNESCAPED_CHARACTERS]).lower() not in _WATCH_VALUES_OFF
     return False

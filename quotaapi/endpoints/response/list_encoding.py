@@ -131,10 +131,10 @@ async def pretty_parts(obj: LongObject, offload: ThreadOffload) -> AsyncIterator
     if not obj.records:
         yield codec.encode_pretty(obj.around)
         return
-    head = codec.encode_pretty(obj.rest()).removesuffix(b"\n}\n")
+    head = codec.encode_pretty(obj.rest()).removesuffix(b"}\n").rstrip()
     separator = b'%b,\n  "%b": [\n' % (head, obj.long.encode())
     async for items in obj.encoded(JSON_PART, offload, codec.encode_pretty):
-        lines = items.removeprefix(b"[\n").removesuffix(b"\n]\n")
+        lines = items.removeprefix(b"[").removesuffix(b"]\n").strip(b"\n")
         # Indent by one more level. Strings contain no raw newlines, so every line can be indented.
         yield b"".join((separator, b"  ", lines.replace(b"\n", b"\n  ")))
         separator = b",\n"

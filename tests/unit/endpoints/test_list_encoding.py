@@ -57,6 +57,20 @@ async def test_the_parts_joined_equal_the_whole(count: int, long: str) -> None:
     await assert_parts_are_the_whole(a_long_object(count, long))
 
 
+@pytest.mark.parametrize(
+    ("parts", "decode"), [(pretty_parts, codec.decode_json), (yaml_parts, codec.decode_yaml)]
+)
+async def test_parts_without_indentation_fit_between_the_others(parts, decode) -> None:
+    small = a_long_object(2, "items")
+    nested = b'{"a":' * 30 + codec.encode([0] * 40_000) + b"}" * 30
+    deep = Record("deep", 1, 0, b'{"metadata":{"name":"deep"},"spec":%b}' % nested)
+    obj = replace(small, records=[*small.records, deep, *small.records])
+
+    text = b"".join([part async for part in parts(obj, ThreadOffload())])
+
+    assert decode(text).value["items"] == obj.make(obj.records)
+
+
 async def test_a_list_of_large_objects_is_encoded_in_pieces_of_bytes() -> None:
     small = a_long_object(3, "items")
     large = [
