@@ -20,14 +20,21 @@ WRITE_SECONDS: Final = 0.15
 BUSY_SECONDS: Final = 1.0
 """If writes do not end within WRITE_SECONDS, the server is busy. For this time, handshakes then do not wait."""
 
+FEW_WRITES: Final = 2
+"""With more writes running, the server is busy too. They end together in a group commit, so waiting for them would admit
+only one client for each commit."""
+
 MAX_WAIT_SECONDS: Final = 6.0
 """A connection that has waited so long gives way no more. Go's clients allow ten seconds for a handshake."""
 
 
 class HandshakeQueue:
-    def __init__(self, writes_end: Callable[[float], Awaitable[bool]]) -> None:
+    def __init__(
+        self, writes_end: Callable[[float], Awaitable[bool]], running_writes: Callable[[], int]
+    ) -> None:
         """`writes_end(seconds)` waits until no write is running. It returns False after a timeout."""
         self._writes_end = writes_end
+        self._running_writes = running_writes
         self._lock = asyncio.Lock()
         self._busy_until = 0.0
 
@@ -36,6 +43,8 @@ class HandshakeQueue:
         deadline = time.monotonic() + MAX_WAIT_SECONDS
         async with self._lock:
             gives_way = connecting > BURST and self._busy_until <= time.monotonic() < deadline
-            if gives_way and not await self._writes_end(WRITE_SECONDS):
+            if gives_way and (
+                self._running_writes() > FEW_WRITES or not await self._writes_end(WRITE_SECONDS)
+            ):
                 self._busy_until = time.monotonic() + BUSY_SECONDS
             await asyncio.sleep(PAUSE_SECONDS if gives_way else 0)

@@ -104,7 +104,7 @@ async def _run_server(
         at_exit.callback(recorders.close)
         at_exit.callback(server.offload.close)
         at_exit.push_async_callback(server.webhook_client.close)
-        handshakes = HandshakeQueue(server.mutations.wait_idle)
+        handshakes = HandshakeQueue(server.mutations.wait_idle, lambda: server.mutations.running)
         listener = Listener(server.handler, serving.certificate.context, handshakes)
         server.metrics.collectors.append(
             TlsCollector(listener, serving, server.storage.certificate)

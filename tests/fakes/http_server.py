@@ -138,7 +138,7 @@ async def http_server(
         listener = Listener(
             build_handler_chain(filters, dispatcher(api, pages, alone)),
             context,
-            HandshakeQueue(api.mutations.wait_idle),
+            HandshakeQueue(api.mutations.wait_idle, lambda: api.mutations.running),
         )
         port = await listener.start("127.0.0.1", 0)
         url = f"https://127.0.0.1:{port}"

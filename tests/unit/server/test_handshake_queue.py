@@ -6,19 +6,20 @@ from types import SimpleNamespace
 import pytest
 
 from quotaapi.server import handshake_queue
-from quotaapi.server.handshake_queue import BURST, HandshakeQueue
+from quotaapi.server.handshake_queue import BURST, FEW_WRITES, HandshakeQueue
 
 
 @pytest.mark.parametrize(
-    ("connecting", "writes_end", "waits"),
+    ("connecting", "writes", "writes_end", "waits"),
     [
-        pytest.param(BURST, True, 0, id="a few clients"),
-        pytest.param(BURST + 1, True, 3, id="a burst"),
-        pytest.param(BURST + 1, False, 1, id="a burst at a busy server"),
+        pytest.param(BURST, 1, True, 0, id="a few clients"),
+        pytest.param(BURST + 1, FEW_WRITES, True, 3, id="a burst"),
+        pytest.param(BURST + 1, 1, False, 1, id="a burst beside a slow write"),
+        pytest.param(BURST + 1, FEW_WRITES + 1, True, 0, id="a burst beside many writes"),
     ],
 )
 async def test_only_a_burst_waits_for_writes_and_only_if_they_end(
-    connecting: int, writes_end: bool, waits: int, monkeypatch: pytest.MonkeyPatch
+    connecting: int, writes: int, writes_end: bool, waits: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(handshake_queue, "BUSY_SECONDS", 3600)
     monkeypatch.setattr(handshake_queue, "MAX_WAIT_SECONDS", 3600)
@@ -28,7 +29,7 @@ async def test_only_a_burst_waits_for_writes_and_only_if_they_end(
         waited.append(seconds)
         return writes_end
 
-    queue = HandshakeQueue(wait_idle)
+    queue = HandshakeQueue(wait_idle, lambda: writes)
     for _ in range(3):
         await queue.wait(connecting)
 
@@ -46,7 +47,7 @@ async def test_writes_that_each_end_in_time_do_not_hold_up_a_burst_for_long(
         waited.append(0.9 * seconds)
         return True
 
-    queue = HandshakeQueue(wait_idle)
+    queue = HandshakeQueue(wait_idle, lambda: 1)
     await asyncio.gather(*(queue.wait(500) for _ in range(500)))
 
     handshake_timeout_of_client_go = 10
