@@ -9,6 +9,8 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Final
 
+from storage.iteration_queue import IterationQueue
+
 BURST: Final = 4
 """Handshakes wait for writes only if more clients than this are connecting."""
 
@@ -24,6 +26,10 @@ FEW_WRITES: Final = 2
 """With more writes running, the server is busy too. They end together in a group commit, so waiting for them would admit
 only one client for each commit."""
 
+TOGETHER: Final = 16
+"""Clients that go on in one iteration beside many writes. Iterations are long then: one by one, a hundred clients would
+take seconds."""
+
 MAX_WAIT_SECONDS: Final = 6.0
 """A connection that has waited so long gives way no more. Go's clients allow ten seconds for a handshake."""
 
@@ -35,12 +41,30 @@ class HandshakeQueue:
         """`writes_end(seconds)` waits until no write is running. It returns False after a timeout."""
         self._writes_end = writes_end
         self._running_writes = running_writes
+        self._handshakes = asyncio.Semaphore(TOGETHER)
+        self._first_requests = asyncio.Semaphore(TOGETHER)
+        self._one_by_one = IterationQueue()
         self._lock = asyncio.Lock()
         self._busy_until = 0.0
 
     async def wait(self, connecting: int) -> None:
-        """At most one caller continues in each iteration. `connecting`: clients whose handshake is not complete."""
+        """Call it before a handshake. `connecting`: clients whose handshake is not complete."""
         deadline = time.monotonic() + MAX_WAIT_SECONDS
+        async with self._handshakes:
+            if self._running_writes() > FEW_WRITES:
+                await asyncio.sleep(0)
+            else:
+                await self._give_way(connecting, deadline)
+
+    async def wait_first_request(self) -> None:
+        """A connection's first request takes a millisecond, since the client's certificate is verified for it."""
+        async with self._first_requests:
+            if self._running_writes() > FEW_WRITES:
+                await asyncio.sleep(0)
+            else:
+                await self._one_by_one.wait()
+
+    async def _give_way(self, connecting: int, deadline: float) -> None:
         async with self._lock:
             gives_way = connecting > BURST and self._busy_until <= time.monotonic() < deadline
             if gives_way and (

@@ -21,7 +21,6 @@ from quotaapi.server.server_connection import (
     closing_response,
     make_request,
 )
-from storage.iteration_queue import IterationQueue
 
 _log = logging.getLogger(__name__)
 
@@ -63,9 +62,6 @@ class Listener:
         self._context = context
         self._in_handshake = 0
         self.handshake_errors = 0
-        # The first request takes a millisecond, since it has the client's certificate verified.
-        # If hundreds of clients connect together, they wait for each other, and running requests do not.
-        self._new_clients = IterationQueue()
         # The share is small, since serving a request takes some fifteen times as long as parsing its long line.
         self._long_lines = Throttle(share=0.02)
         self._acceptor: Acceptor | None = None
@@ -144,7 +140,7 @@ class Listener:
 
     async def _answer(self, request: Request) -> web.StreamResponse:
         if request.opens_connection:
-            await self._new_clients.wait()
+            await self._queue.wait_first_request()
         refusal = _refusal(request)
         if refusal is not None:
             return closing_response(refusal)

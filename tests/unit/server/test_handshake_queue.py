@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from quotaapi.server import handshake_queue
-from quotaapi.server.handshake_queue import BURST, FEW_WRITES, HandshakeQueue
+from quotaapi.server.handshake_queue import BURST, FEW_WRITES, TOGETHER, HandshakeQueue
 
 
 @pytest.mark.parametrize(
@@ -52,3 +52,23 @@ async def test_writes_that_each_end_in_time_do_not_hold_up_a_burst_for_long(
 
     handshake_timeout_of_client_go = 10
     assert 0 < sum(waited) < handshake_timeout_of_client_go
+
+
+@pytest.mark.parametrize("handshakes", [True, False], ids=["handshakes", "first requests"])
+@pytest.mark.parametrize(("writes", "most"), [(FEW_WRITES, 1), (FEW_WRITES + 1, TOGETHER)])
+async def test_clients_go_on_one_by_one_unless_many_writes_run(
+    handshakes: bool, writes: int, most: int
+) -> None:
+    queue = HandshakeQueue(lambda _seconds: asyncio.sleep(0, True), lambda: writes)
+    waiting = [
+        asyncio.create_task(queue.wait(1) if handshakes else queue.wait_first_request())
+        for _ in range(3 * TOGETHER)
+    ]
+    per_iteration = []
+
+    while waiting:
+        await asyncio.sleep(0)
+        per_iteration.append(sum(each.done() for each in waiting))
+        waiting = [each for each in waiting if not each.done()]
+
+    assert max(per_iteration) == most
