@@ -60,15 +60,16 @@ async def test_clients_go_on_one_by_one_unless_many_writes_run(
     handshakes: bool, writes: int, most: int
 ) -> None:
     queue = HandshakeQueue(lambda _seconds: asyncio.sleep(0, True), lambda: writes)
-    waiting = [
-        asyncio.create_task(queue.wait(1) if handshakes else queue.wait_first_request())
-        for _ in range(3 * TOGETHER)
-    ]
-    per_iteration = []
+    async with asyncio.TaskGroup() as group:
+        waiting = [
+            group.create_task(queue.wait(1) if handshakes else queue.wait_first_request())
+            for _ in range(3 * TOGETHER)
+        ]
+        per_iteration = []
 
-    while waiting:
-        await asyncio.sleep(0)
-        per_iteration.append(sum(each.done() for each in waiting))
-        waiting = [each for each in waiting if not each.done()]
+        while waiting:
+            await asyncio.sleep(0)
+            per_iteration.append(sum(each.done() for each in waiting))
+            waiting = [each for each in waiting if not each.done()]
 
     assert max(per_iteration) == most
