@@ -1,7 +1,8 @@
 """Lets running writes go before the TLS handshakes of a burst of connections.
 
 A write takes some twenty iterations of the event loop. If hundreds of clients connect together, it would wait for a
-handshake or a first request in each of them.
+handshake or a first request in each of them. So beside a few writes, clients go on one by one. Beside many, they go on
+in groups and wait for no write.
 """
 
 import asyncio
@@ -51,7 +52,7 @@ class HandshakeQueue:
         """Call it before a handshake. `connecting`: clients whose handshake is not complete."""
         deadline = time.monotonic() + MAX_WAIT_SECONDS
         async with self._handshakes:
-            if self._running_writes() > FEW_WRITES:
+            if self._many_writes():
                 await asyncio.sleep(0)
             else:
                 await self._give_way(connecting, deadline)
@@ -59,7 +60,7 @@ class HandshakeQueue:
     async def wait_first_request(self) -> None:
         """A connection's first request takes a millisecond, since the client's certificate is verified for it."""
         async with self._first_requests:
-            if self._running_writes() > FEW_WRITES:
+            if self._many_writes():
                 await asyncio.sleep(0)
             else:
                 await self._one_by_one.wait()
@@ -67,8 +68,9 @@ class HandshakeQueue:
     async def _give_way(self, connecting: int, deadline: float) -> None:
         async with self._lock:
             gives_way = connecting > BURST and self._busy_until <= time.monotonic() < deadline
-            if gives_way and (
-                self._running_writes() > FEW_WRITES or not await self._writes_end(WRITE_SECONDS)
-            ):
+            if gives_way and (self._many_writes() or not await self._writes_end(WRITE_SECONDS)):
                 self._busy_until = time.monotonic() + BUSY_SECONDS
             await asyncio.sleep(PAUSE_SECONDS if gives_way else 0)
+
+    def _many_writes(self) -> bool:
+        return self._running_writes() > FEW_WRITES
