@@ -95,9 +95,10 @@ class ThreadOffload:
         return await self._run(size, lambda: function(*args, **kwargs), begins=False)
 
     async def parse_long_query(self, parse: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """`parse(...)` in a separate thread, so that writes never wait behind queries. Raises 503 after `close`.
+        """`parse(...)` in a separate thread, so that large bodies do not wait behind queries. Raises 503 after `close`.
 
-        The limits of requests in flight and of watches with long queries bound the queue.
+        The limits of requests in flight and of watches with long queries bound the callers. The query of a cancelled
+        caller is not parsed, but stays in memory until the thread reaches it.
         """
         try:
             parsed = asyncio.wrap_future(self._query_thread.submit(parse, *args, **kwargs))

@@ -52,10 +52,11 @@ _WRAPPING = _ENCODABLE_DEPTH - MAX_DEPTH
 """Lists around a value that turn orjson's limit into MAX_DEPTH."""
 
 _INDENTED_DEPTH = 20
+"""Deeper values are not indented: that could make them 200 times as large."""
+
 _MAX_GROWTH = 4
 _SHORT_BYTES = 64 * 1024
-"""Indentation can make a value 200 times as large. It is left out for deeper values, and if a result that is not short
-has grown by more than this factor."""
+"""An indented result above this size may be at most _MAX_GROWTH times as large as compact JSON."""
 
 _DIGITS = bytes.maketrans(b"123456789", b"000000000")
 _LONG_NUMBER = b"0" * 19

@@ -24,7 +24,8 @@ class RequestInfo:
     """`resource` is empty for paths outside the API group; then only `path` is relevant.
 
     `verb` is Kubernetes' (`deletecollection`, `list`, `watch` ...), or the method in lower case for other paths and
-    methods. `valid` is False for a path that cannot exist: with an empty segment, an escaped slash or invalid UTF-8.
+    methods. `valid` is False for a path that cannot exist: with an empty segment, an escaped slash or invalid UTF-8,
+    or with escapes and more than 4,096 characters.
     """
 
     method: str
