@@ -1,7 +1,7 @@
 """Verifies the client certificates of connections, and finds out which authority signed each.
 
 TLS accepts certificates of all authorities. Which one signed a certificate decides what it is good for:
-a client CA vouches for users, the requestheader CA for front proxies.
+a client CA vouches for users, the requestheader CA for front proxies. One that TLS has refused is not even parsed.
 """
 
 import logging
@@ -18,6 +18,7 @@ from apis.meta.histogram import Histogram
 from apis.meta.values import valueclass
 from quotaapi.auth.interface import NO_CERTIFICATE, PeerIdentity, Subject
 from quotaapi.certificates.authorities import Authorities, UntrustedCertificate
+from quotaapi.certificates.verify_callback import is_refused
 from quotaapi.metrics.kubernetes import CERTIFICATE_EXPIRATION
 
 _log = logging.getLogger(__name__)
@@ -71,6 +72,8 @@ class PeerVerifier:
         return verified.peer
 
     def _verify(self, connection: ssl.SSLObject, now: datetime) -> _Verified:
+        if is_refused(connection):
+            return _Verified(PeerIdentity(untrusted=True), self._generation, _NEVER)
         certificate = connection.getpeercert()
         if not certificate:
             return _Verified(NO_CERTIFICATE, self._generation, _NEVER)

@@ -11,6 +11,8 @@ from pathlib import Path
 
 from cryptography import x509
 
+from quotaapi.certificates.verify_callback import new_server_context
+
 
 @dataclass(frozen=True, slots=True)
 class ServingPair:
@@ -37,11 +39,11 @@ def first_expiry(pem: bytes) -> datetime:
 
 
 def server_context(pair: ServingPair, client_cas: bytes) -> ssl.SSLContext:
-    """TLS 1.2 or newer. Client certificates are optional, and must be signed by one of `client_cas`.
+    """TLS 1.2 or newer. Client certificates are optional, and refused unless one of `client_cas` has signed them.
 
     `client_cas`: concatenated DER. Raises OSError where a certificate or key is unusable.
     """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context = new_server_context()
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     # Python loads a certificate only from paths. The pair is in memory, since its files may have
     # been replaced or deleted, so it is presented as two anonymous files.

@@ -7,44 +7,26 @@ replaces mounted volumes by changing symbolic links, which a watch on the file d
 
 import logging
 import ssl
-import time
 from datetime import datetime
 from pathlib import Path
-from typing import Any, ClassVar, Final
+from typing import Any, Final
 
 from quotaapi.certificates.tls_context import ServingPair, server_context
+from quotaapi.certificates.verify_callback import VerifiedConnection
 
 _log = logging.getLogger(__name__)
 
 RECORD_BYTES: Final = 16 * 1024
 """The most that one read returns: the content of a TLS record (RFC 8446, 5.1)."""
 
-LOG_INTERVAL_SECONDS: Final = 60.0
-"""Between two log lines about handshakes that failed for the same reason."""
 
-
-class _TlsConnection(ssl.SSLObject):
-    """Uses small read buffers, and logs why a client's certificate was refused.
-
-    The client itself only gets a TLS alert. OpenSSL does not say whose certificate it was.
-    """
-
-    logged_at: ClassVar[dict[str, float]] = {}
+class _TlsConnection(VerifiedConnection):
+    """Uses small read buffers."""
 
     def read(self, len: int = 1024, buffer: Any = None) -> bytes:  # noqa: A002 -- ssl's name
         # uvloop asks for 256 KiB. A buffer of this size is allocated before every read, on pages of its own
         # (`heap.keep_large_apart`), which takes four system calls per request.
         return super().read(min(len, RECORD_BYTES), buffer)
-
-    def do_handshake(self) -> None:
-        try:
-            super().do_handshake()
-        except ssl.SSLCertVerificationError as error:
-            why, now = error.verify_message, time.monotonic()
-            if now - self.logged_at.get(why, -LOG_INTERVAL_SECONDS) >= LOG_INTERVAL_SECONDS:
-                self.logged_at[why] = now
-                _log.warning("a client's certificate was refused: %s", why)
-            raise
 
 
 class DynamicServingCertificate:

@@ -11,6 +11,7 @@ from typing import Final, cast
 from aiohttp import HttpVersion10, hdrs, web
 
 from apis.meta import errors
+from quotaapi.certificates.verify_callback import is_refused
 from quotaapi.endpoints.request.exchange import expects_continue
 from quotaapi.event_loop.throttle import Throttle
 from quotaapi.process.listening_socket import Acceptor, bind
@@ -145,9 +146,14 @@ class Listener:
         if refusal is not None:
             return closing_response(refusal)
         response = await self._handler(request)
-        if self._stopping:
+        if self._stopping or (response.status == HTTPStatus.UNAUTHORIZED and _is_refused(request)):
             response.force_close()
         return response
+
+
+def _is_refused(request: Request) -> bool:
+    """Whether TLS has refused the client's certificate. Only a new connection can succeed once its CA is trusted."""
+    return is_refused(request.get_extra_info("ssl_object"))
 
 
 def _refusal(request: Request) -> errors.StatusError | None:

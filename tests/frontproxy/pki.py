@@ -45,7 +45,12 @@ class Authority:
         return self.path.read_text()
 
     def client(
-        self, common: str, *groups: str, below: bool = False, valid: timedelta = timedelta(days=1)
+        self,
+        common: str,
+        *groups: str,
+        below: bool = False,
+        valid: timedelta = timedelta(days=1),
+        purpose: x509.ObjectIdentifier = ExtendedKeyUsageOID.CLIENT_AUTH,
     ) -> Pair:
         """`below`: issue it by an intermediate CA, whose certificate is included."""
         key = ec.generate_private_key(ec.SECP256R1())
@@ -61,7 +66,7 @@ class Authority:
             chain = between.public_bytes(serialization.Encoding.PEM)
         cert = (
             _builder(_subject(common, groups), issuer, key.public_key(), valid)
-            .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.CLIENT_AUTH]), critical=False)
+            .add_extension(x509.ExtendedKeyUsage([purpose]), critical=False)
             .sign(signer, hashes.SHA256())
         )
         return self._write(f"{self._name}-{common}{'-below' if below else ''}", cert, key, chain)

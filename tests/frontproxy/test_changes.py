@@ -53,10 +53,7 @@ def server(
 
 async def accepted(server: BehindCluster, pair, headers=()) -> bool:
     """Whether the server accepts the client certificate."""
-    try:
-        status, _ = await server.ask(PATH, pair=pair, headers=headers)
-    except (aiohttp.ClientError, OSError):
-        return False
+    status, _ = await server.ask(PATH, pair=pair, headers=headers)
     return status == 200
 
 
@@ -169,6 +166,22 @@ async def test_an_open_connection_loses_what_its_authority_loses(
         second = (await session.get(PATH, headers=claim)).status
 
     assert (first, second) == (200, 401)
+
+
+async def test_a_client_that_came_before_its_authority_is_accepted_afterwards(
+    server, cluster, tmp_path
+) -> None:
+    claim = {"X-Remote-User": "alice"}
+    successor = Authority(tmp_path, "successor-ca")
+    proxy = successor.client("front-proxy-client")
+    connector = aiohttp.TCPConnector(ssl=server.tls(proxy), limit=1)
+    async with aiohttp.ClientSession(server.url, connector=connector) as session:
+        first = (await session.get(PATH, headers=claim)).status
+        cluster.set_config(requestheader_client_ca_file=successor.pem)
+        await until(server, proxy, wanted=True, headers=claim)
+        second = (await session.get(PATH, headers=claim)).status
+
+    assert (first, second) == (401, 200)
 
 
 async def test_another_allowed_name_counts_without_a_restart(server, cluster, authorities) -> None:

@@ -1,7 +1,6 @@
 """Authentication, authorization and in-flight limits."""
 
 import asyncio
-import ssl
 from datetime import UTC, datetime
 
 import aiohttp
@@ -49,16 +48,24 @@ async def test_a_client_certificate_identifies_the_user(server) -> None:
     assert server.quotas.users == [UserInfo("admin", ("system:masters", "system:authenticated"))]
 
 
-async def test_a_certificate_of_another_ca_does_not_get_in(server, tmp_path) -> None:
+@pytest.mark.parametrize(
+    ("path", "token", "status", "users"),
+    [(QUOTAS, "", 401, []), (QUOTAS, "alice-token", 201, ["alice"]), ("/livez", "", 200, [])],
+)
+async def test_a_certificate_of_another_ca_is_no_credential(
+    server, tmp_path, path, token, status, users
+) -> None:
     stranger = ensure_certificates(tmp_path / "other", "127.0.0.1", lambda: datetime.now(UTC))
     context = server.client_ssl()
     context.load_cert_chain(stranger.admin_cert, stranger.admin_key)
+    method, body = ("POST", a_quota(name="a", namespace="ns")) if path == QUOTAS else ("GET", None)
+    headers = {"Authorization": f"Bearer {token}"} if token else NOBODY
 
-    with pytest.raises((ssl.SSLError, aiohttp.ClientError, ConnectionError)):
-        async with aiohttp.ClientSession(
-            server.url, connector=aiohttp.TCPConnector(ssl=context)
-        ) as session:
-            await session.get("/livez")
+    connector = aiohttp.TCPConnector(ssl=context)
+    async with aiohttp.ClientSession(server.url, connector=connector) as session:
+        answer = await session.request(method, path, json=body, headers=headers)
+
+    assert (answer.status, [user.name for user in server.quotas.users]) == (status, users)
 
 
 @pytest.mark.parametrize("header", ["X-Remote-User", "Impersonate-User", "x-remote-user"])
