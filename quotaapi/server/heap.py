@@ -16,8 +16,13 @@ import ctypes
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-LARGE_BYTES: Final = 128 * 1024
-_M_MMAP_THRESHOLD: Final = -3  # malloc.h
+LARGE_BYTES: Final = 256 * 1024
+SPARE_BYTES: Final = 8 * 1024 * 1024
+"""Free memory at the heap's end that waits for the next trim. With glibc's 128 KiB, each batch of writes would return
+pages to the kernel and fault them in again."""
+
+_M_TRIM_THRESHOLD: Final = -1  # malloc.h
+_M_MMAP_THRESHOLD: Final = -3
 
 CHECK_SECONDS: Final = 2.0
 TRIM_AFTER_SECONDS: Final = 0.2
@@ -44,6 +49,7 @@ def keep_large_apart() -> None:
     mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
     if mallopt is not None:
         mallopt(_M_MMAP_THRESHOLD, LARGE_BYTES)
+        mallopt(_M_TRIM_THRESHOLD, SPARE_BYTES)
 
 
 class HeapTrimmer:
