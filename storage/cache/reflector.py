@@ -29,11 +29,12 @@ from enum import StrEnum
 from apis.meta.backoff import Backoff
 from apis.transactions.transaction import Unavailable
 from storage.cache.fanout import Fanout
-from storage.cache.watch_cache import WatchCache
+from storage.cache.watch_cache import SnapshotBuilder, WatchCache
 from storage.interface import (
     Backend,
     Expired,
     RawEvent,
+    RawPage,
     StorageError,
     TooLargeResourceVersion,
 )
@@ -184,26 +185,36 @@ class Reflector:
         (`replay`)."""
         revision = await self._backend.current_revision()
         snapshot = self._cache.new_snapshot()
-        start_after, more = "", True
-        while more:
-            page = await self._backend.range(
-                "", start_after=start_after, limit=self._settings.page_keys, revision=revision
-            )
-            size = 0
-            for record in page.records:
-                snapshot.add((record,))
-                size += len(record.body)
-                if size >= self._settings.slice_bytes:
-                    size = 0
-                    await asyncio.sleep(0)
-            more = page.more and bool(page.records)
-            start_after = page.records[-1].key if page.records else ""
+        page = await self._page_after("", revision)
+        while page.more and page.records:
+            # etcd encodes the next page while this one is decoded.
+            following = asyncio.ensure_future(self._page_after(page.records[-1].key, revision))
+            try:
+                await asyncio.sleep(0)  # sends the request
+                await self._add(snapshot, page)
+                page = await following
+            finally:
+                following.cancel()
+        await self._add(snapshot, page)
         self._fanout.expire_all()
         self._on_reloaded()
         self._cache.replace(revision, snapshot)
         self.loads += 1
         self._must_load = False
         self._advanced()
+
+    async def _page_after(self, key: str, revision: int) -> RawPage:
+        limit = self._settings.page_keys
+        return await self._backend.range("", start_after=key, limit=limit, revision=revision)
+
+    async def _add(self, snapshot: SnapshotBuilder, page: RawPage) -> None:
+        size = 0
+        for record in page.records:
+            snapshot.add((record,))
+            size += len(record.body)
+            if size >= self._settings.slice_bytes:
+                size = 0
+                await asyncio.sleep(0)
 
     async def _follow(self) -> bool:
         """Apply events until the stream ends (False) or is silent for too long (True)."""
