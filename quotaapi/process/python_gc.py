@@ -1,12 +1,13 @@
 """Tunes Python's cyclic garbage collector, so that it rarely looks at objects that stay.
 
-A full collection looks at every object that may be part of a cycle, for about 1 µs each, while no request is served:
-80 ms with 20,000 cached shoots. *Frozen* objects are never looked at again. They are still freed when nothing refers to
+A full collection looks at every object that may be part of a cycle, for about 1 µs each, while no request is served.
+*Frozen* objects are never looked at again. They are still freed when nothing refers to
 them, unless they are part of a cycle. Two groups of objects are frozen:
 
 * Everything that exists when the process starts to serve. Until then the collector is off (`quotaapi.__main__`): imports
   leave little garbage, and collections took an eighth of the start-up time.
-* The records in the watch cache, once it is filled. They are not part of any cycle.
+* The tables and indexes of the watch cache, once it is filled. They are not part of any cycle. The cache itself hides
+  its records from the collector (`storage.cache.untracking`).
 
 Later objects are looked at, but less often than by default. A server that creates shoots spends an eighth of its time on
 collections with Python's thresholds, and a hundredth with these (18,000 creates in one process).
@@ -29,7 +30,7 @@ def begin() -> None:
 
 
 async def freeze_after(filled: asyncio.Event) -> None:
-    """Freezes the records in the watch cache. `filled`: it has them all."""
+    """Freezes the tables of the watch cache. `filled`: it has all records."""
     await filled.wait()
     # Short-lived objects would be frozen, too. Collecting the young generations takes a millisecond.
     gc.collect(1)
