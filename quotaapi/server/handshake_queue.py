@@ -15,9 +15,12 @@ from storage.iteration_queue import IterationQueue
 BURST: Final = 4
 """Handshakes wait for writes only if more clients than this are connecting."""
 
-PAUSE_SECONDS: Final = 0.001
-"""A handshake and a write each take a few iterations to start. Without a pause, four handshakes would start ahead of a
-write that has already arrived."""
+PAUSE_ITERATIONS: Final = 5
+"""A handshake takes two iterations to start, and a write that arrives during it three more until it counts as running.
+Without the pause, four handshakes would start ahead of that write."""
+
+MAX_PAUSE_SECONDS: Final = 0.01
+"""Ends the pause early if iterations are long. A few handshakes then make little difference to a write."""
 
 WRITE_SECONDS: Final = 0.15
 BUSY_SECONDS: Final = 1.0
@@ -68,9 +71,17 @@ class HandshakeQueue:
     async def _give_way(self, connecting: int, deadline: float) -> None:
         async with self._lock:
             gives_way = connecting > BURST and self._busy_until <= time.monotonic() < deadline
+            await (_pause() if gives_way else asyncio.sleep(0))
             if gives_way and (self._many_writes() or not await self._writes_end(WRITE_SECONDS)):
                 self._busy_until = time.monotonic() + BUSY_SECONDS
-            await asyncio.sleep(PAUSE_SECONDS if gives_way else 0)
 
     def _many_writes(self) -> bool:
         return self._running_writes() > FEW_WRITES
+
+
+async def _pause() -> None:
+    ends = time.monotonic() + MAX_PAUSE_SECONDS
+    for _ in range(PAUSE_ITERATIONS):
+        await asyncio.sleep(0)
+        if time.monotonic() > ends:
+            return

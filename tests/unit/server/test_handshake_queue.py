@@ -36,6 +36,33 @@ async def test_only_a_burst_waits_for_writes_and_only_if_they_end(
     assert len(waited) == waits
 
 
+@pytest.mark.parametrize(("iteration_seconds", "goes_first"), [(0.0, True), (1.0, False)])
+async def test_a_write_that_arrives_during_a_handshake_goes_before_the_next_unless_iterations_are_long(
+    iteration_seconds: float, goes_first: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    now, idle = 0.0, asyncio.Event()
+    monkeypatch.setattr(handshake_queue, "time", SimpleNamespace(monotonic=lambda: now))
+    queue = HandshakeQueue(lambda _seconds: idle.wait(), lambda: int(not idle.is_set()))
+    idle.set()
+
+    async def iterations(count: int) -> None:
+        nonlocal now
+        for _ in range(count):
+            await asyncio.sleep(0)
+            now += iteration_seconds
+
+    async with asyncio.TaskGroup() as group:
+        second = group.create_task(queue.wait(BURST + 1))
+        await queue.wait(BURST + 1)
+        await iterations(5)
+        idle.clear()
+        await iterations(20)
+        waited = not second.done()
+        idle.set()
+
+    assert waited == goes_first
+
+
 async def test_writes_that_each_end_in_time_do_not_hold_up_a_burst_for_long(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
