@@ -58,6 +58,7 @@ _MAX_GROWTH = 4
 _SHORT_BYTES = 64 * 1024
 """An indented result above this size may be at most _MAX_GROWTH times as large as compact JSON."""
 
+_WHITESPACE = b" \t\r\n"
 _DIGITS = bytes.maketrans(b"123456789", b"000000000")
 _LONG_NUMBER = b"0" * 19
 
@@ -65,7 +66,7 @@ _LONG_NUMBER = b"0" * 19
 def decode_json(data: bytes) -> Decoded:
     """Decode one JSON document. Raises DecodeError with the message of Go's decoder, if it has one."""
     try:
-        value = orjson.loads(data)
+        value = _loads(data)
     except orjson.JSONDecodeError as e:
         raise DecodeError(_go_message(e)) from e
     encoded = _encode_bounded(value)
@@ -82,7 +83,7 @@ def decode_json(data: bytes) -> Decoded:
 
 def decode_yaml(data: bytes) -> Decoded:
     """Decode one YAML document. JSON, which is valid YAML, is decoded as such because it is faster."""
-    if data.lstrip(b" \t\r\n").startswith(b"{"):
+    if data.lstrip(_WHITESPACE).startswith(b"{"):
         try:
             return decode_json(data)
         except DecodeError:
@@ -148,6 +149,17 @@ def json_type(value: Any) -> str:
     """Return the name of the type in messages of Go's decoder: `cannot unmarshal array into ...`."""
     names = {dict: "object", list: "array", str: "string", bool: "bool", type(None): "null"}
     return names.get(type(value), "number")
+
+
+def _loads(data: bytes) -> Any:
+    try:
+        return orjson.loads(data)
+    except orjson.JSONDecodeError as e:
+        if "allocate memory" not in e.msg:
+            raise
+    # If a document starts with indentation, orjson expects few values per byte, and has no room for many.
+    data = data.lstrip(_WHITESPACE)
+    return orjson.loads(data[:1] + data[1:].lstrip(_WHITESPACE))
 
 
 def _encode_bounded(value: Any, wrapping: int = _WRAPPING) -> bytes:

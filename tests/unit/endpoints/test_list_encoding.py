@@ -62,7 +62,7 @@ async def test_the_parts_joined_equal_the_whole(count: int, long: str) -> None:
 )
 async def test_parts_without_indentation_fit_between_the_others(parts, decode) -> None:
     small = a_long_object(2, "items")
-    nested = b'{"a":' * 30 + codec.encode(["item"] * 12_000) + b"}" * 30
+    nested = b'{"a":' * 30 + codec.encode([0] * 40_000) + b"}" * 30
     deep = Record("deep", 1, 0, b'{"metadata":{"name":"deep"},"spec":%b}' % nested)
     obj = replace(small, records=[*small.records, deep, *small.records])
 

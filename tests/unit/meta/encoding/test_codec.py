@@ -58,6 +58,15 @@ def test_integers_beyond_64_bits_are_refused(digits: bytes) -> None:
     assert refusal(b'{"a":' + digits + b"}")
 
 
+@pytest.mark.parametrize("start", [b"{\n  ", b"  {\r\n\t", b"{  "])
+def test_a_document_may_start_indented_and_go_on_densely(start: bytes) -> None:
+    document = start + b'"a":[' + b"0," * 5_000 + b"0]"
+
+    assert decode_json(document + b"}").value == {"a": [0] * 5_001}
+    with pytest.raises(DecodeError, match="invalid character ']' after object key:value pair"):
+        decode_json(document + b"]")
+
+
 def test_the_largest_integers_are_exact() -> None:
     assert decode_json(b"[18446744073709551615,-9223372036854775808]").value == [
         2**64 - 1,
