@@ -5,6 +5,7 @@ import logging
 import socket
 import ssl
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from http import HTTPStatus
 from typing import Final, cast
 
@@ -39,6 +40,7 @@ MAX_LINE_BYTES: Final = 64 * 1024
 MAX_HEADER_BYTES: Final = 32 * 1024
 """One header: the longest are tokens."""
 
+_POLL_SECONDS: Final = 0.01
 _SHOWN: Final = 100
 
 WebHandler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
@@ -123,15 +125,17 @@ class Listener:
     async def stop(self, grace_seconds: float) -> None:
         """Accept no more connections, and close those of requests that run for longer than `grace_seconds`.
 
-        This does not wait for TLS handshakes. If one completes before the process ends, the first request is
+        TLS handshakes get LAST_REQUEST_SECONDS. If one completes later, the first request is
         answered as far as possible, and the connection is closed. (A worker cancels handshakes, see
         `WorkerClient.leave`.)
         """
         self._stopping = True
         if self._acceptor is not None:
             self._acceptor.close()
-        if self._server.connections:
-            await asyncio.sleep(LAST_REQUEST_SECONDS)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(LAST_REQUEST_SECONDS):
+                while self.connections:  # noqa: ASYNC110 -- aiohttp has no event for it
+                    await asyncio.sleep(_POLL_SECONDS)
         for connection in self._server.connections:
             cast("ServerConnection", connection).parse_throttled()
         # Handlers of requests that have just arrived start first; then idle connections are closed.

@@ -7,6 +7,7 @@ import aiohttp
 import pytest
 
 from apis.meta.encoding.codec import decode_json, encode
+from quotaapi.server import listener
 from tests.builders import a_quota
 from tests.fakes.http_server import QUOTAS, HttpServer
 
@@ -107,6 +108,20 @@ async def test_a_write_after_a_late_handshake_gets_a_503_once_the_server_stops_w
     assert not server.quotas.records
 
 
+async def test_a_stop_waits_for_last_requests_only_while_connections_are_open(
+    server, monkeypatch
+) -> None:
+    monkeypatch.setattr(listener, "LAST_REQUEST_SECONDS", 3600)
+    await (await server.session.get(QUOTAS)).read()
+
+    async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
+        tasks.create_task(server.listener.stop(1.0))
+        last = await server.session.get(QUOTAS)
+
+    assert (last.status, last.headers["Connection"]) == (200, "close")
+
+
+@pytest.mark.slow
 async def test_requests_that_go_on_get_the_grace_once(server, monkeypatch) -> None:
     grace_seconds = 4.0
     begun = asyncio.Event()
