@@ -129,6 +129,7 @@ def test_who_uses_what(quota: Run) -> None:
     assert clusters.splitlines()[1].startswith("first   cpu: 8")
 
 
+@pytest.mark.slow
 def test_a_request_from_asking_to_taking_back(quota: Run) -> None:
     here = ("-n", "garden-blue")
     asked = quota(

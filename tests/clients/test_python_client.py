@@ -327,6 +327,7 @@ async def test_the_client_resumes_a_watch_that_has_timed_out(scene, tmp_path) ->
     assert seen == ["one", "two", "three"]
 
 
+@pytest.mark.slow
 async def test_the_asynchronous_client_creates_watches_and_deletes(
     server, namespace, tmp_path
 ) -> None:

@@ -117,6 +117,7 @@ async def test_a_header_with_an_unknown_field_is_refused(
             assert '"later":"x"' in await stored(etcd.endpoint, QUOTA)
 
 
+@pytest.mark.slow
 async def test_no_response_is_wrong_during_a_rolling_restart(
     tmp_path: Path,
 ) -> None:

@@ -67,6 +67,7 @@ def _anonymous_may_nothing(cluster: Cluster) -> None:
     cluster.may = lambda spec: "system:authenticated" in spec["groups"]
 
 
+@pytest.mark.slow
 async def test_a_new_serving_certificate_is_served_and_open_connections_stay(
     server, authorities
 ) -> None:
@@ -86,6 +87,7 @@ async def test_a_new_serving_certificate_is_served_and_open_connections_stay(
     assert "the serving certificate was reloaded" in server.log()
 
 
+@pytest.mark.slow
 async def test_a_watch_outlives_a_new_serving_certificate(server, authorities) -> None:
     user = authorities.users.client("alice")
     connector = aiohttp.TCPConnector(ssl=server.tls(user))
@@ -106,6 +108,7 @@ async def test_a_watch_outlives_a_new_serving_certificate(server, authorities) -
         assert not watch.content.at_eof()
 
 
+@pytest.mark.slow
 async def test_a_user_of_the_client_ca_file_is_known_until_the_file_changes(
     server, authorities, client_ca_file, tmp_path
 ) -> None:
@@ -118,6 +121,7 @@ async def test_a_user_of_the_client_ca_file_is_known_until_the_file_changes(
     assert (first, await accepted(server, user)) == (True, False)
 
 
+@pytest.mark.slow
 async def test_client_cas_change_while_the_serving_certificate_cannot_be_read(
     server, cluster, authorities, client_ca_file, tmp_path
 ) -> None:

@@ -56,6 +56,7 @@ def seen(cluster: Cluster) -> Counter[tuple[str, str, str, str]]:
     )
 
 
+@pytest.mark.slow
 async def test_each_event_is_created_once_across_changes_of_leader(
     replicas, authorities, the_cluster
 ) -> None:

@@ -142,6 +142,7 @@ async def under_load(
     assert load.watches > 1
 
 
+@pytest.mark.slow
 async def test_retries_succeed_and_watches_resume(make: Make, authorities, the_cluster) -> None:
     replicas = [make("one"), make("two")]
     for replica in replicas:

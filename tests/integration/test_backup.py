@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from apis.meta.types.quantity import nanos_of
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api
@@ -31,6 +33,7 @@ def a_damaged_copy(backup: Path) -> str:
     return str(damaged)
 
 
+@pytest.mark.slow
 async def test_a_backup_under_load_is_exact_when_it_is_restored(tmp_path: Path) -> None:
     backup, restored = str(tmp_path / "backup.db"), tmp_path / "restored"
     with ServerProcess(tmp_path / "data") as server:

@@ -94,6 +94,7 @@ async def test_a_spoilt_account_is_mended_while_the_server_runs(
     assert_exact(own_etcd_url, "--from-revision", str(counters(own_etcd_url).revision))
 
 
+@pytest.mark.slow
 async def test_new_prices_are_charged_at_once_and_exactly_under_load(
     tmp_path: Path, own_etcd_url: str
 ) -> None:

@@ -23,7 +23,14 @@ def once(count: int, action: Callable[[], None]) -> Callable[[int], None]:
     return answered
 
 
-@pytest.mark.parametrize("after", [20, 300, 650])
+KILLED_AFTER = [
+    pytest.param(20, marks=pytest.mark.slow),
+    300,
+    pytest.param(650, marks=pytest.mark.slow),
+]
+
+
+@pytest.mark.parametrize("after", KILLED_AFTER)
 async def test_a_server_that_is_killed_in_a_burst_leaves_exact_accounts(
     tmp_path: Path, own_etcd_url: str, after: int
 ) -> None:
@@ -45,7 +52,7 @@ async def test_a_server_that_is_killed_in_a_burst_leaves_exact_accounts(
     assert assert_exact(own_etcd_url)["shoots"] == ROOM
 
 
-@pytest.mark.parametrize("after", [20, 300, 650])
+@pytest.mark.parametrize("after", KILLED_AFTER)
 async def test_an_etcd_that_is_killed_in_a_burst_loses_nothing_that_was_answered(
     tmp_path: Path, own_etcd: EtcdProcess, after: int
 ) -> None:

@@ -52,6 +52,7 @@ def statuses(answers: list[Answer]) -> set[int]:
 
 
 @pytest.mark.parametrize("answers", ["first", "second"])
+@pytest.mark.slow
 async def test_clients_and_accounts_see_each_write_once(
     tmp_path: Path, own_etcd: EtcdProcess, answers: Answers
 ) -> None:

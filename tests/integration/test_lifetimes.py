@@ -7,11 +7,14 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import aiohttp
+import pytest
 
 from apis.garden.v1beta1.shoot import CREATION_TIME, EXPIRATION
 from apis.meta.encoding.codec import decode_json
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from tests.admission_configurations import a_policy, a_policy_binding, a_rule
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.harness.admission_folder import AdmissionFolder
 from tests.harness.api import Api, Object
 from tests.harness.burst import burst, split
 from tests.harness.etcd import assert_exact
@@ -102,13 +105,20 @@ async def test_expired_shoots_are_deleted_by_whoever_leads_next_and_their_charge
     assert_exact(own_etcd_url)
 
 
+@pytest.mark.slow
 async def test_a_shorter_lifetime_reaches_every_cluster_although_the_leader_dies_half_way(
     tmp_path: Path, own_etcd_url: str
 ) -> None:
     """A third of the clusters are so old that they get the grace period instead."""
-    grace = ("--lifetime-grace", "48h")
+    grace, folder = ("--lifetime-grace", "48h"), AdmissionFolder(tmp_path / "admission")
+    # However fast the first leader is, its policy keeps it from finishing.
+    updates = {"resourceRules": [a_rule(operations=["UPDATE"])]}
+    policy = a_policy(expression="request.name != 'shoot-1'", matchConstraints=updates)
+    folder.write(policy, a_policy_binding())
     with (
-        ServerProcess(tmp_path / "one", etcd_servers=own_etcd_url, arguments=grace) as one,
+        ServerProcess(
+            tmp_path / "one", etcd_servers=own_etcd_url, arguments=(*grace, *folder.arguments)
+        ) as one,
         ServerProcess(tmp_path / "two", etcd_servers=own_etcd_url, arguments=grace) as two,
     ):
         async with two.client() as second:
@@ -146,6 +156,7 @@ async def test_a_shorter_lifetime_reaches_every_cluster_although_the_leader_dies
     assert_exact(own_etcd_url)
 
 
+@pytest.mark.slow
 async def test_clusters_that_are_created_meanwhile_have_the_shorter_lifetime_too(
     tmp_path: Path, own_etcd_url: str
 ) -> None:

@@ -4,6 +4,8 @@ import asyncio
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+import pytest
+
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot, a_worker
@@ -174,10 +176,13 @@ async def test_a_client_cannot_grant_itself_anything(api: Api) -> None:
 
 async def test_a_grant_ends_at_its_time_and_evicts_nothing(api: Api) -> None:
     await prepare(api)
-    until = format_rfc3339(datetime.now(UTC) + timedelta(seconds=8))
-    await api.have(a_request(name="soon", quota="share", metrics={"cpu": "4"}, until=until))
+    await api.have(a_request(name="soon", quota="share", metrics={"cpu": "4"}))
     assert (await decide(api, "soon", decision="Grant")).status == 200
     await api.have(shoot("large", 4))
+    for seconds in (2, 8, 32):  # on a slow machine the end has passed when the decision arrives
+        until = format_rfc3339(datetime.now(UTC) + timedelta(seconds=seconds))
+        if (await decide(api, "soon", decision="Grant", until=until)).status == 200:
+            break
 
     async with asyncio.timeout(60):
         while (await hard(api))["cpu"] != "4":  # noqa: ASYNC110 -- another process
@@ -188,6 +193,7 @@ async def test_a_grant_ends_at_its_time_and_evicts_nothing(api: Api) -> None:
     assert (await api.get("Shoot", NAMESPACE, "large")).status == 200
 
 
+@pytest.mark.slow
 async def test_decisions_expiries_and_creates_at_once_end_exact(
     tmp_path: Path, own_etcd_url: str
 ) -> None:

@@ -57,6 +57,7 @@ def assert_varied(outcomes: Counter[str]) -> None:
     assert min(outcomes[name] for name in expected) > 5, outcomes
 
 
+@pytest.mark.slow
 async def test_review_dry_run_and_write_agree(world: Api, etcd_url: str) -> None:
     cases, outcomes = Cases(Random(1), NAMES), Counter[str]()
 

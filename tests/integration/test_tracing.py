@@ -100,6 +100,7 @@ def test_without_a_caller_a_part_of_the_requests_is_traced(tmp_path, received) -
     assert ("GET", "mine") in names
 
 
+@pytest.mark.slow
 def test_a_server_without_its_collector_serves_and_stops(tmp_path) -> None:
     text = f"endpoint: 127.0.0.1:{reserved_port()}\nsamplingRatePerMillion: 1000000"
     with traced(tmp_path, text) as server:

@@ -52,6 +52,7 @@ async def _over_http10(server: ServerProcess, opened: asyncio.Barrier) -> bytes:
 
 
 @pytest.mark.usefixtures("api")
+@pytest.mark.slow
 async def test_every_watch_is_told_everything_once_in_order_and_in_its_form(
     server: ServerProcess, api: Api
 ) -> None:

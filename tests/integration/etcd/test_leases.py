@@ -90,6 +90,7 @@ async def test_a_write_with_a_fencing_token_fails_once_the_lease_has_ended(etcd:
     await etcd.leases.revoke(other)
 
 
+@pytest.mark.slow
 async def test_a_lease_ends_without_renewal_and_watches_deliver_that(etcd: Etcd) -> None:
     after = await etcd.store.current_revision()
     lease = await etcd.leases.grant(4)

@@ -52,6 +52,7 @@ async def test_an_idle_watch_reports_progress_to_the_current_revision(
             assert await anext(events) == (revision, [])
 
 
+@pytest.mark.slow
 async def test_another_tenants_writes_become_progress_by_the_progress_key(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:
@@ -68,6 +69,7 @@ async def test_another_tenants_writes_become_progress_by_the_progress_key(
             assert [event.key for event in batch[1]] == [PROGRESS_KEY]
 
 
+@pytest.mark.slow
 async def test_a_watch_never_writes_without_other_tenants(own_etcd: EtcdProcess) -> None:
     async with etcd_stack(own_etcd.endpoint) as stack:
         start = (await stack.commits.commit(create("a"))).revision
@@ -109,6 +111,7 @@ async def test_a_long_history_arrives_in_bounded_messages_and_whole_revisions(
     assert sum(lines) > 3 * max(lines)
 
 
+@pytest.mark.slow
 async def test_a_stalled_watch_is_closed_and_resumes_without_loss(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:
@@ -130,6 +133,7 @@ async def test_a_stalled_watch_is_closed_and_resumes_without_loss(
         assert (revision, event.record) == (written.revision, written.records["a"])
 
 
+@pytest.mark.slow
 async def test_a_watch_that_stalls_while_requests_are_answered_is_detected(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:

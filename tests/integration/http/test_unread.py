@@ -109,6 +109,7 @@ async def test_a_response_compressed_in_pieces_is_one_gzip_stream(server: HttpSe
         assert gzip.decompress(await answer.read()).endswith(b"]}")
 
 
+@pytest.mark.slow
 async def test_a_large_object_is_written_within_its_request(certificates: Path) -> None:
     async with http_server(certificates, timeout_seconds=TIMEOUT_SECONDS) as server:
         metadata = {"name": "large", "namespace": "ns", "uid": "u", "text": "x" * 10_000_000}
@@ -124,6 +125,7 @@ async def test_a_large_object_is_written_within_its_request(certificates: Path) 
                 writer.transport.abort()
 
 
+@pytest.mark.slow
 async def test_requests_that_follow_an_unread_answer_are_not_carried_out(
     certificates: Path,
 ) -> None:
@@ -140,6 +142,7 @@ async def test_requests_that_follow_an_unread_answer_are_not_carried_out(
             writer.transport.abort()
 
 
+@pytest.mark.slow
 async def test_large_bodies_that_do_not_end_are_bounded_and_small_ones_come_through(
     server: HttpServer,
 ) -> None:

@@ -36,6 +36,7 @@ pytestmark = pytest.mark.integration
 TWO = ("--workers", "2")
 
 
+@pytest.mark.slow
 async def test_a_worker_killed_during_a_burst_is_restarted_and_the_ledgers_stay_exact(
     tmp_path: Path, own_etcd_url: str
 ) -> None:
@@ -179,6 +180,7 @@ def until(watch: ssl.SSLSocket, part: bytes | None) -> bytes:
     return received
 
 
+@pytest.mark.slow
 async def test_writes_answered_before_sigterm_are_stored_and_refused_ones_are_not(
     tmp_path: Path, own_etcd_url: str
 ) -> None:

@@ -58,6 +58,7 @@ async def test_connections_are_distributed_evenly_and_a_scrape_counts_the_reques
     assert min(per_worker(found, "requests_total")) >= 80
 
 
+@pytest.mark.slow
 async def test_a_burst_on_one_quota_through_both_workers_is_admitted_exactly_and_without_conflicts(
     two: ServerProcess, own_etcd_url: str
 ) -> None:
@@ -93,6 +94,7 @@ async def test_a_burst_on_one_quota_through_both_workers_is_admitted_exactly_and
     assert assert_exact(own_etcd_url)["shoots"] == ROOM
 
 
+@pytest.mark.slow
 def test_a_scrape_leaves_out_the_gauges_of_a_hanging_worker_and_keeps_its_counters(
     two: ServerProcess,
 ) -> None:
