@@ -5,13 +5,16 @@ from collections.abc import Sequence
 
 import pytest
 
-from apis.meta.encoding.codec import encode
+from apis.meta.encoding.codec import decode_json, encode
 from apis.meta.values import Object
 from tests.admission_configurations import a_config_map, a_policy, a_policy_binding, a_rule
 from tests.cel_examples import OUTCOMES
 from tests.e2e.cluster import RealCluster
 
 pytestmark = pytest.mark.e2e
+
+NEWER_FUNCTIONS = re.compile(r"\.(sortBy|flatten)\(")
+"""Kubernetes 1.34 refuses them in a new policy; 1.36 does not."""
 
 
 def errors_of(cluster: RealCluster, objects: Sequence[Object], *command: str) -> str:
@@ -45,4 +48,11 @@ def outcomes_in(cluster: RealCluster, expressions: Sequence[str]) -> dict[str, s
 
 
 def test_kube_apiserver_has_the_expected_outcomes(cluster) -> None:
-    assert outcomes_in(cluster, list(OUTCOMES)) == OUTCOMES
+    minor = int(decode_json(cluster.kubectl("get", "--raw", "/version").stdout).value["minor"])
+    expected = {
+        text: outcome
+        for text, outcome in OUTCOMES.items()
+        if minor >= 36 or not NEWER_FUNCTIONS.search(text)
+    }
+
+    assert outcomes_in(cluster, list(expected)) == expected
