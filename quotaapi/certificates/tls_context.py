@@ -54,10 +54,6 @@ def server_context(pair: ServingPair, client_cas: bytes) -> ssl.SSLContext:
     context.verify_mode = ssl.CERT_OPTIONAL
     # As in Go, an intermediate CA in the bundle is trusted without its own issuer.
     context.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN
-    # No session resumption: a resumed session keeps the client certificate of its first handshake,
-    # whose CA may no longer be trusted.
-    context.num_tickets = 0
-    context.options |= ssl.OP_NO_TICKET
     # The server does not speak HTTP/2; ALPN tells clients that offer both.
     context.set_alpn_protocols(["http/1.1"])
     return context

@@ -6,6 +6,7 @@ It uses public functions only:
 1. The callback is set on an `SSL_CTX`, whose address Python does not reveal. OpenSSL passes the address of every new one
    to the constructors of application data (`CRYPTO_get_ex_new_index`).
 2. The callback verifies the chain as OpenSSL would, notes a refusal on the connection, and lets the handshake go on.
+3. A resumed session has a certificate, but no callback is called for it. So no session is kept.
 
 A refused certificate never authenticates anybody (`auth.peer_certificates`). If Python's OpenSSL does not export its
 functions, as in some static builds, the handshake fails instead.
@@ -27,12 +28,15 @@ LOG_INTERVAL_SECONDS: Final = 60.0
 """Between two log lines about refusals for the same reason. Anybody can create any number of certificates."""
 
 _EX_INDEX_SSL_CTX: Final = 1  # openssl/crypto.h
+_SET_SESS_CACHE_MODE: Final = 44  # openssl/ssl.h
+_SESS_CACHE_OFF: Final = 0
 
 _Constructor = CFUNCTYPE(None, c_void_p, c_void_p, c_void_p, c_int, c_long, c_void_p)
 _Verifier = CFUNCTYPE(c_int, c_void_p, c_void_p)
 _SIGNATURES: Final = {
     "CRYPTO_get_ex_new_index": (c_int, c_int, c_long, c_void_p, _Constructor, c_void_p, c_void_p),
     "ERR_clear_error": (None,),
+    "SSL_CTX_ctrl": (c_long, c_void_p, c_int, c_long, c_void_p),
     "SSL_CTX_set_cert_verify_callback": (None, c_void_p, _Verifier, c_void_p),
     "X509_STORE_CTX_get_error": (c_int, c_void_p),
     "X509_verify_cert": (c_int, c_void_p),
@@ -84,9 +88,12 @@ def new_server_context() -> ssl.SSLContext:
     _thread.new_context = 0
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.sslobject_class = VerifiedConnection
-    # A second handshake could replace the certificate that was verified.
-    context.options |= ssl.OP_NO_RENEGOTIATION
+    context.num_tickets = 0
+    # A renegotiation could replace the certificate that was verified.
+    context.options |= ssl.OP_NO_TICKET | ssl.OP_NO_RENEGOTIATION
     if openssl is not None and _thread.new_context:
+        # Without tickets, TLS 1.2 would still resume sessions by their ID.
+        openssl.SSL_CTX_ctrl(_thread.new_context, _SET_SESS_CACHE_MODE, _SESS_CACHE_OFF, None)
         openssl.SSL_CTX_set_cert_verify_callback(_thread.new_context, _VERIFY, None)
     return context
 
@@ -115,7 +122,7 @@ def _verify(chain: int, _argument: int | None) -> int:
     assert openssl is not None  # noqa: S101 -- it has set this callback
     if connection is None:
         return int(openssl.X509_verify_cert(chain) == 1)
-    # Set first: ctypes ignores an exception in a callback.
+    # Set first, so that an exception, which ctypes ignores, leaves the certificate refused.
     connection.refused = True
     if openssl.X509_verify_cert(chain) == 1:
         connection.refused = False

@@ -8,8 +8,8 @@ import pytest
 
 from quotaapi.certificates import verify_callback
 from quotaapi.certificates.authorities import Authorities
-from quotaapi.certificates.tls_context import ServingPair, server_context
 from quotaapi.certificates.verify_callback import VerifiedConnection, is_refused
+from quotaapi.server.dynamic_serving_certificate import DynamicServingCertificate
 from tests.frontproxy.pki import Authority, Pair
 
 
@@ -29,32 +29,37 @@ def version(request: pytest.FixtureRequest) -> ssl.TLSVersion:
     return ssl.TLSVersion(request.param)
 
 
-def handshake(
-    trusted: Authority,
-    client_pair: Pair | None,
-    version: ssl.TLSVersion,
-    connection_class: type[ssl.SSLObject] = VerifiedConnection,
-) -> ssl.SSLObject:
-    """The server's end, after it has received a request."""
+def contexts(
+    trusted: Authority, client_pair: Pair | None, version: ssl.TLSVersion
+) -> tuple[ssl.SSLContext, ssl.SSLContext]:
+    """The client's and the server's."""
     pair = trusted.server("server")
-    serving = server_context(
-        ServingPair.read(pair.cert, pair.key), Authorities(trusted.pem.encode()).der
-    )
-    serving.sslobject_class = connection_class
+    serving = DynamicServingCertificate(pair.cert, pair.key, Authorities(trusted.pem.encode()).der)
     asking = ssl.create_default_context(cadata=trusted.pem)
     asking.verify_flags &= ~ssl.VERIFY_X509_STRICT
     asking.maximum_version = version
     if client_pair is not None:
         asking.load_cert_chain(client_pair.cert, client_pair.key)
+    return asking, serving.context
+
+
+def connect(
+    asking: ssl.SSLContext, serving: ssl.SSLContext, session: ssl.SSLSession | None = None
+) -> tuple[ssl.SSLObject, ssl.SSLObject]:
+    """The client's end and the server's, after a request."""
     up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
-    client = asking.wrap_bio(down, up, server_hostname="127.0.0.1")
+    client = asking.wrap_bio(down, up, server_hostname="127.0.0.1", session=session)
     server = serving.wrap_bio(up, down, server_side=True)
     for end in (client, server) * 3:
         with suppress(ssl.SSLWantReadError):
             end.do_handshake()
     client.write(b"request")
     assert server.read() == b"request"
-    return server
+    return client, server
+
+
+def handshake(trusted: Authority, pair: Pair | None, version: ssl.TLSVersion) -> ssl.SSLObject:
+    return connect(*contexts(trusted, pair, version))[1]
 
 
 def test_a_trusted_certificate_is_not_refused_and_neither_is_none(trusted, version) -> None:
@@ -66,6 +71,17 @@ def test_a_forged_certificate_is_refused_and_the_handshake_completes(
     trusted, forged, version
 ) -> None:
     assert is_refused(handshake(trusted, forged, version))
+
+
+def test_a_refused_client_cannot_skip_the_verification_by_resuming_its_session(
+    trusted, forged, version
+) -> None:
+    asking, serving = contexts(trusted, forged, version)
+    client, first = connect(asking, serving)
+
+    _, second = connect(asking, serving, client.session)
+
+    assert (is_refused(first), second.session_reused, is_refused(second)) == (True, False, True)
 
 
 def test_each_reason_is_logged_once(trusted, forged, version, monkeypatch, caplog) -> None:
@@ -80,8 +96,11 @@ def test_each_reason_is_logged_once(trusted, forged, version, monkeypatch, caplo
 def test_the_handshake_fails_on_a_connection_that_cannot_note_the_refusal(
     trusted, forged, version
 ) -> None:
+    asking, serving = contexts(trusted, forged, version)
+    serving.sslobject_class = ssl.SSLObject
+
     with pytest.raises(ssl.SSLCertVerificationError):
-        handshake(trusted, forged, version, ssl.SSLObject)
+        connect(asking, serving)
 
 
 def test_the_handshake_fails_if_openssl_hides_its_functions(
