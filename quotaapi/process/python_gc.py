@@ -1,8 +1,8 @@
 """Tunes Python's cyclic garbage collector, so that it rarely looks at objects that stay.
 
 A full collection looks at every object that may be part of a cycle, for about 1 µs each, while no request is served.
-*Frozen* objects are never looked at again. They are still freed when nothing refers to
-them, unless they are part of a cycle. Two groups of objects are frozen:
+*Frozen* objects are never looked at again. They are still freed when nothing refers to them, unless they are part of a
+cycle. Two groups of objects are frozen:
 
 * Everything that exists when the process starts to serve. Until then the collector is off (`quotaapi.__main__`): imports
   leave little garbage, and collections took an eighth of the start-up time.

@@ -17,6 +17,8 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 LARGE_BYTES: Final = 256 * 1024
+"""The size of a TLS buffer. A Txn of fifty shoots is smaller, so it reuses the heap's pages."""
+
 SPARE_BYTES: Final = 8 * 1024 * 1024
 """Free memory at the heap's end that waits for the next trim. With glibc's 128 KiB, each batch of writes would return
 pages to the kernel and fault them in again."""

@@ -195,6 +195,7 @@ class Reflector:
                 page = await following
             finally:
                 following.cancel()
+                await asyncio.wait((following,))
         await self._add(snapshot, page)
         self._fanout.expire_all()
         self._on_reloaded()

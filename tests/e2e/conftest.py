@@ -36,9 +36,9 @@ def kube_bin() -> Path:
     folder = os.environ.get("KUBE_BIN", "")
     if not folder:
         pytest.skip("KUBE_BIN names no folder with kube-apiserver and kube-controller-manager")
-    missing = [name for name in BINARIES if not Path(folder, name).is_file()]
-    if missing or shutil.which("kubectl") is None:
-        pytest.skip(f"missing: {', '.join([*missing, 'kubectl'][: len(missing) or 1])}")
+    for name in BINARIES:
+        assert Path(folder, name).is_file(), f"KUBE_BIN has no {name}"
+    assert shutil.which("kubectl"), "kubectl is not on the PATH"
     return Path(folder)
 
 

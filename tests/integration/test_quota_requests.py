@@ -181,8 +181,10 @@ async def test_a_grant_ends_at_its_time_and_evicts_nothing(api: Api) -> None:
     await api.have(shoot("large", 4))
     for seconds in (2, 8, 32):  # on a slow machine the end has passed when the decision arrives
         until = format_rfc3339(datetime.now(UTC) + timedelta(seconds=seconds))
-        if (await decide(api, "soon", decision="Grant", until=until)).status == 200:
+        answer = await decide(api, "soon", decision="Grant", until=until)
+        if answer.status == 200:
             break
+        assert seconds < 32, answer.body
 
     async with asyncio.timeout(60):
         while (await hard(api))["cpu"] != "4":  # noqa: ASYNC110 -- another process

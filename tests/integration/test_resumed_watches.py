@@ -164,7 +164,6 @@ async def two_replicas(
     "writes", [WRITES, pytest.param(MANY_WRITES, marks=pytest.mark.slow)], ids=["some", "many"]
 )
 @pytest.mark.parametrize("how", ["restarted", "restarted and cut off", "cut off"])
-@pytest.mark.slow
 async def test_nobody_lists_again_after_a_replica_was_away(
     tmp_path: Path, own_etcd: EtcdProcess, how: str, writes: int
 ) -> None:

@@ -157,7 +157,8 @@ def _loads(data: bytes) -> Any:
     except orjson.JSONDecodeError as e:
         if "allocate memory" not in e.msg:
             raise
-    # If a document starts with indentation, orjson expects few values per byte, and has no room for many.
+    # If a document starts with indentation, orjson has room for few values per byte. Without that
+    # whitespace it sizes its buffer for compact JSON.
     data = data.lstrip(_WHITESPACE)
     return orjson.loads(data[:1] + data[1:].lstrip(_WHITESPACE))
 
