@@ -49,7 +49,7 @@ def check_chain(chain: bytes, bundle: bytes, name: str, source: str, now: dateti
         raise RejectedCertificate(_misnamed(f"the certificate in {source}", found[0].names, name))
     ders = [each.der for each in found]
     itself = ders[0] in {each.der for each in ServerCertificate.all_of(bundle)}
-    if not itself and Authorities(bundle).valid_until(ders, now) is None:
+    if not itself and not Authorities(bundle).vouch_for_server(ders, now):
         raise RejectedCertificate(
             f"the certificate in {source} is not signed by one of the given CAs"
         )

@@ -6,6 +6,7 @@ from datetime import datetime
 
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
+from cryptography.x509.oid import ExtendedKeyUsageOID
 from cryptography.x509.verification import (
     Criticality,
     ExtensionPolicy,
@@ -14,7 +15,7 @@ from cryptography.x509.verification import (
     VerificationError,
 )
 
-from quotaapi.certificates import x509v1_chain
+from quotaapi.certificates import fallback_verifier
 
 # The library's default profile requires alternative names and key identifiers, which client certificates
 # of clusters usually lack. Validity, signatures, path lengths and name constraints are still verified.
@@ -22,6 +23,14 @@ from quotaapi.certificates import x509v1_chain
 _ANY_LEAF = ExtensionPolicy.permit_all()
 _ANY_AUTHORITY = ExtensionPolicy.permit_all().require_present(
     x509.BasicConstraints, Criticality.AGNOSTIC, None
+)
+
+_REJECTIONS = (
+    ValueError,
+    VerificationError,
+    x509.DuplicateExtension,
+    x509.InvalidVersion,
+    x509.UnsupportedGeneralNameType,
 )
 
 
@@ -40,38 +49,51 @@ class Authorities:
         self._certificates = certificates
         self._store = Store(certificates) if certificates else None
 
-    def valid_until(self, chain: Sequence[bytes], now: datetime) -> datetime | None:
-        """Like `verify`, but None for an untrusted certificate."""
+    def vouch_for_server(self, chain: Sequence[bytes], now: datetime) -> bool:
+        """Like `verify`, for a serving certificate."""
         try:
-            return self.verify(chain, now)
+            self.verify(chain, now, ExtendedKeyUsageOID.SERVER_AUTH)
         except UntrustedCertificate:
-            return None
+            return False
+        return True
 
-    def verify(self, chain: Sequence[bytes], now: datetime) -> datetime:
+    def verify(
+        self,
+        chain: Sequence[bytes],
+        now: datetime,
+        purpose: x509.ObjectIdentifier = ExtendedKeyUsageOID.CLIENT_AUTH,
+    ) -> datetime:
         """When the first certificate of the verified chain expires. Raises UntrustedCertificate.
 
-        `chain`: the leaf and the certificates that were sent with it, in DER.
+        `chain`: the leaf and the certificates that were sent with it, in DER. `purpose`: checked only for chains that
+        the library rejects.
         """
         if self._store is None or not chain:
             raise UntrustedCertificate("no CA is configured")
         try:
             leaf, *sent = (x509.load_der_x509_certificate(der) for der in chain)
-            if any(each.version is x509.Version.v1 for each in (leaf, *self._certificates)):
-                # The library rejects all certificates of version 1.
-                until = x509v1_chain.valid_until(leaf, sent, self._certificates, now)
-                if until is not None:
-                    return until
-            verifier = (
-                PolicyBuilder()
-                .store(self._store)
-                .time(now)
-                .extension_policies(ca_policy=_ANY_AUTHORITY, ee_policy=_ANY_LEAF)
-                .build_client_verifier()
-            )
-            verified = verifier.verify(leaf, sent)
-        except (ValueError, VerificationError) as error:
+            try:
+                return _valid_until(leaf, sent, self._store, now)
+            except VerificationError:
+                until = fallback_verifier.valid_until(leaf, sent, self._certificates, now, purpose)
+                if until is None:
+                    raise
+                return until
+        except _REJECTIONS as error:
             raise UntrustedCertificate(str(error)) from error
-        return min(certificate.not_valid_after_utc for certificate in verified.chain)
+
+
+def _valid_until(
+    leaf: x509.Certificate, sent: list[x509.Certificate], store: Store, now: datetime
+) -> datetime:
+    verifier = (
+        PolicyBuilder()
+        .store(store)
+        .time(now)
+        .extension_policies(ca_policy=_ANY_AUTHORITY, ee_policy=_ANY_LEAF)
+        .build_client_verifier()
+    )
+    return min(each.not_valid_after_utc for each in verifier.verify(leaf, sent).chain)
 
 
 @dataclass(frozen=True, slots=True)

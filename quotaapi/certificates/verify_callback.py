@@ -27,13 +27,19 @@ _log = logging.getLogger(__name__)
 LOG_INTERVAL_SECONDS: Final = 60.0
 """Between two log lines about refusals for the same reason. Anybody can create any number of certificates."""
 
+MAX_CHAIN_BYTES: Final = 24 * 1024
+"""A longer chain ends the handshake. OpenSSL's own limit lets anybody hold the event loop for 75 ms, with 300
+certificates."""
+
 _EX_INDEX_SSL_CTX: Final = 1  # openssl/crypto.h
 _SET_SESS_CACHE_MODE: Final = 44  # openssl/ssl.h
+_SET_MAX_CERT_LIST: Final = 51
 _SESS_CACHE_OFF: Final = 0
 
 _Constructor = CFUNCTYPE(None, c_void_p, c_void_p, c_void_p, c_int, c_long, c_void_p)
 _Verifier = CFUNCTYPE(c_int, c_void_p, c_void_p)
 _SIGNATURES: Final = {
+    "CRYPTO_free_ex_index": (c_int, c_int, c_int),
     "CRYPTO_get_ex_new_index": (c_int, c_int, c_long, c_void_p, _Constructor, c_void_p, c_void_p),
     "ERR_clear_error": (None,),
     "SSL_CTX_ctrl": (c_long, c_void_p, c_int, c_long, c_void_p),
@@ -84,18 +90,31 @@ def is_refused(connection: ssl.SSLObject | None) -> bool:
 
 def new_server_context() -> ssl.SSLContext:
     """A context whose connections are `VerifiedConnection`s. With another class, a refusal ends the handshake."""
-    openssl = _openssl()
-    _thread.new_context = 0
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context, address = _new_context()
     context.sslobject_class = VerifiedConnection
     context.num_tickets = 0
     # A renegotiation could replace the certificate that was verified.
     context.options |= ssl.OP_NO_TICKET | ssl.OP_NO_RENEGOTIATION
-    if openssl is not None and _thread.new_context:
+    if address and (openssl := _openssl()):
         # Without tickets, TLS 1.2 would still resume sessions by their ID.
-        openssl.SSL_CTX_ctrl(_thread.new_context, _SET_SESS_CACHE_MODE, _SESS_CACHE_OFF, None)
-        openssl.SSL_CTX_set_cert_verify_callback(_thread.new_context, _VERIFY, None)
+        openssl.SSL_CTX_ctrl(address, _SET_SESS_CACHE_MODE, _SESS_CACHE_OFF, None)
+        openssl.SSL_CTX_ctrl(address, _SET_MAX_CERT_LIST, MAX_CHAIN_BYTES, None)
+        openssl.SSL_CTX_set_cert_verify_callback(address, _VERIFY, None)
     return context
+
+
+def _new_context() -> tuple[ssl.SSLContext, int]:
+    """A context, and the address of its `SSL_CTX`; 0 if that is not known."""
+    openssl = _openssl()
+    if openssl is None:
+        return ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), 0
+    _thread.new_context = 0
+    index = openssl.CRYPTO_get_ex_new_index(_EX_INDEX_SSL_CTX, 0, None, _NOTE_CONTEXT, None, None)
+    try:
+        return ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), _thread.new_context
+    finally:
+        # Or another thread's context could call the constructor while the interpreter exits.
+        openssl.CRYPTO_free_ex_index(_EX_INDEX_SSL_CTX, index)
 
 
 @cache
@@ -108,7 +127,6 @@ def _openssl() -> ctypes.CDLL | None:
             function.restype, function.argtypes = result, arguments
     except (OSError, AttributeError):
         return None
-    openssl.CRYPTO_get_ex_new_index(_EX_INDEX_SSL_CTX, 0, None, _NOTE_CONTEXT, None, None)
     return openssl
 
 

@@ -197,7 +197,7 @@ sys.exit(main(sys.argv[1:]))
         (new,) = ServerCertificate.all_of(b64decode(cluster.applied[SECRET]["data"]["tls.crt"]))
         bundle = Trusted(b64decode(cluster.applied[SERVICE]["spec"]["caBundle"]))
         for each in (new, *ServerCertificate.all_of(old)):
-            assert bundle.valid_until([each.der], datetime.now(UTC)) is not None
+            assert bundle.vouch_for_server([each.der], datetime.now(UTC))
             assert each.is_valid_for("outside.example.org")
 
     def test_nothing_changes_while_there_is_time(self, cluster, config) -> None:

@@ -2,6 +2,7 @@
 
 import subprocess
 from collections.abc import Sequence
+from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -10,6 +11,7 @@ import pytest
 from quotaapi.certificates.authorities import Authorities, ServerCertificate, UntrustedCertificate
 
 AUTHORITY = "basicConstraints=critical,CA:TRUE"
+P_256 = ("ec", "-pkeyopt", "ec_paramgen_curve:P-256")
 
 
 class Pki:
@@ -19,10 +21,15 @@ class Pki:
         self._directory = directory
 
     def issue(
-        self, name: str, issuer: str = "", extensions: Sequence[str] = (), digest: str = "sha256"
+        self,
+        name: str,
+        issuer: str = "",
+        extensions: Sequence[str] = (),
+        digest: str = "sha256",
+        key: Sequence[str] = P_256,
     ) -> str:
         """Self-signed without an issuer."""
-        self._run("req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+        self._run("req", "-new", "-newkey", *key, "-nodes",
                   "-keyout", f"{name}.key", "-out", f"{name}.csr", "-subj", f"/CN={name}")  # fmt: skip
         signer = ("-CA", f"{issuer}.crt", "-CAkey", f"{issuer}.key", "-CAcreateserial")
         arguments = list(signer if issuer else ("-signkey", f"{name}.key"))
@@ -173,3 +180,25 @@ def test_below_a_ca_of_version_1_only_client_certificates_are_accepted(
 
     with pytest.raises(UntrustedCertificate):
         pki.verify("old-root", "user", now=now)
+
+
+@pytest.mark.parametrize("purpose", ["clientAuth", "serverAuth"])
+def test_an_authority_may_have_an_ed25519_key(pki: Pki, now: datetime, purpose: str) -> None:
+    pki.issue("between", "root", [AUTHORITY], key=["ed25519"])
+    pki.issue("leaf", "between", [f"extendedKeyUsage={purpose}"])
+    chain = [ServerCertificate.all_of(pki.pem(name))[0].der for name in ("leaf", "between")]
+    root = Authorities(pki.pem("root"))
+
+    assert root.vouch_for_server(chain, now) == (purpose == "serverAuth")
+    with nullcontext() if purpose == "clientAuth" else pytest.raises(UntrustedCertificate):
+        root.verify(chain, now)
+
+
+@pytest.mark.parametrize("version", [1, 7])
+def test_a_chain_with_an_unknown_version_is_untrusted(pki: Pki, now: datetime, version) -> None:
+    pki.issue("user", "root", ["extendedKeyUsage=clientAuth"])
+    leaf = ServerCertificate.all_of(pki.pem("user"))[0].der
+    odd = leaf.replace(b"\xa0\x03\x02\x01\x02", b"\xa0\x03\x02\x01%c" % version, 1)
+
+    with pytest.raises(UntrustedCertificate):
+        Authorities(pki.pem("root")).verify([leaf, odd], now)

@@ -75,8 +75,8 @@ def test_a_renewed_ca_and_its_predecessor_vouch_for_each_others_certificates(tmp
 
     assert new_ca.pem != old_ca.pem
     assert same_admin == old_admin != new_admin
-    assert new_ca.valid_until([old_admin], then) is not None
-    assert old_ca.valid_until([new_admin], later) is not None
+    assert new_ca.verify([old_admin], then) > then
+    assert old_ca.verify([new_admin], later) > later
 
 
 def test_no_certificate_outlives_its_ca(tmp_path) -> None:

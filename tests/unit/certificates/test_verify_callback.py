@@ -84,6 +84,22 @@ def test_a_refused_client_cannot_skip_the_verification_by_resuming_its_session(
     assert (is_refused(first), second.session_reused, is_refused(second)) == (True, False, True)
 
 
+def test_a_chain_of_hundreds_of_certificates_ends_the_handshake(trusted, forged, version) -> None:
+    forged.cert.write_text(forged.cert.read_text() + trusted.pem * 200)
+
+    with pytest.raises(ssl.SSLError, match="EXCESSIVE_MESSAGE_SIZE"):
+        handshake(trusted, forged, version)
+
+
+def test_other_contexts_do_not_call_back(monkeypatch) -> None:
+    verify_callback.new_server_context()
+    monkeypatch.setattr(verify_callback._thread, "new_context", 0)
+
+    ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+
+    assert verify_callback._thread.new_context == 0
+
+
 def test_each_reason_is_logged_once(trusted, forged, version, monkeypatch, caplog) -> None:
     monkeypatch.setattr(VerifiedConnection, "logged_at", {})
 

@@ -1,8 +1,8 @@
-"""Verifies chains of client certificates that contain X.509 version 1.
+"""Verifies chains that Go, and therefore kube-apiserver, accepts and the `cryptography` library does not.
 
-`openssl x509 -req` issues version 1 when it is given no extensions. Go, and therefore kube-apiserver,
-accepts such certificates; the `cryptography` library does not. This module accepts no chain that Go
-rejects. It is stricter in one rare case: name constraints and unknown critical extensions are rejected.
+These have a CA with an Ed25519 key, or X.509 version 1, which `openssl x509 -req` issues when it is given no extensions.
+This module accepts no chain that Go rejects. It is stricter in one rare case: name constraints and unknown critical
+extensions are rejected.
 """
 
 from collections.abc import Sequence
@@ -21,7 +21,6 @@ _Extension = TypeVar("_Extension", bound=x509.ExtensionType)
 
 _HASHES: Final = (hashes.SHA256, hashes.SHA384, hashes.SHA512)
 _CHECKED: Final = (x509.BasicConstraints, x509.KeyUsage, x509.ExtendedKeyUsage)
-_FOR_CLIENTS: Final = {ExtendedKeyUsageOID.CLIENT_AUTH, ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE}
 
 
 def valid_until(
@@ -29,14 +28,17 @@ def valid_until(
     sent: Sequence[x509.Certificate],
     roots: Sequence[x509.Certificate],
     now: datetime,
+    purpose: x509.ObjectIdentifier,
 ) -> datetime | None:
     """When the first certificate of the chain from `leaf` to one of `roots` expires.
 
-    None if there is no chain that is valid `now`.
+    None if there is no chain that is valid `now` for `purpose`, an extended key usage.
     """
-    if len(sent) > MAX_SENT or not _is_valid(leaf, now) or not _is_for_clients(leaf):
+    if len(sent) > MAX_SENT or not _is_valid(leaf, now) or not _allows(leaf, purpose):
         return None
-    reached, left = [(leaf, leaf.not_valid_after_utc)], list(sent)
+    roots = [each for each in roots if _allows(each, purpose)]
+    left = [each for each in sent if _allows(each, purpose)]
+    reached = [(leaf, leaf.not_valid_after_utc)]
     for below in range(MAX_SENT + 1):  # the number of certificates between leaf and issuer
         for certificate, ends in reached:
             for root in roots:
@@ -71,22 +73,21 @@ def _may_issue(issuer: x509.Certificate, below: int, now: datetime, *, trusted: 
         return False
     short_enough = basic.path_length is None or below <= basic.path_length
     signs = usage is None or usage.key_cert_sign
-    return basic.ca and short_enough and signs and _is_for_clients(issuer)
+    return basic.ca and short_enough and signs
 
 
-def _is_for_clients(certificate: x509.Certificate) -> bool:
-    """Whether its extensions allow client authentication."""
+def _allows(certificate: x509.Certificate, purpose: x509.ObjectIdentifier) -> bool:
     try:
         extensions = certificate.extensions
         usage = _extension(certificate, x509.ExtendedKeyUsage)
-    except (ValueError, x509.DuplicateExtension):
+    except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
         return False
     for each in extensions:
         if isinstance(each.value, x509.NameConstraints):
             return False
         if each.critical and not isinstance(each.value, _CHECKED):
             return False
-    return usage is None or not _FOR_CLIENTS.isdisjoint(usage)
+    return usage is None or purpose in usage or ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE in usage
 
 
 def _extension(certificate: x509.Certificate, kind: type[_Extension]) -> _Extension | None:
