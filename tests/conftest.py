@@ -3,6 +3,7 @@
 import asyncio
 import inspect
 import os
+from asyncio.sslproto import SSLProtocolState
 from collections.abc import AsyncIterator
 
 import hypothesis
@@ -16,10 +17,26 @@ hypothesis.settings.register_profile("ci", max_examples=300, deadline=None, dera
 hypothesis.settings.load_profile("ci" if os.environ.get("CI") else "dev")
 
 
+def _abort_tls_shutdowns() -> bool:
+    """Whether there were any. aiohttp does not wait for the end of a connection whose response has said `Connection:
+    close`. If the loop ended first, the socket's ResourceWarning would fail a later test."""
+    transports = getattr(asyncio.get_running_loop(), "_transports", {})
+    closing = [
+        transport
+        for transport in transports.values()
+        if getattr(transport.get_protocol(), "_state", None) is SSLProtocolState.SHUTDOWN
+    ]
+    for transport in closing:
+        transport.abort()
+    return bool(closing)
+
+
 @pytest_asyncio.fixture
 async def _no_leftover_tasks() -> AsyncIterator[None]:
     left = before = asyncio.all_tasks()
     yield
+    if _abort_tls_shutdowns():
+        await asyncio.sleep(0)
     # Tasks that have just been cancelled or woken need another iteration of the loop to finish.
     for _ in range(10):
         left = asyncio.all_tasks() - before - {asyncio.current_task()}
