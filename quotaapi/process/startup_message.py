@@ -8,6 +8,7 @@ from pathlib import Path
 from apis.group import GARDEN_V1BETA1
 from quotaapi import __version__
 from quotaapi.certificates import admin_kubeconfig
+from quotaapi.certificates.authorities import ServerCertificate
 from quotaapi.certificates.data_dir import CertificateFiles
 from quotaapi.options.config import Config
 
@@ -68,4 +69,16 @@ def _serves(config: Config, port: int) -> str:
 
 def _url(config: Config, port: int) -> str:
     address = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(config.bind_address, config.bind_address)  # noqa: S104 -- compared
-    return f"https://{f'[{address}]' if ':' in address else address}:{port}"
+    host = _certified_host(config.tls_cert_file, address) if config.tls_cert_file else address
+    return f"https://{f'[{host}]' if ':' in host else host}:{port}"
+
+
+def _certified_host(certificate: Path, address: str) -> str:
+    """`address` if the certificate is valid for it, else one of its names: clients refuse any other host."""
+    try:
+        names = ServerCertificate.all_of(certificate.read_bytes())[0].names
+    except (OSError, ValueError, IndexError):
+        return address
+    hosts = [name for name in names if not name.startswith("*")]
+    preferred = [host for host in (address, "localhost") if host in hosts]
+    return (*preferred, *hosts, address)[0]

@@ -11,8 +11,6 @@ from collections.abc import Iterator
 import pytest
 
 from apis.meta.encoding import codec
-from quotaapi.certificates.data_dir import ensure_certificates
-from quotaapi.server.composition import utc_now
 from tests.builders import a_quota
 from tests.harness.server import GROUP_PATH, READY_SECONDS, ROOT, ServerProcess
 
@@ -83,14 +81,17 @@ def test_the_printed_lines_can_be_pasted_whatever_the_directory_is_called(tmp_pa
         assert b"APIResourceList" in done.stdout, done.stderr
 
 
-def test_the_printed_commands_trust_the_configured_certificate(tmp_path) -> None:
-    made = ensure_certificates(tmp_path / "elsewhere", "127.0.0.1", utc_now)
-    pair = (
-        "--tls-cert-file",
-        str(made.server_cert),
-        "--tls-private-key-file",
-        str(made.server_key),
-    )
+@pytest.mark.parametrize(
+    "names", ["IP:127.0.0.1", "DNS:*.example.org,DNS:example.org,DNS:localhost"]
+)
+def test_the_printed_commands_fit_the_configured_certificate(tmp_path, names) -> None:
+    cert, key = str(tmp_path / "tls.crt"), str(tmp_path / "tls.key")
+    subprocess.run(
+        ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+         "-keyout", key, "-out", cert, "-subj", "/CN=own", "-addext", f"subjectAltName={names}"],
+        check=True, capture_output=True, timeout=20,
+    )  # fmt: skip
+    pair = ("--tls-cert-file", cert, "--tls-private-key-file", key)
     server = ServerProcess(tmp_path / "data", arguments=pair)
     server.launch()
     try:
