@@ -256,7 +256,10 @@ class EmbeddedEtcd:
             raise EmbeddedEtcdError(f"etcd does not answer: {self._log_tail()}") from error
         finally:
             await client.close()
-        raise EmbeddedEtcdError(f"etcd ended at start: {self._log_tail()}")
+        said = self._log_tail()
+        if "cannot be downgraded" in said:
+            said = f"a newer etcd has opened these data; set QUOTAAPI_ETCD to its path. {said}"
+        raise EmbeddedEtcdError(f"etcd ended at start: {said}")
 
     async def _wait_for_end(self) -> int:
         """The child's exit code. Truncates its log when that has become too large."""

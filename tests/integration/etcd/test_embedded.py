@@ -130,12 +130,16 @@ async def test_a_second_server_on_the_same_directory_is_refused(tmp_path: Path) 
         assert (await stack.commits.commit(create("a"))).records
 
 
-async def test_an_etcd_that_cannot_start_says_why(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("logged", "told"),
+    [("no luck today", "no luck today"), ("cluster cannot be downgraded", "set QUOTAAPI_ETCD")],
+)
+async def test_an_etcd_that_cannot_start_says_why(tmp_path: Path, logged: str, told: str) -> None:
     broken = tmp_path / "etcd"
-    broken.write_text("#!/bin/sh\necho no luck today\nexit 3\n")
+    broken.write_text(f"#!/bin/sh\necho {logged}\nexit 3\n")
     broken.chmod(0o755)
     etcd = EmbeddedEtcd(tmp_path / "data", environment={"QUOTAAPI_ETCD": str(broken)})
-    with pytest.raises(EmbeddedEtcdError, match="no luck today"):
+    with pytest.raises(EmbeddedEtcdError, match=told):
         await etcd.start()
     assert etcd.pid is None
 
