@@ -16,16 +16,20 @@ from cryptography.x509.verification import (
 )
 
 from quotaapi.certificates import fallback_verifier
+from quotaapi.certificates.fallback_verifier import is_for, may_sign
 
 # The library's default profile requires alternative names and key identifiers, which client certificates
 # of clusters usually lack. Validity, signatures, path lengths and name constraints are still verified.
-# TLS has already verified the extended key usage of the leaf.
+# This leaves key usages to `_valid_until`.
 _ANY_LEAF = ExtensionPolicy.permit_all()
 _ANY_AUTHORITY = ExtensionPolicy.permit_all().require_present(
     x509.BasicConstraints, Criticality.AGNOSTIC, None
 )
 
+# The library parses names and extensions on demand, and raises any of these for a malformed one.
 _REJECTIONS = (
+    KeyError,
+    TypeError,
     ValueError,
     VerificationError,
     x509.DuplicateExtension,
@@ -65,15 +69,14 @@ class Authorities:
     ) -> datetime:
         """When the first certificate of the verified chain expires. Raises UntrustedCertificate.
 
-        `chain`: the leaf and the certificates that were sent with it, in DER. `purpose`: checked only for chains that
-        the library rejects.
+        `chain`: the leaf and the certificates that were sent with it, in DER. `purpose`: an extended key usage.
         """
         if self._store is None or not chain:
             raise UntrustedCertificate("no CA is configured")
         try:
             leaf, *sent = (x509.load_der_x509_certificate(der) for der in chain)
             try:
-                return _valid_until(leaf, sent, self._store, now)
+                return _valid_until(leaf, sent, self._store, now, purpose)
             except VerificationError:
                 until = fallback_verifier.valid_until(leaf, sent, self._certificates, now, purpose)
                 if until is None:
@@ -84,7 +87,11 @@ class Authorities:
 
 
 def _valid_until(
-    leaf: x509.Certificate, sent: list[x509.Certificate], store: Store, now: datetime
+    leaf: x509.Certificate,
+    sent: list[x509.Certificate],
+    store: Store,
+    now: datetime,
+    purpose: x509.ObjectIdentifier,
 ) -> datetime:
     verifier = (
         PolicyBuilder()
@@ -93,7 +100,11 @@ def _valid_until(
         .extension_policies(ca_policy=_ANY_AUTHORITY, ee_policy=_ANY_LEAF)
         .build_client_verifier()
     )
-    return min(each.not_valid_after_utc for each in verifier.verify(leaf, sent).chain)
+    chain = verifier.verify(leaf, sent).chain
+    # TLS has checked the usages too, but perhaps along a chain to another bundle's CA.
+    if not all(is_for(each, purpose) for each in chain) or not all(map(may_sign, chain[1:])):
+        raise VerificationError("the key usages in the chain do not allow this purpose")
+    return min(each.not_valid_after_utc for each in chain)
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +129,7 @@ class ServerCertificate:
 def _names_of(certificate: x509.Certificate) -> Sequence[str]:
     try:
         found = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except (x509.ExtensionNotFound, ValueError):
+    except (x509.ExtensionNotFound, *_REJECTIONS):
         return ()
     addresses = found.get_values_for_type(x509.IPAddress)
     return (*found.get_values_for_type(x509.DNSName), *(str(each) for each in addresses))

@@ -1,8 +1,8 @@
 """Verifies chains that Go, and therefore kube-apiserver, accepts and the `cryptography` library does not.
 
 These have a CA with an Ed25519 key, or X.509 version 1, which `openssl x509 -req` issues when it is given no extensions.
-This module accepts no chain that Go rejects. It is stricter in one rare case: name constraints and unknown critical
-extensions are rejected.
+The rules are Go's, except that name constraints and unknown critical extensions are rejected. Decision 11 lists the other
+differences.
 """
 
 from collections.abc import Sequence
@@ -68,18 +68,15 @@ def _may_issue(issuer: x509.Certificate, below: int, now: datetime, *, trusted: 
         return trusted
     try:
         basic = issuer.extensions.get_extension_for_class(x509.BasicConstraints).value
-        usage = _extension(issuer, x509.KeyUsage)
     except (ValueError, x509.ExtensionNotFound):
         return False
     short_enough = basic.path_length is None or below <= basic.path_length
-    signs = usage is None or usage.key_cert_sign
-    return basic.ca and short_enough and signs
+    return basic.ca and short_enough and may_sign(issuer)
 
 
 def _allows(certificate: x509.Certificate, purpose: x509.ObjectIdentifier) -> bool:
     try:
         extensions = certificate.extensions
-        usage = _extension(certificate, x509.ExtendedKeyUsage)
     except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
         return False
     for each in extensions:
@@ -87,7 +84,19 @@ def _allows(certificate: x509.Certificate, purpose: x509.ObjectIdentifier) -> bo
             return False
         if each.critical and not isinstance(each.value, _CHECKED):
             return False
+    return is_for(certificate, purpose)
+
+
+def is_for(certificate: x509.Certificate, purpose: x509.ObjectIdentifier) -> bool:
+    """Whether its extended key usages, if it has any, include `purpose`."""
+    usage = _extension(certificate, x509.ExtendedKeyUsage)
     return usage is None or purpose in usage or ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE in usage
+
+
+def may_sign(issuer: x509.Certificate) -> bool:
+    """Whether its key usages, if it has any, allow it to sign certificates."""
+    usage = _extension(issuer, x509.KeyUsage)
+    return usage is None or usage.key_cert_sign
 
 
 def _extension(certificate: x509.Certificate, kind: type[_Extension]) -> _Extension | None:

@@ -202,3 +202,30 @@ def test_a_chain_with_an_unknown_version_is_untrusted(pki: Pki, now: datetime, v
 
     with pytest.raises(UntrustedCertificate):
         Authorities(pki.pem("root")).verify([leaf, odd], now)
+
+
+@pytest.mark.parametrize("limited", ["top", "between", "user"])
+def test_each_certificate_of_a_chain_must_allow_the_purpose(pki: Pki, now, limited: str) -> None:
+    for name, issuer in (("top", ""), ("between", "top"), ("user", "between")):
+        purpose = "serverAuth" if name == limited else "clientAuth"
+        pki.issue(name, issuer, [f"extendedKeyUsage={purpose}", *[AUTHORITY] * (name != "user")])
+
+    with pytest.raises(UntrustedCertificate, match="key usages"):
+        pki.verify("top", "user", "between", now=now)
+
+
+def test_an_issuer_must_be_allowed_to_sign_certificates(pki: Pki, now: datetime) -> None:
+    pki.issue("between", "root", [AUTHORITY, "keyUsage=digitalSignature"])
+    pki.issue("user", "between", ["extendedKeyUsage=clientAuth"])
+
+    with pytest.raises(UntrustedCertificate, match="key usages"):
+        pki.verify("root", "user", "between", now=now)
+
+
+@pytest.mark.parametrize("features", ["3000", "3003020163"], ids=["none", "unknown"])
+def test_a_malformed_extension_makes_a_chain_untrusted(pki: Pki, now, features: str) -> None:
+    pki.issue("user", "root")
+    pki.issue("odd", extensions=[f"tlsfeature=DER:{features}"])
+
+    with pytest.raises(UntrustedCertificate):
+        pki.verify("root", "user", "odd", now=now)
