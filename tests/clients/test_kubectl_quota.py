@@ -82,6 +82,7 @@ def on_a_terminal(quota: Run, *arguments: str, width: int) -> str:
     return re.sub(r"\x1b\[[0-9;]*m", "", done.stdout + done.stderr)
 
 
+@pytest.mark.slow
 def test_the_transcript_in_the_readme(quota: Run, examples: ServerProcess) -> None:
     readme = (ROOT / "README.md").read_text()
     steps = re.findall(r"    \$ kubectl quota (.*)\n((?:    [^$].*\n)+)", readme)

@@ -254,6 +254,7 @@ async def test_an_informer_continues_after_a_disconnect(scene) -> None:
             assert cached(running) == scene.stored()
 
 
+@pytest.mark.slow
 async def test_an_informer_lists_again_after_a_410(scene, etcd_url: str) -> None:
     with api_client(scene.server, scene.proxy.port) as client:
         list_quotas = lister(client, scene.namespace, "quotas")

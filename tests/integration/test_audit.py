@@ -55,6 +55,7 @@ def b64(text: str) -> str:
     return base64.b64encode(text.encode()).decode()
 
 
+@pytest.mark.slow
 async def test_an_installation_is_audited_while_clients_work(
     tmp_path: Path, own_etcd_url: str
 ) -> None:

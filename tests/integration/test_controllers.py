@@ -124,6 +124,7 @@ async def test_new_prices_are_charged_at_once_and_exactly_under_load(
     assert_exact(own_etcd_url)
 
 
+@pytest.mark.slow
 async def test_new_prices_beyond_the_limit_are_charged_in_bounded_transactions_and_admit_nobody(
     tmp_path: Path, own_etcd_url: str
 ) -> None:
@@ -184,6 +185,7 @@ async def largest_transaction(etcd_url: str) -> int:
     return auditor.largest
 
 
+@pytest.mark.slow
 async def test_the_next_replica_leads_as_soon_as_the_leader_stops(
     tmp_path: Path, own_etcd_url: str
 ) -> None:

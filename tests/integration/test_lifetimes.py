@@ -50,6 +50,7 @@ def revision_of(obj: Object) -> int:
     return int(obj["metadata"]["resourceVersion"]) // 1000
 
 
+@pytest.mark.slow
 async def test_expired_shoots_are_deleted_by_whoever_leads_next_and_their_charge_returns_with_them(
     tmp_path: Path, own_etcd_url: str
 ) -> None:

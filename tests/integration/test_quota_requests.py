@@ -174,6 +174,7 @@ async def test_a_client_cannot_grant_itself_anything(api: Api) -> None:
     assert await hard(api) == {}
 
 
+@pytest.mark.slow
 async def test_a_grant_ends_at_its_time_and_evicts_nothing(api: Api) -> None:
     await prepare(api)
     await api.have(a_request(name="soon", quota="share", metrics={"cpu": "4"}))

@@ -3,6 +3,8 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 
+import pytest
+
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Answer, Api, Object
 from tests.harness.etcd import assert_exact
@@ -153,6 +155,7 @@ async def test_nothing_dangles_while_clients_create_and_delete_against_a_binding
     assert_exact(etcd_url)
 
 
+@pytest.mark.slow
 async def test_nothing_dangles_while_clients_bind_and_unbind_against_a_quotas_deletion(
     api: Api, etcd_url: str
 ) -> None:

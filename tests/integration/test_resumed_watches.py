@@ -163,7 +163,14 @@ async def two_replicas(
 @pytest.mark.parametrize(
     "writes", [WRITES, pytest.param(MANY_WRITES, marks=pytest.mark.slow)], ids=["some", "many"]
 )
-@pytest.mark.parametrize("how", ["restarted", "restarted and cut off", "cut off"])
+@pytest.mark.parametrize(
+    "how",
+    [
+        pytest.param("restarted", marks=pytest.mark.slow),
+        "restarted and cut off",
+        pytest.param("cut off", marks=pytest.mark.slow),
+    ],
+)
 async def test_nobody_lists_again_after_a_replica_was_away(
     tmp_path: Path, own_etcd: EtcdProcess, how: str, writes: int
 ) -> None:

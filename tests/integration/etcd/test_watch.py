@@ -43,6 +43,7 @@ async def read_on(events: AsyncIterator[Batch]) -> None:
         pass
 
 
+@pytest.mark.slow
 async def test_an_idle_watch_reports_progress_to_the_current_revision(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:
@@ -152,6 +153,7 @@ async def test_a_watch_that_stalls_while_requests_are_answered_is_detected(
                 await read_on(events)
 
 
+@pytest.mark.slow
 async def test_a_broken_watch_raises_unavailable(etcd_process: EtcdProcess, prefix: str) -> None:
     async with (
         tcp_proxy(etcd_process.port) as proxy,
@@ -236,6 +238,7 @@ async def test_a_watch_expires_if_another_cluster_answers(
         assert stack.store.cluster_id != known
 
 
+@pytest.mark.slow
 async def test_a_watch_moves_to_another_endpoint_without_loss(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:
@@ -275,6 +278,7 @@ async def test_a_value_in_an_unknown_format_is_refused_and_its_key_is_named(
             await stack.store.read(["a"])
 
 
+@pytest.mark.slow
 async def test_a_watch_survives_a_kill_of_etcd_by_resuming(own_etcd: EtcdProcess) -> None:
     own_etcd.skip_unless_durable()
     async with etcd_stack(own_etcd.endpoint) as stack:

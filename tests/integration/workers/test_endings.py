@@ -74,6 +74,7 @@ async def test_a_worker_killed_during_a_burst_is_restarted_and_the_ledgers_stay_
 
 
 @pytest.mark.parametrize("embedded", [True, False], ids=["embedded-etcd", "etcd-servers"])
+@pytest.mark.slow
 def test_no_process_stays_after_the_supervisor_is_killed(
     tmp_path: Path, own_etcd_url: str, embedded: bool
 ) -> None:
