@@ -69,7 +69,7 @@ class Record:
 
     def json(self) -> bytes:
         """Return the object's JSON with its resourceVersion, without decoding."""
-        return splice_version(self.body, self.resource_version)
+        return splice_version(self.body, self.mod_revision * POSITIONS + self.position)
 
     def json_parts(self) -> tuple[bytes, memoryview]:
         """Return `json()` in two parts; the second is a view of `body`, not a copy."""
@@ -80,7 +80,7 @@ class Record:
     @property
     def json_bytes(self) -> int:
         """The length of `json()`."""
-        return len(self.body) + _VERSION_BYTES + len(str(self.resource_version))
+        return len(self.body) + _VERSION_BYTES + len(str(self.mod_revision * POSITIONS + self.position))
 
 
 _METADATA = b'"metadata":{'
@@ -89,8 +89,7 @@ _VERSION_BYTES = len(b'"resourceVersion":"",')
 
 def splice_version(body: bytes, resource_version: int) -> bytes:
     """Insert `metadata.resourceVersion` into a `body` made by `encode_body`."""
-    at = body.index(_METADATA) + len(_METADATA)
-    return b'%b"resourceVersion":"%d",%b' % (body[:at], resource_version, body[at:])
+    return body.replace(_METADATA, b'"metadata":{"resourceVersion":"%d",' % resource_version, 1)
 
 
 def encode_body(obj: Object) -> bytes:
