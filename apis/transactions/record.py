@@ -80,7 +80,8 @@ class Record:
     @property
     def json_bytes(self) -> int:
         """The length of `json()`."""
-        return len(self.body) + _VERSION_BYTES + len(str(self.mod_revision * POSITIONS + self.position))
+        version = self.mod_revision * POSITIONS + self.position
+        return len(self.body) + _VERSION_BYTES + len(str(version))
 
 
 _METADATA = b'"metadata":{'
