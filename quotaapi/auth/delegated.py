@@ -67,7 +67,8 @@ async def connect(
 
 @dataclass(frozen=True, slots=True)
 class AuthDependencies:
-    """`spawn` runs reviews as tasks. `trust_in_tls` sets the CAs (DER) whose certificates TLS accepts.
+    """`spawn` runs reviews as tasks. `trust_in_tls` sets the CAs (DER) whose certificates TLS accepts, and
+    says whether the cluster's are among them.
 
     `client_ca`: the CAs of --client-ca-file.
     """
@@ -75,7 +76,7 @@ class AuthDependencies:
     clock: Callable[[], datetime]
     monotonic: Callable[[], float]
     spawn: Spawn
-    trust_in_tls: Callable[[bytes], None]
+    trust_in_tls: Callable[[bytes, bool], None]
     client_ca: Authorities = field(default_factory=Authorities)
     token_auth_file: Path | None = None
 
@@ -166,4 +167,4 @@ class DelegatedAuth:
             proxy = cluster.proxy
         # First, since a CA that was removed must lose its effect even if TLS rejects the new set.
         self._peers.trust(client=client, proxy=proxy)
-        self._dependencies.trust_in_tls(client.der + proxy.der)
+        self._dependencies.trust_in_tls(client.der + proxy.der, cluster is not None)

@@ -88,8 +88,9 @@ def is_refused(connection: ssl.SSLObject | None) -> bool:
     return isinstance(connection, VerifiedConnection) and connection.refused
 
 
-def new_server_context() -> ssl.SSLContext:
-    """A context whose connections are `VerifiedConnection`s. With another class, a refusal ends the handshake."""
+def new_server_context(*, ends_refused: bool = False) -> ssl.SSLContext:
+    """A context whose connections are `VerifiedConnection`s. With another class, or with `ends_refused`, a refusal
+    ends the handshake."""
     context, address = _new_context()
     context.sslobject_class = VerifiedConnection
     context.num_tickets = 0
@@ -99,7 +100,8 @@ def new_server_context() -> ssl.SSLContext:
         # Without tickets, TLS 1.2 would still resume sessions by their ID.
         openssl.SSL_CTX_ctrl(address, _SET_SESS_CACHE_MODE, _SESS_CACHE_OFF, None)
         openssl.SSL_CTX_ctrl(address, _SET_MAX_CERT_LIST, MAX_CHAIN_BYTES, None)
-        openssl.SSL_CTX_set_cert_verify_callback(address, _VERIFY, None)
+        if not ends_refused:
+            openssl.SSL_CTX_set_cert_verify_callback(address, _VERIFY, None)
     return context
 
 

@@ -100,6 +100,19 @@ def test_other_contexts_do_not_call_back(monkeypatch) -> None:
     assert verify_callback._thread.new_context == 0
 
 
+def test_the_handshake_fails_while_more_cas_are_expected(trusted, forged, version) -> None:
+    asking, _ = contexts(trusted, forged, version)
+    pair = trusted.server("server")
+    serving = DynamicServingCertificate(pair.cert, pair.key)
+
+    serving.trust(b"", all_known=False)
+    with pytest.raises(ssl.SSLCertVerificationError):
+        connect(asking, serving.context)
+
+    serving.trust(b"", all_known=True)
+    assert is_refused(connect(asking, serving.context)[1])
+
+
 def test_each_reason_is_logged_once(trusted, forged, version, monkeypatch, caplog) -> None:
     monkeypatch.setattr(VerifiedConnection, "logged_at", {})
 
