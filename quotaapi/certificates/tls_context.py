@@ -48,7 +48,7 @@ def server_context(
 
     Raises OSError where a certificate or key is unusable.
     """
-    context = new_server_context(ends_refused=not all_known)
+    context = new_server_context(all_known=all_known)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     # Python loads a certificate only from paths. The pair is in memory, since its files may have
     # been replaced or deleted, so it is presented as two anonymous files.

@@ -88,9 +88,11 @@ def is_refused(connection: ssl.SSLObject | None) -> bool:
     return isinstance(connection, VerifiedConnection) and connection.refused
 
 
-def new_server_context(*, ends_refused: bool = False) -> ssl.SSLContext:
-    """A context whose connections are `VerifiedConnection`s. With another class, or with `ends_refused`, a refusal
-    ends the handshake."""
+def new_server_context(*, all_known: bool = True) -> ssl.SSLContext:
+    """A context whose connections are `VerifiedConnection`s. With another class, a refusal ends the handshake.
+
+    `all_known`: False while more CAs are expected. A refusal then ends the handshake, too.
+    """
     context, address = _new_context()
     context.sslobject_class = VerifiedConnection
     context.num_tickets = 0
@@ -100,7 +102,7 @@ def new_server_context(*, ends_refused: bool = False) -> ssl.SSLContext:
         # Without tickets, TLS 1.2 would still resume sessions by their ID.
         openssl.SSL_CTX_ctrl(address, _SET_SESS_CACHE_MODE, _SESS_CACHE_OFF, None)
         openssl.SSL_CTX_ctrl(address, _SET_MAX_CERT_LIST, MAX_CHAIN_BYTES, None)
-        if not ends_refused:
+        if all_known:
             openssl.SSL_CTX_set_cert_verify_callback(address, _VERIFY, None)
     return context
 
