@@ -69,6 +69,7 @@ class Record:
 
     def json(self) -> bytes:
         """Return the object's JSON with its resourceVersion, without decoding."""
+        # Here and in `json_bytes`, a long list would call the property `resource_version` for each record.
         return splice_version(self.body, self.mod_revision * POSITIONS + self.position)
 
     def json_parts(self) -> tuple[bytes, memoryview]:
