@@ -5,6 +5,7 @@ from typing import Any
 
 import orjson
 
+from apis.meta.encoding.shrink import shrink_to_fit
 from apis.meta.values import Object, valueclass
 
 POSITIONS = 1000
@@ -102,4 +103,4 @@ def encode_body(obj: Object) -> bytes:
     ordered = {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": None, **obj}
     metadata = ordered["metadata"] = obj["metadata"].copy()
     metadata.pop("resourceVersion", None)
-    return orjson.dumps(ordered)
+    return shrink_to_fit(orjson.dumps(ordered))

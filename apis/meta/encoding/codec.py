@@ -27,6 +27,7 @@ from apis.meta.encoding.decoded import (
     out_of_range,
     too_deep,
 )
+from apis.meta.encoding.shrink import shrink_to_fit
 from apis.meta.encoding.yaml_codec import compose, compose_all, serialise
 
 __all__ = [
@@ -101,17 +102,17 @@ def decode_yaml_stream(data: bytes) -> list[Decoded]:
 
 
 def encode(obj: Any) -> bytes:
-    return orjson.dumps(obj)
+    return shrink_to_fit(orjson.dumps(obj))
 
 
 def encode_line(obj: Any) -> bytes:
     """Encode with a final line feed. Values may be datetimes; those in UTC end with Z."""
-    return orjson.dumps(obj, option=orjson.OPT_APPEND_NEWLINE | orjson.OPT_UTC_Z)
+    return shrink_to_fit(orjson.dumps(obj, option=orjson.OPT_APPEND_NEWLINE | orjson.OPT_UTC_Z))
 
 
 def encode_sorted(obj: Any) -> bytes:
     """Encode with sorted fields: equal objects have equal bytes."""
-    return orjson.dumps(obj, option=orjson.OPT_SORT_KEYS)
+    return shrink_to_fit(orjson.dumps(obj, option=orjson.OPT_SORT_KEYS))
 
 
 def encode_pretty(obj: Any) -> bytes:
@@ -121,7 +122,7 @@ def encode_pretty(obj: Any) -> bytes:
     except DecodeError:
         return encode_line(obj)
     text = orjson.dumps(obj, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
-    return encode_line(obj) if _has_grown_too_much(text, obj) else text
+    return encode_line(obj) if _has_grown_too_much(text, obj) else shrink_to_fit(text)
 
 
 def deep_copy(value: Any) -> Any:

@@ -21,6 +21,7 @@ from apis.meta.encoding.decoded import (
     too_deep,
     yaml_error,
 )
+from apis.meta.encoding.shrink import shrink_to_fit
 from apis.meta.encoding.yaml_scalars import TAG, resolve, resolve_tagged
 
 MAX_NODES = 100_000
@@ -204,7 +205,7 @@ class _Builder:
         encoded = self._encoded.get(anchor)
         if encoded is None:
             try:
-                encoded = self._encoded[anchor] = orjson.dumps(value)
+                encoded = self._encoded[anchor] = shrink_to_fit(orjson.dumps(value))
             except orjson.JSONEncodeError as e:
                 raise too_deep() from e
         self._aliased += len(encoded)
