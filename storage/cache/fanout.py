@@ -8,9 +8,9 @@ An event is offered to the watchers of its resource and to those of its namespac
 many others watch elsewhere. Selectors are applied when the event is offered, so a queue holds only
 what its watcher will get.
 
-A queue that would exceed its bound takes no more. `next` returns what is in it, then raises QueueFull; the
-window or etcd's history has the rest. Queues hold references to events that the window holds too, so a
-full one costs some kilobytes.
+A queue that has reached its bound, in events or in bytes, takes no more. `next` returns what is in it, then
+raises QueueFull; the window or etcd's history has the rest. A full queue costs some kilobytes while the
+window holds its events too, and some megabytes afterwards.
 
 Many subscriptions can hand over to one `EventHandler`, which then gets each event once for all of them.
 """
@@ -20,6 +20,7 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 
 from apis.transactions.transaction import Unavailable
+from storage.cache.event_size import AVERAGE_BYTES, event_bytes
 from storage.cache.watch_cache import WatchCache, matches, store_prefix
 from storage.interface import (
     Event,
@@ -44,7 +45,7 @@ class CacheWatcher:
     """One subscription's queue. `next` is called by one task at a time."""
 
     __slots__ = ("_backlog", "_bound", "_cache", "_failure", "_joined_at", "_predicate", "_queue",
-                 "_reached", "_waiting")  # fmt: skip
+                 "_queued_bytes", "_reached", "_waiting")  # fmt: skip
 
     def __init__(
         self,
@@ -61,6 +62,7 @@ class CacheWatcher:
         self._predicate = predicate
         self._backlog = deque(backlog)
         self._queue: deque[Event] = deque()
+        self._queued_bytes = 0
         self._bound = bound
         self._waiting: asyncio.Future[None] | None = None
         self._failure: StorageError | Unavailable | QueueFull | None = None
@@ -72,8 +74,11 @@ class CacheWatcher:
         size = 0
         for source in (self._backlog, self._queue):
             while source and len(events) < HAND_OUT_EVENTS and size < HAND_OUT_BYTES:
-                events.append(source.popleft())
-                size += len(events[-1].record.body)
+                event = source.popleft()
+                events.append(event)
+                size += len(event.record.body)
+                if source is self._queue:
+                    self._queued_bytes -= event_bytes(event)
         if events:
             self._reached = events[-1].resource_version
         elif self._failure is not None:
@@ -96,10 +101,11 @@ class CacheWatcher:
             return
         if self._predicate is not None and not matches(event, self._predicate):
             return
-        if len(self._queue) < self._bound:
+        if len(self._queue) < self._bound and self._queued_bytes < self._bound * AVERAGE_BYTES:
             self._queue.append(event)
+            self._queued_bytes += event_bytes(event)
         else:
-            self._failure = QueueFull(f"more than {self._bound} events are waiting")
+            self._failure = QueueFull(f"{len(self._queue)} events are waiting")
         self._wake()
 
     def fail(self, failure: StorageError | Unavailable) -> None:

@@ -43,6 +43,7 @@ from typing import Final
 from apis.transactions.keys import resource_prefix
 from apis.transactions.record import Record
 from apis.transactions.transaction import Unavailable
+from storage.cache.event_size import value_bytes
 from storage.cache.time_slice import TimeSlices
 from storage.cache.watch_cache import deletion, store_prefix
 from storage.interface import (
@@ -238,5 +239,6 @@ class _SegmentBuilder:
     def _decoded(self, record: Record | None, extract: Extract) -> tuple[Record, Facts] | None:
         if record is None:
             return None
-        self.size += len(record.body) + _EVENT_BYTES
-        return record, extract(record.key, record.object())
+        facts = extract(record.key, record.object())
+        self.size += value_bytes(record, facts) + _EVENT_BYTES
+        return record, facts

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 
 import pytest
 
+from storage.cache.event_size import AVERAGE_BYTES
 from storage.cache.fanout import HAND_OUT_BYTES, HAND_OUT_EVENTS, Fanout, QueueFull
 from storage.cache.watch_cache import WatchCache
 from storage.interface import Event, Expired, Facts, RawEvent
@@ -98,6 +99,20 @@ async def test_a_full_queue_returns_what_it_has_and_then_fails() -> None:
         fed.revision(revision, [put_event(A, revision)])
     assert versions(await watcher.next(1)) == [2000, 3000]
     assert watcher.progress == 3000
+    with pytest.raises(QueueFull):
+        await watcher.next(1)
+
+
+async def test_a_queue_takes_fewer_events_if_they_are_large() -> None:
+    fed = Fed(queue_events=10)
+    large = {"text": "x" * 5 * AVERAGE_BYTES}
+    watcher = fed.fanout.join(SHOOTS, 1999, None)
+    for revision in range(2, 7):
+        fed.revision(revision, [put_event(A, revision, labels=large)])
+        assert versions(await watcher.next(1)) == [revision * 1000]
+    for revision in range(7, 12):
+        fed.revision(revision, [put_event(A, revision, labels=large)])
+    assert versions(await watcher.next(1)) == [7000, 8000]
     with pytest.raises(QueueFull):
         await watcher.next(1)
 

@@ -10,7 +10,7 @@ from apis.transactions.keys import quota_references_key
 from apis.transactions.transaction import Delete, Put, Transaction
 from storage.cache import replay
 from storage.cache.subscription import HAND_OUT_EVENTS
-from storage.interface import Expired, Facts, HistoryEvent, UnreadableRecord
+from storage.interface import Expired, Facts, HistoryEvent, ListOptions, UnreadableRecord
 from storage.stack import CacheLimits, Stack
 from tests.fakes.memory_backend import MemoryBackend
 from tests.storage_kit import (
@@ -115,6 +115,20 @@ async def test_events_that_the_window_dropped_come_from_the_history() -> None:
         await stack.reader.get(shoot_key("s-99"))
         assert stack.cache.floor(SHOOTS) > 2000
         assert await _all(stack, 1999, 100) == told
+
+
+async def test_large_events_leave_window_and_queue_early_and_are_still_delivered() -> None:
+    backend, key, large = MemoryBackend(), shoot_key("x"), {"text": "x" * 100_000}
+    limits = CacheLimits(window_events=100, queue_events=100)
+    async with (
+        running(backend, backend.commit, limits=limits) as stack,
+        stack.reader.watch(SHOOTS, 1999, None) as watch,
+    ):
+        for _ in range(30):
+            await backend.commit(Transaction({}, [a_put(key, labels=large)]))
+        await stack.reader.list(SHOOTS, ListOptions())
+        assert stack.cache.floor(SHOOTS) > 20_000
+        assert versions(await take(watch, 30)) == list(range(2000, 32_000, 1000))
 
 
 async def test_a_slow_client_gets_a_few_events_at_a_time_and_is_not_closed() -> None:

@@ -1,0 +1,53 @@
+"""A window keeps many ordinary events, and few large ones."""
+
+import gc
+import tracemalloc
+from collections.abc import Callable
+
+import pytest
+
+from storage.cache.event_size import AVERAGE_BYTES
+from storage.cache.watch_cache import WatchCache
+from storage.interface import RawEvent
+from tests.storage_kit import EXTRACTS, SHOOTS, put_event, removal, shoot_key, versions
+
+SIZE = 200
+KEY = shoot_key("a")
+LONG = {"text": "x" * 50_000}
+MANY = {f"key-{number}": "value" for number in range(500)}
+
+CHANGES: dict[str, Callable[[int], RawEvent]] = {
+    "a long value": lambda at: put_event(KEY, at, labels=LONG, binding=f"b{at}"),
+    "many labels": lambda at: put_event(KEY, at, labels=MANY, binding=f"b{at}"),
+    "deletions": lambda at: removal(KEY, at) if at % 2 else put_event(KEY, at, labels=LONG),
+}
+
+
+@pytest.mark.parametrize("change", CHANGES)
+def test_large_events_take_no_more_memory_than_a_full_window(change: str) -> None:
+    cache = WatchCache(EXTRACTS, window=SIZE)
+    cache.load(1, ())
+    tracemalloc.start()
+    try:
+        for revision in range(2, SIZE):
+            cache.apply(revision, [CHANGES[change](revision)])
+        gc.collect()
+        kept, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+
+    assert kept < 3 * SIZE * AVERAGE_BYTES
+    floor = cache.floor(SHOOTS)
+    assert cache.events_after(SHOOTS, floor - 1) is None
+    later = versions(cache.events_after(SHOOTS, floor) or ())
+    assert later == list(range(floor + 1000, SIZE * 1000, 1000)) != []
+
+
+def test_ordinary_events_fill_the_window_again_after_large_ones() -> None:
+    cache = WatchCache(EXTRACTS, window=SIZE)
+    cache.load(1, ())
+    for revision in range(2, 4 * SIZE):
+        text = "x" * (50_000 if revision < SIZE else AVERAGE_BYTES // 2)
+        cache.apply(revision, [put_event(KEY, revision, labels={"text": text})])
+
+    assert cache.events_after(SHOOTS, 3 * SIZE * 1000) is not None
