@@ -2,16 +2,19 @@
 
 from collections import OrderedDict
 from collections.abc import Callable
-from typing import Generic, TypeVar
+from typing import Final, Generic, TypeVar
 
 from apis.meta.values import Object
 from apis.transactions.record import Record
 
 T = TypeVar("T")
 
+MAX_BODY_BYTES: Final = 16 * 1024 * 1024
+"""For all bodies in one cache. It keeps those of objects that were changed or deleted, too."""
+
 
 class ParsedRecords(Generic[T]):
-    """Keeps `parse(object)` of the `size` most recently used records, by their bodies.
+    """Keeps `parse(object)` of the `size` most recently used records, by their bodies; of fewer if they are large.
 
     The bytes object caches its hash, and a hit compares by identity first, so a body is as cheap a key
     as a version. Unlike a version, it cannot refer to other content after etcd was restored.
@@ -21,6 +24,7 @@ class ParsedRecords(Generic[T]):
     def __init__(self, parse: Callable[[Object], T], *, size: int = 128) -> None:
         self._parse = parse
         self._size = size
+        self._bytes = 0
         self._entries: OrderedDict[bytes, T] = OrderedDict()
 
     def of_record(self, record: Record) -> T:
@@ -29,6 +33,7 @@ class ParsedRecords(Generic[T]):
             entries.move_to_end(record.body)
             return entries[record.body]
         value = entries[record.body] = self._parse(record.object())
-        if len(entries) > self._size:
-            entries.popitem(last=False)
+        self._bytes += len(record.body)
+        while len(entries) > self._size or self._bytes > MAX_BODY_BYTES:
+            self._bytes -= len(entries.popitem(last=False)[0])
         return value

@@ -7,6 +7,7 @@ a lookup, and every create makes a dozen of them.
 
 from collections.abc import Mapping
 
+from admission.parsed_records import MAX_BODY_BYTES
 from admission.quota.charge_targets import ChargeTargets, binding_ledger_of, charge_target
 from admission.quota.views import BindingView, QuotaView, binding_view, quota_view
 from apis.transactions.keys import parse_object_key
@@ -15,7 +16,7 @@ from apis.transactions.transaction import Snapshot
 
 
 class ViewCache:
-    """`size`: entries kept per kind.
+    """`size`: entries kept per kind; fewer if their bodies are large.
 
     An entry is valid for one revision and body. The revision alone does not suffice: after a restore
     of etcd it is assigned again, to other content.
@@ -23,6 +24,7 @@ class ViewCache:
 
     def __init__(self, size: int = 1000) -> None:
         self._size = size
+        self._added_bytes = 0
         self._quotas: dict[str, tuple[Record, QuotaView]] = {}
         self._bindings: dict[str, tuple[Record, BindingView]] = {}
         self._charge_targets: dict[str, tuple[Record, ChargeTargets]] = {}
@@ -31,6 +33,7 @@ class ViewCache:
     def quota(self, record: Record) -> QuotaView:
         found = self._quotas.get(record.key)
         if found is None or not _is_same(found[0], record):
+            self._count_bytes(record)
             if len(self._quotas) >= self._size:
                 self._quotas.clear()
                 self._written.clear()
@@ -48,6 +51,7 @@ class ViewCache:
     def binding(self, record: Record) -> BindingView:
         found = self._bindings.get(record.key)
         if found is None or not _is_same(found[0], record):
+            self._count_bytes(record)
             if len(self._bindings) >= self._size:
                 self._bindings.clear()
             found = self._bindings[record.key] = (record, binding_view(record))
@@ -72,6 +76,14 @@ class ViewCache:
                 self._charge_targets.clear()
             self._charge_targets[record.key] = (record, charge_targets)
         return charge_targets
+
+    def _count_bytes(self, added: Record) -> None:
+        """Start afresh after MAX_BODY_BYTES, since nothing else removes the entries of deleted objects."""
+        if self._added_bytes > MAX_BODY_BYTES:
+            for entries in (self._quotas, self._written, self._bindings, self._charge_targets):
+                entries.clear()
+            self._added_bytes = 0
+        self._added_bytes += len(added.body)
 
     def _find_charge_targets(
         self, record: Record, view: BindingView, known: Mapping[str, Snapshot]

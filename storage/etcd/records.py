@@ -34,6 +34,8 @@ _EMPTY_HEADER = b"}"
 """What follows the write ID if a record has only the write ID."""
 
 _FIELDS = frozenset({"v", "p", "t", "charge", "count", "prices", "grants"})
+_LONGEST_SHARED = 2048
+"""Bytes of a header with about thirty machine types. Thousands of longer ones would take too much memory."""
 
 _ZERO_ID = _WRITE_ID % (0, b"0" * 16)
 _EMPTY_REST = _EMPTY_HEADER + b"\n{}"
@@ -102,12 +104,18 @@ def decode(key: str, mod_revision: int, value: bytes) -> Record:
     return Record(key, mod_revision, int(position), value[end + 1 :], header)
 
 
-@lru_cache(maxsize=4096)
 def _header(encoded: bytes) -> Header | None:
-    """Decoded once and shared by all records with an equal charge and prices, which are many.
+    """None if a later release has stored more fields: writing the record again would lose them."""
+    return (_shared_header if len(encoded) <= _LONGEST_SHARED else _decode_header)(encoded)
 
-    None if a later release has stored more fields: writing the record again would lose them.
-    """
+
+@lru_cache(maxsize=4096)
+def _shared_header(encoded: bytes) -> Header | None:
+    """Decoded once and shared by all records with an equal charge and prices, which are many."""
+    return _decode_header(encoded)
+
+
+def _decode_header(encoded: bytes) -> Header | None:
     fields = wire.decode(_ZERO_ID + encoded)
     if not fields.keys() <= _FIELDS:
         return None

@@ -1,5 +1,8 @@
 """The keys and the memory of what accounting reads."""
 
+import sys
+
+from admission.parsed_records import MAX_BODY_BYTES
 from admission.quota.charge_targets import NAME_MAX, ChargeTargets, usage_key
 from admission.quota.view_cache import ViewCache
 from apis.meta.types.names import dns1123_subdomain
@@ -58,3 +61,17 @@ def test_a_binding_of_a_revision_that_comes_again_has_its_own_route() -> None:
 
     assert isinstance(again, ChargeTargets)
     assert again.targets == ()
+
+
+def test_large_records_are_released_although_there_are_few() -> None:
+    views, padding = ViewCache(), {"text": "x" * (MAX_BODY_BYTES // 2)}
+    quota, binding = a_quota(), a_binding(quotas=[])
+    quota["metadata"]["annotations"] = binding["metadata"]["annotations"] = padding
+    first = [record_of("quotas", quota, 3), record_of("crosssecretbindings", binding, 4)]
+    unused = [sys.getrefcount(record) for record in first]
+    views.quota(first[0])
+    views.charge_targets(first[1], {})
+
+    views.binding(record_of("crosssecretbindings", a_binding(name="other"), 5))
+
+    assert [sys.getrefcount(record) for record in first] == unused

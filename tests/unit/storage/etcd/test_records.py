@@ -125,3 +125,12 @@ def test_twenty_thousand_records_fit_their_memory_budget() -> None:
         tracemalloc.stop()
     assert used / len(kept) * 20_000 < 90e6
     assert sys.getsizeof(kept[0].body) < 2100
+
+
+@pytest.mark.parametrize(("machine_types", "shared"), [(10, True), (500, False)])
+def test_only_short_headers_stay_in_memory(machine_types: int, shared: bool) -> None:
+    price = {"cpu": "2", "gpu": "0", "memory": "8Gi"}
+    header = Header(prices={"machines": {f"m{number}": price for number in range(machine_types)}})
+
+    assert records.interned(header) == header
+    assert (records.interned(header) is records.interned(header)) is shared
