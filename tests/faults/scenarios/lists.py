@@ -19,8 +19,9 @@ PADDING = 1_300
 EACH_KIB = 400
 """Maximum memory per response, whatever its length: one chunk, 250 KiB of TLS buffers, and, while other clients write, a
 share of the references to the 20,000 records of its version."""
-LOAD_KIB = 96 * 1024
-"""Allowance for the objects and events of other clients."""
+LOAD_KIB = 48 * 1024
+"""Allowance for the objects and events of other clients. With a window of the default size, their events alone would
+take 90 MB."""
 READ_BYTES = 64 * 1024
 """Size of a client's reads and of its receive buffer."""
 LISTS_PER_SECOND = 50_000
@@ -48,7 +49,7 @@ async def lists_unread(bounds: Bounds) -> None:
     Unread responses end with the request timeout, which frees their memory.
     """
     seconds = max(15, bounds.listers * bounds.objects // LISTS_PER_SECOND)
-    arguments = ("--request-timeout", f"{seconds}s")
+    arguments = ("--request-timeout", f"{seconds}s", "--watch-cache-size", str(bounds.window))
     async with (
         one_etcd() as etcd,
         rig(etcd.endpoint, bounds, arguments=arguments) as running,
