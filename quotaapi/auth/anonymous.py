@@ -2,13 +2,13 @@
 
 from apis.meta import errors
 from apis.meta.user import ANONYMOUS, UserInfo
-from quotaapi.auth.interface import Credentials
+from quotaapi.auth.interface import NO_CERTIFICATE, Credentials
 
 
 class AnonymousAuthenticator:
-    """The last authenticator. Like kube-apiserver, it rejects an untrusted client certificate."""
+    """The last authenticator. Like kube-apiserver, it rejects a client certificate that authenticated nobody."""
 
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:
-        if credentials.peer.untrusted:
+        if credentials.peer != NO_CERTIFICATE:
             raise errors.unauthorized()
         return ANONYMOUS

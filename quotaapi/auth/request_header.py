@@ -4,16 +4,24 @@ The headers count only if the requestheader CA signed the connection's client ce
 certificate has an allowed name. On all other connections they are ignored.
 """
 
+import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from itertools import chain
+from typing import Final
 from urllib.parse import unquote_to_bytes
 
+from cachetools import LRUCache
 from multidict import MultiMapping
 
 from apis.meta import errors
 from apis.meta.user import UserInfo
 from quotaapi.auth.interface import Credentials, authenticated, is_text
+
+_log = logging.getLogger(__name__)
+
+_MAX_LOGGED: Final = 100
+"""Names that are remembered, so that each is logged once."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +39,7 @@ class RequestHeaderAuthenticator:
     def __init__(self, names: Callable[[], RequestHeaders | None]) -> None:
         """`names` returns the current configuration; None if there is none."""
         self._names = names
+        self._logged: LRUCache[str, None] = LRUCache(_MAX_LOGGED)
 
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:
         """Raises 400 for headers that are not valid UTF-8, which a SubjectAccessReview cannot contain."""
@@ -39,6 +48,9 @@ class RequestHeaderAuthenticator:
         if proxy is None or names is None:
             return None
         if names.allowed_names and proxy[0] not in names.allowed_names:
+            # If one CA signs both, the certificate may be a user's.
+            if credentials.peer.client is None:
+                self._log_once(proxy[0], names)
             return None
         headers = credentials.headers
         user = _first(headers, names.user)
@@ -51,6 +63,14 @@ class RequestHeaderAuthenticator:
             if not is_text(value):
                 raise errors.bad_request("the headers of the front proxy are not valid UTF-8")
         return authenticated(user, groups, uid, extra)
+
+    def _log_once(self, name: str, names: RequestHeaders) -> None:
+        if name not in self._logged:
+            self._logged[name] = None
+            _log.warning(
+                "the front proxy's certificate of CN %r is refused: --requestheader-allowed-names has only %s",
+                name, ", ".join(sorted(names.allowed_names)),
+            )  # fmt: skip
 
 
 def _first(headers: MultiMapping[str], names: Sequence[str]) -> str:

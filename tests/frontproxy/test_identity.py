@@ -96,14 +96,15 @@ async def test_proxy_headers_with_a_user_certificate_are_ignored(
     assert cluster.reviewed[-1]["groups"] == ["dev", "system:authenticated"]
 
 
-async def test_proxy_headers_from_a_proxy_with_another_name_are_ignored(
+async def test_a_proxy_with_another_name_gets_a_401_and_is_logged_once(
     server, quotas, cluster, authorities
 ) -> None:
     proxy = authorities.proxies.client("somebody", "system:masters")
 
-    await server.ask(quotas, pair=proxy, headers=CLAIM)
+    statuses = [(await server.ask(quotas, pair=proxy, headers=CLAIM))[0] for _ in range(2)]
 
-    assert user_asked_for(cluster) == "system:anonymous"
+    assert (statuses, cluster.reviewed) == ([401, 401], [])
+    assert server.log().count("CN 'somebody' is refused") == 1
 
 
 async def test_a_certificate_of_the_requestheader_ca_does_not_authenticate_a_user(
@@ -111,9 +112,9 @@ async def test_a_certificate_of_the_requestheader_ca_does_not_authenticate_a_use
 ) -> None:
     proxy = authorities.proxies.client("front-proxy-client", "system:masters")
 
-    await server.ask(quotas, pair=proxy)
+    status, _ = await server.ask(quotas, pair=proxy)
 
-    assert user_asked_for(cluster) == "system:anonymous"
+    assert (status, cluster.reviewed) == (401, [])
 
 
 async def test_a_certificate_of_an_unknown_ca_is_a_401(server, quotas, authorities) -> None:
@@ -154,8 +155,8 @@ async def test_a_certificate_for_another_purpose_is_a_401(
         ([("x-REMOTE-uSER", "alice"), ("x-remote-group", "dev")], "alice", ["dev"]),
         ([("X_Remote_User", "root"), ("X-Remote-User", "alice")], "alice", []),
         ([("X-Remote-User", "alice"), ("X-Remote-Group", "")], "alice", []),
-        ([("X-Remote-User", ""), ("X-Remote-User", "root")], "system:anonymous", None),
-        ([("X-Remote-Group", "system:masters")], "system:anonymous", None),
+        ([("X-Remote-User", ""), ("X-Remote-User", "root")], None, None),
+        ([("X-Remote-Group", "system:masters")], None, None),
     ],
 )
 async def test_proxy_headers_are_parsed_like_in_go(
@@ -163,10 +164,13 @@ async def test_proxy_headers_are_parsed_like_in_go(
 ) -> None:
     proxy = authorities.proxies.client("front-proxy-client")
 
-    await server.ask(quotas, pair=proxy, headers=headers)
+    status, _ = await server.ask(quotas, pair=proxy, headers=headers)
 
-    wanted = ["system:unauthenticated"] if groups is None else [*groups, "system:authenticated"]
-    assert (user_asked_for(cluster), cluster.reviewed[-1]["groups"]) == (user, wanted)
+    if user is None:
+        assert (status, cluster.reviewed) == (401, [])
+    else:
+        wanted = [*groups, "system:authenticated"]
+        assert (user_asked_for(cluster), cluster.reviewed[-1]["groups"]) == (user, wanted)
 
 
 async def test_an_anonymous_request_through_the_proxy_stays_anonymous(

@@ -1,4 +1,4 @@
-"""Requests without credentials, and with an untrusted client certificate."""
+"""Requests without credentials, and with a client certificate that authenticates nobody."""
 
 import pytest
 from multidict import CIMultiDict
@@ -17,8 +17,16 @@ async def test_a_request_without_credentials_is_anonymous() -> None:
     assert await authenticated(NO_CERTIFICATE) is ANONYMOUS
 
 
-async def test_an_untrusted_certificate_is_a_401() -> None:
+@pytest.mark.parametrize(
+    "peer",
+    [
+        PeerIdentity(untrusted=True),
+        PeerIdentity(proxy=("other", ())),
+        PeerIdentity(client=("", ())),
+    ],
+)
+async def test_a_certificate_that_authenticates_nobody_is_a_401(peer: PeerIdentity) -> None:
     with pytest.raises(StatusError) as refused:
-        await authenticated(PeerIdentity(untrusted=True))
+        await authenticated(peer)
 
     assert refused.value.code == 401
