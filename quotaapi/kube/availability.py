@@ -24,7 +24,7 @@ class KubeApiserverHealth:
         """For /readyz: empty, or why it fails."""
         if self._responded and self._failures < TOLERATED_FAILURES:
             return ""
-        return f"kube-apiserver: {self._cause}"
+        return self._cause
 
     def succeeded(self) -> None:
         self._responded, self._failures = True, 0

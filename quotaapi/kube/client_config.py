@@ -104,4 +104,6 @@ def _reading(source: Path | str) -> Iterator[None]:
 
 
 def describe(error: Exception) -> str:
+    if isinstance(error, aiohttp.ClientPayloadError):  # its text reads like a 400 of the server
+        return "the connection ended in the middle of a response"
     return f"{type(error).__name__}: {error}".rstrip(": ")

@@ -287,6 +287,8 @@ def _connection_error(url: str, error: Exception) -> TransactionError:
 
 
 def _text(error: Exception) -> str:
+    if isinstance(error, aiohttp.ClientPayloadError):  # its text reads like a 400 of etcd
+        return "the connection ended in the middle of a response"
     return str(error) or type(error).__name__
 
 
