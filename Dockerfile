@@ -18,6 +18,7 @@ FROM python:3.11.14-slim-bookworm
 RUN useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin quotaapi \
     && install --directory --owner quotaapi --mode 0700 /data
 COPY --from=build /opt/quotaapi /opt/quotaapi
+ENV PATH=/opt/quotaapi/bin:$PATH
 USER 10001
 WORKDIR /data
 # The only place to which the server writes; the root file system may be read-only.

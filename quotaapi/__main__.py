@@ -3,6 +3,7 @@
 import argparse
 import gc
 import os
+import signal
 import sys
 from collections.abc import Sequence
 from importlib import import_module
@@ -25,6 +26,9 @@ _COMMANDS = {
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Returns the exit code."""
+    if os.getpid() == 1:
+        # Linux drops the signals for which a container's first process has no handler. Servers set their own later.
+        signal.signal(signal.SIGTERM, lambda signum, _frame: os._exit(128 + signum))
     parser = CommandParser(
         "quotaapi", description="An API server for Kubernetes clusters that are charged to quotas."
     )
