@@ -7,7 +7,8 @@ import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor, ProcessPoolExecutor, ThreadPoolExecutor
 from contextlib import ExitStack
-from dataclasses import dataclass, field
+from pathlib import Path
+from tempfile import NamedTemporaryFile
 from typing import Final
 from urllib.parse import quote
 from uuid import uuid4
@@ -17,10 +18,11 @@ from hack.bench import fixtures
 from hack.bench.http_client import Address, Connection, head
 from hack.bench.installation import Installation, installation
 from hack.bench.open_loop import percentile
+from hack.bench.timed_loop import VARIABLE
 from tests.builders import MACHINES, a_binding, a_profile, a_quota, a_shoot
-from tests.faults.loop_time import loop_seconds
 from tests.harness.api import Api
 
+_PROGRAM: Final = ("-m", "hack.bench.timed_loop")
 _LARGE: Final = "large"
 """The name of the large shoots' namespace, profile and quota."""
 _SHOOTS: Final = 100
@@ -103,47 +105,47 @@ _LOADS: Final = {
 }
 
 
-@dataclass(slots=True)
-class Bystander:
-    """`loop_ms`: the event loop's CPU time during each create, which no single iteration can exceed."""
-
-    made: Installation
-    ms: list[float] = field(default_factory=list)
-    loop_ms: list[float] = field(default_factory=list)
-
-    def create_until(self, done: Callable[[], bool]) -> None:
-        pid, path = self.made.server.pid, f"namespaces/{fixtures.NAMESPACE}/shoots"
-        with Connection(Address.of(self.made.server)) as connection:
-            while not done():
-                body, before = encode(fixtures.shoot(f"s{uuid4().hex}")), loop_seconds(pid)
-                self.ms.append(connection.post(path, body).expect(201).last * 1e3)
-                time.sleep(_PAUSE_SECONDS)
-                self.loop_ms.append((loop_seconds(pid) - before) * 1e3)
+def _create_until(made: Installation, done: Callable[[], bool]) -> list[float]:
+    """The latency of each create, in ms."""
+    path, found = f"namespaces/{fixtures.NAMESPACE}/shoots", []
+    with Connection(Address.of(made.server)) as connection:
+        while not done():
+            body = encode(fixtures.shoot(f"s{uuid4().hex}"))
+            found.append(connection.post(path, body).expect(201).last * 1e3)
+            time.sleep(_PAUSE_SECONDS)
+    return found
 
 
-def _measure(made: Installation, process: Executor, name: str) -> str:
-    quiet, beside = Bystander(made), Bystander(made)
+def _measure(made: Installation, process: Executor, name: str, iterations: Path) -> str:
+    quiet: list[float] = []
+    beside: list[float] = []
+    longest = 0.0
     for number in range(_ROUNDS):
         made.settle()
-        quiet.create_until(process.submit(time.sleep, _QUIET_SECONDS).done)
+        quiet += _create_until(made, process.submit(time.sleep, _QUIET_SECONDS).done)
+        iterations.write_text("")
         load = process.submit(_LOADS[name], Address.of(made.server), number)
-        beside.create_until(load.done)
+        beside += _create_until(made, load.done)
         load.result()
-    before, after = percentile(quiet.ms, 0.99), percentile(beside.ms, 0.99)
+        longest = max([longest, *map(float, iterations.read_text().split())])
+    before, after = percentile(quiet, 0.99), percentile(beside, 0.99)
     return (
-        f"{name}: p99 of {len(beside.ms)} creates {after:.1f} ms, {after / before:.1f} times the quiet "
-        f"{before:.1f} ms; the loop worked at most {max(beside.loop_ms):.0f} ms during one"
+        f"{name}: p99 of {len(beside)} creates {after:.1f} ms, {after / before:.1f} times the quiet "
+        f"{before:.1f} ms; the loop's longest iteration took {longest:.0f} ms of CPU time"
     )
 
 
 def main(names: Sequence[str]) -> None:
-    context = multiprocessing.get_context("spawn")
-    with installation() as made, ProcessPoolExecutor(1, mp_context=context) as process:
+    with (
+        NamedTemporaryFile() as iterations,
+        installation(program=_PROGRAM, environment={VARIABLE: iterations.name}) as made,
+        ProcessPoolExecutor(1, mp_context=multiprocessing.get_context("spawn")) as process,
+    ):
         process.submit(os.nice, 10).result()  # the other clients would have their own machines
         made.prepare()
         made.with_api(_prepare)
         for name in names or _LOADS:
-            print(_measure(made, process, name), flush=True)
+            print(_measure(made, process, name, Path(iterations.name)), flush=True)
 
 
 if __name__ == "__main__":

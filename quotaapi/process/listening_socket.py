@@ -23,6 +23,10 @@ _BURST: Final = 64
 UNSENT_BYTES: Final = 128 * 1024
 """Unsent data per connection in the kernel's buffers, besides what is in flight."""
 
+RECEIVED_BYTES: Final = 16 * 1024
+"""Received data per connection in the kernel's buffers; Linux allows up to twice as much. uvloop decrypts all of it, for
+all connections, in one iteration. Decision 49 has the measurements."""
+
 
 def bind(address: str, port: int) -> socket.socket:
     """A socket that holds the port and does not listen yet. Raises OSError."""
@@ -35,6 +39,7 @@ def bind(address: str, port: int) -> socket.socket:
         # Data that a client is slow to read waits in this process's buffers, which are bounded, and not
         # in the kernel's, which grow to megabytes per connection and count as this process's memory.
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, UNSENT_BYTES)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVED_BYTES)
         if sys.platform == "linux":
             # Connections are accepted when their client's first data has arrived. So the server decides when it
             # processes them; otherwise the data of many accepted connections could arrive at the same time.
