@@ -16,7 +16,7 @@ from cryptography.x509.verification import (
 )
 
 from quotaapi.certificates import fallback_verifier
-from quotaapi.certificates.fallback_verifier import is_for, may_sign
+from quotaapi.certificates.fallback_verifier import MALFORMED, is_for, may_sign
 
 # The library's default profile requires alternative names and key identifiers, which client certificates
 # of clusters usually lack. Validity, signatures, path lengths and name constraints are still verified.
@@ -26,16 +26,7 @@ _ANY_AUTHORITY = ExtensionPolicy.permit_all().require_present(
     x509.BasicConstraints, Criticality.AGNOSTIC, None
 )
 
-# The library parses names and extensions on demand, and raises any of these for a malformed one.
-_REJECTIONS = (
-    KeyError,
-    TypeError,
-    ValueError,
-    VerificationError,
-    x509.DuplicateExtension,
-    x509.InvalidVersion,
-    x509.UnsupportedGeneralNameType,
-)
+_REJECTIONS = (VerificationError, *MALFORMED)
 
 
 class UntrustedCertificate(Exception):

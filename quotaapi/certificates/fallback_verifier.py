@@ -17,6 +17,16 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 MAX_SENT: Final = 8
 """Intermediate certificates in a chain. This also limits how many signatures a client makes us verify."""
 
+MALFORMED: Final = (
+    KeyError,
+    TypeError,
+    ValueError,
+    x509.DuplicateExtension,
+    x509.InvalidVersion,
+    x509.UnsupportedGeneralNameType,
+)
+"""The library parses names and extensions on demand, and raises any of these for a malformed one."""
+
 _Extension = TypeVar("_Extension", bound=x509.ExtensionType)
 
 _HASHES: Final = (hashes.SHA256, hashes.SHA384, hashes.SHA512)
@@ -77,7 +87,7 @@ def _may_issue(issuer: x509.Certificate, below: int, now: datetime, *, trusted: 
 def _allows(certificate: x509.Certificate, purpose: x509.ObjectIdentifier) -> bool:
     try:
         extensions = certificate.extensions
-    except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
+    except MALFORMED:
         return False
     for each in extensions:
         if isinstance(each.value, x509.NameConstraints):

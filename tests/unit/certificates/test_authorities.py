@@ -223,9 +223,11 @@ def test_an_issuer_must_be_allowed_to_sign_certificates(pki: Pki, now: datetime)
 
 
 @pytest.mark.parametrize("features", ["3000", "3003020163"], ids=["none", "unknown"])
-def test_a_malformed_extension_makes_a_chain_untrusted(pki: Pki, now, features: str) -> None:
+def test_a_malformed_extension_matters_only_in_the_chain(pki: Pki, now, features: str) -> None:
+    pki.issue("odd", "root", [AUTHORITY, f"tlsfeature=DER:{features}"])
     pki.issue("user", "root")
-    pki.issue("odd", extensions=[f"tlsfeature=DER:{features}"])
+    pki.issue("stranger", "odd")
 
+    assert pki.verify("root", "user", "odd", now=now) > now
     with pytest.raises(UntrustedCertificate):
-        pki.verify("root", "user", "odd", now=now)
+        pki.verify("root", "stranger", "odd", now=now)
