@@ -6,17 +6,21 @@ from apis.transactions.record import Record
 from storage.interface import Event, Facts
 
 AVERAGE_BYTES: Final = 4 * 1024
-"""Room for N events is N times this. An ordinary shoot takes half of it."""
+"""Room for N events is N times this. An ordinary shoot takes less."""
 
 _LABEL_BYTES: Final = 150
 """A decoded label. Thousands of them take five times as much as their JSON."""
+_HEADER_ENTRY_BYTES: Final = 450
+"""A decoded price or grant. Records share only short headers."""
 
 
 def value_bytes(record: Record | None, facts: Facts | None) -> int:
     """A value with its facts; 0 if there is none."""
     if record is None or facts is None:
         return 0
-    return len(record.body) + _LABEL_BYTES * len(facts.labels)
+    prices, grants = record.header.prices, record.header.grants
+    entries = (sum(map(len, prices.values())) if prices else 0) + (len(grants) if grants else 0)
+    return len(record.body) + _LABEL_BYTES * len(facts.labels) + _HEADER_ENTRY_BYTES * entries
 
 
 def event_bytes(event: Event) -> int:

@@ -23,7 +23,7 @@ from storage.interface import Event, Extract, Facts, Predicate, RawEvent
 from storage.versioner import list_version
 
 WINDOW_EVENTS = 10_000
-"""Events kept per resource."""
+"""Events kept per resource, unless they are large."""
 
 _RESOURCE_AT = len(f"{GROUP}/")
 

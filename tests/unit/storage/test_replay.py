@@ -108,6 +108,15 @@ async def test_a_history_longer_than_a_segment_is_read_segment_by_segment(
         assert backend.replays == 10
 
 
+async def test_decoded_labels_count_for_the_size_of_a_segment() -> None:
+    backend, labels = MemoryBackend(), {f"k{number}": "" for number in range(5_000)}
+    for _ in range(12):
+        await backend.commit(Transaction({}, [a_put(shoot_key("x"), labels=labels)]))
+    async with running(backend, backend.commit) as stack:
+        assert len(await _all(stack, 1999, 12)) == 12
+        assert backend.replays > 1
+
+
 async def test_events_that_the_window_dropped_come_from_the_history() -> None:
     backend = MemoryBackend()
     async with running(backend, backend.commit, limits=SMALL) as stack:

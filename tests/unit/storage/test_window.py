@@ -6,20 +6,40 @@ from collections.abc import Callable
 
 import pytest
 
+from apis.transactions.record import Header
 from storage.cache.event_size import AVERAGE_BYTES
 from storage.cache.watch_cache import WatchCache
+from storage.etcd import records
 from storage.interface import RawEvent
-from tests.storage_kit import EXTRACTS, SHOOTS, put_event, removal, shoot_key, versions
+from tests.storage_kit import (
+    EXTRACTS,
+    SHOOTS,
+    a_body,
+    a_record,
+    put_event,
+    removal,
+    shoot_key,
+    versions,
+)
 
 SIZE = 200
 KEY = shoot_key("a")
 LONG = {"text": "x" * 50_000}
 MANY = {f"key-{number}": "value" for number in range(500)}
+PRICE = {"cpu": "2", "gpu": "0", "memory": "8Gi"}
+GRANT = {"metrics": {"cpu": "20"}, "days": 0}
+
+
+def _stored(revision: int, header: Header) -> RawEvent:
+    value = records.write_id(0, b"0" * 16) + records.rest(header, a_body(KEY))
+    return RawEvent(KEY, records.decode(KEY, revision, value), revision, 0)
+
 
 CHANGES: dict[str, Callable[[int], RawEvent]] = {
     "a long value": lambda at: put_event(KEY, at, labels=LONG, binding=f"b{at}"),
     "many labels": lambda at: put_event(KEY, at, labels=MANY, binding=f"b{at}"),
-    "deletions": lambda at: removal(KEY, at) if at % 2 else put_event(KEY, at, labels=LONG),
+    "many prices": lambda at: _stored(at, Header(prices={"machines": dict.fromkeys(MANY, PRICE)})),
+    "many grants": lambda at: _stored(at, Header(grants=dict.fromkeys(MANY, GRANT))),
 }
 
 
@@ -41,6 +61,17 @@ def test_large_events_take_no_more_memory_than_a_full_window(change: str) -> Non
     assert cache.events_after(SHOOTS, floor - 1) is None
     later = versions(cache.events_after(SHOOTS, floor) or ())
     assert later == list(range(floor + 1000, SIZE * 1000, 1000)) != []
+
+
+@pytest.mark.parametrize("change", [removal, put_event], ids=["deleted", "made small"])
+def test_large_previous_values_count(change: Callable[[str, int], RawEvent]) -> None:
+    keys = [shoot_key(f"s-{number:03}") for number in range(SIZE)]
+    cache = WatchCache(EXTRACTS, window=SIZE)
+    cache.load(1, [a_record(key, 1, labels=LONG) for key in keys])
+    for revision, key in enumerate(keys, 2):
+        cache.apply(revision, [change(key, revision)])
+
+    assert 0 < cache.statistics()[f"events:{SHOOTS}"] < SIZE // 5
 
 
 def test_ordinary_events_fill_the_window_again_after_large_ones() -> None:
