@@ -39,16 +39,16 @@ def first_expiry(pem: bytes) -> datetime:
 
 
 def server_context(
-    pair: ServingPair, client_cas: bytes, *, all_known: bool = True
+    pair: ServingPair, client_cas: bytes, *, all_cas_known: bool = True
 ) -> ssl.SSLContext:
     """TLS 1.2 or newer. Client certificates are optional, and refused unless one of `client_cas` has signed them.
 
-    `client_cas`: concatenated DER. `all_known`: False while more CAs are expected. A refusal then ends the handshake,
+    `client_cas`: concatenated DER. `all_cas_known`: False while more CAs are expected. A refusal then ends the handshake,
     since a 401 would tell a valid client not to try again.
 
     Raises OSError where a certificate or key is unusable.
     """
-    context = new_server_context(all_known=all_known)
+    context = new_server_context(all_cas_known=all_cas_known)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     # Python loads a certificate only from paths. The pair is in memory, since its files may have
     # been replaced or deleted, so it is presented as two anonymous files.

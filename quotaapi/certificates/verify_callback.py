@@ -88,10 +88,10 @@ def is_refused(connection: ssl.SSLObject | None) -> bool:
     return isinstance(connection, VerifiedConnection) and connection.refused
 
 
-def new_server_context(*, all_known: bool = True) -> ssl.SSLContext:
+def new_server_context(*, all_cas_known: bool = True) -> ssl.SSLContext:
     """A context whose connections are `VerifiedConnection`s. With another class, a refusal ends the handshake.
 
-    `all_known`: False while more CAs are expected. A refusal then ends the handshake, too.
+    `all_cas_known`: False while more CAs are expected. A refusal then ends the handshake, too.
     """
     context, address = _new_context()
     context.sslobject_class = VerifiedConnection
@@ -102,7 +102,7 @@ def new_server_context(*, all_known: bool = True) -> ssl.SSLContext:
         # Without tickets, TLS 1.2 would still resume sessions by their ID.
         openssl.SSL_CTX_ctrl(address, _SET_SESS_CACHE_MODE, _SESS_CACHE_OFF, None)
         openssl.SSL_CTX_ctrl(address, _SET_MAX_CERT_LIST, MAX_CHAIN_BYTES, None)
-        if all_known:
+        if all_cas_known:
             openssl.SSL_CTX_set_cert_verify_callback(address, _VERIFY, None)
     return context
 

@@ -36,7 +36,7 @@ class DynamicServingCertificate:
         """`client_cas`: as for `trust`. Raises OSError if the files cannot be used."""
         self._files = cert, key
         self._client_cas = client_cas
-        self._all_known = True
+        self._all_cas_known = True
         self._pair = ServingPair.read(cert, key)
         self._refused: ServingPair | str | None = None
         try:
@@ -51,13 +51,13 @@ class DynamicServingCertificate:
     def expires(self) -> datetime:
         return self._pair.expires
 
-    def trust(self, client_cas: bytes, all_known: bool = True) -> None:
+    def trust(self, client_cas: bytes, all_cas_known: bool = True) -> None:
         """From the next handshake on, accept client certificates of these authorities (DER) and no others.
 
-        `all_known`: as for `server_context`. Raises OSError for an invalid bundle, and changes nothing then.
+        `all_cas_known`: as for `server_context`. Raises OSError for an invalid bundle, and changes nothing then.
         """
-        self._current = server_context(self._pair, client_cas, all_known=all_known)
-        self._client_cas, self._all_known = client_cas, all_known
+        self._current = server_context(self._pair, client_cas, all_cas_known=all_cas_known)
+        self._client_cas, self._all_cas_known = client_cas, all_cas_known
 
     def reload(self) -> None:
         """Use changed files. While certificate and key do not match, the earlier pair stays in use."""
@@ -67,7 +67,9 @@ class DynamicServingCertificate:
             if found == self._pair:
                 self._refused = None
                 return
-            self._current = server_context(found, self._client_cas, all_known=self._all_known)
+            self._current = server_context(
+                found, self._client_cas, all_cas_known=self._all_cas_known
+            )
         except OSError as error:
             refused = found or str(error)
             if refused != self._refused:

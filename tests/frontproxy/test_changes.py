@@ -1,5 +1,6 @@
 """Certificates and CAs change while the server is running, without interrupting clients."""
 
+import asyncio
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -197,6 +198,23 @@ async def test_another_allowed_name_counts_without_a_restart(server, cluster, au
     await until(server, proxy, wanted=True, headers=claim)
 
     assert not first
+
+
+async def test_the_front_proxy_gets_no_401_before_the_configuration_is_read(
+    server, cluster, authorities
+) -> None:
+    proxy, claim = authorities.proxies.client("front-proxy-client"), {"X-Remote-User": "alice"}
+    await asyncio.to_thread(server.stop)
+    cluster.config.clear()
+    server.launch()
+    await server.wait_readiness(503)
+
+    with pytest.raises(aiohttp.ClientConnectionError):
+        await server.ask(PATH, pair=proxy, headers=claim)
+
+    cluster.set_config(**authorities.config())
+    await server.wait_readiness(200)
+    assert await accepted(server, proxy, claim)
 
 
 async def test_no_allowed_names_are_all_names(server, cluster, authorities) -> None:

@@ -105,11 +105,18 @@ def test_the_handshake_fails_while_more_cas_are_expected(trusted, forged, versio
     pair = trusted.server("server")
     serving = DynamicServingCertificate(pair.cert, pair.key)
 
-    serving.trust(b"", all_known=False)
+    serving.trust(b"", all_cas_known=False)
     with pytest.raises(ssl.SSLCertVerificationError):
         connect(asking, serving.context)
 
-    serving.trust(b"", all_known=True)
+    renewed = trusted.server("renewed")
+    renewed.cert.replace(pair.cert)
+    renewed.key.replace(pair.key)
+    serving.reload()
+    with pytest.raises(ssl.SSLCertVerificationError):
+        connect(asking, serving.context)
+
+    serving.trust(b"", all_cas_known=True)
     assert is_refused(connect(asking, serving.context)[1])
 
 
