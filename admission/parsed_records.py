@@ -10,11 +10,11 @@ from apis.transactions.record import Record
 T = TypeVar("T")
 
 MAX_BODY_BYTES: Final = 16 * 1024 * 1024
-"""For all bodies in one cache. It keeps those of objects that were changed or deleted, too."""
+"""Bounds the bodies in one cache, including those of changed or deleted objects."""
 
 
 class ParsedRecords(Generic[T]):
-    """Keeps `parse(object)` of the `size` most recently used records, by their bodies; of fewer if they are large.
+    """Keeps `parse(object)` of at most `size` recently used records, by their bodies.
 
     The bytes object caches its hash, and a hit compares by identity first, so a body is as cheap a key
     as a version. Unlike a version, it cannot refer to other content after etcd was restored.

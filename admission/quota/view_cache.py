@@ -16,7 +16,7 @@ from apis.transactions.transaction import Snapshot
 
 
 class ViewCache:
-    """`size`: entries kept per kind; fewer if their bodies are large.
+    """`size`: entries kept per kind. All are dropped after MAX_BODY_BYTES have been decoded.
 
     An entry is valid for one revision and body. The revision alone does not suffice: after a restore
     of etcd it is assigned again, to other content.

@@ -13,7 +13,7 @@ from quotaapi.server.event_loop_monitor import EventLoopMonitor
 VARIABLE: Final = "QUOTAAPI_BENCH_ITERATIONS"
 
 _TICK_SECONDS: Final = 0.002
-"""The timer is due in every iteration after one that took longer. So a result is too high by this much at most."""
+"""Work between two ticks counts as one iteration, so a result is at most this much too high."""
 _LONG_MS: Final = 5.0
 
 

@@ -68,7 +68,8 @@ class RequestHeaderAuthenticator:
         if name not in self._logged:
             self._logged[name] = None
             _log.warning(
-                "the front proxy's certificate of CN %r is refused: --requestheader-allowed-names has only %s",
+                "the front proxy's certificate of CN %r is refused: "
+                "kube-apiserver's --requestheader-allowed-names has only %s",
                 name, ", ".join(sorted(names.allowed_names)),
             )  # fmt: skip
 

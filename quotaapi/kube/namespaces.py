@@ -64,7 +64,7 @@ class ClusterNamespaces:
 
     def check(self) -> str:
         """For /readyz. Once listed, the cache is good enough: absent namespaces are looked up."""
-        return "" if self._synced else f"namespaces: {self._cause}"
+        return "" if self._synced else self._cause
 
     async def phase(self, name: str) -> NamespacePhase | None:
         found = await self._find(name)

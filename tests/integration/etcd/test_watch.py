@@ -163,7 +163,7 @@ async def test_a_broken_watch_raises_unavailable(etcd_process: EtcdProcess, pref
         async with watching(stack.store, start) as events:
             await anext(events)
             proxy.cut()
-            with pytest.raises(Unavailable):
+            with pytest.raises(Unavailable, match="connection ended in the middle"):
                 await anext(events)
 
 

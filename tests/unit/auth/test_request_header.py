@@ -102,3 +102,11 @@ async def test_the_anonymous_user_does_not_become_authenticated() -> None:
     )
 
     assert user == UserInfo("system:anonymous", ("system:unauthenticated",))
+
+
+async def test_a_user_whose_ca_also_signs_proxies_is_not_logged_as_a_refused_proxy(caplog) -> None:
+    peer = PeerIdentity(client=("alice", ()), proxy=("alice", ()))
+    authenticator = RequestHeaderAuthenticator(lambda: NAMES)
+
+    assert await authenticator.authenticate(Credentials(CIMultiDict(), peer)) is None
+    assert not caplog.records

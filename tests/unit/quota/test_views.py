@@ -75,3 +75,6 @@ def test_large_records_are_released_although_there_are_few() -> None:
     views.binding(record_of("crosssecretbindings", a_binding(name="other"), 5))
 
     assert [sys.getrefcount(record) for record in first] == unused
+    again = views.binding(record_of("crosssecretbindings", a_binding(name="other"), 5))
+    views.quota(first[0])
+    assert views.binding(record_of("crosssecretbindings", a_binding(name="other"), 5)) is again
