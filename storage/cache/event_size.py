@@ -5,9 +5,6 @@ from typing import Final
 from apis.transactions.record import Record
 from storage.interface import Event, Facts
 
-AVERAGE_BYTES: Final = 4 * 1024
-"""Room for N events is N times this. An ordinary shoot takes less."""
-
 _LABEL_BYTES: Final = 150
 """A decoded label. Thousands of them take five times as much as their JSON."""
 _HEADER_ENTRY_BYTES: Final = 450

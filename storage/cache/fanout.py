@@ -8,9 +8,9 @@ An event is offered to the watchers of its resource and to those of its namespac
 many others watch elsewhere. Selectors are applied when the event is offered, so a queue holds only
 what its watcher will get.
 
-A queue that has reached its bound, in events or in bytes, takes no more. `next` returns what is in it, then
-raises QueueFull; the window or etcd's history has the rest. A full queue costs some kilobytes while the
-window holds its events too, and some megabytes afterwards.
+A queue that would exceed its bound takes no more. `next` returns what is in it, then raises QueueFull; the
+window or etcd's history has the rest. Queues hold only references to events that the window holds too, so a
+full one costs some kilobytes. If the window drops a queue's oldest event, the queue is emptied and counts as full.
 
 Many subscriptions can hand over to one `EventHandler`, which then gets each event once for all of them.
 """
@@ -20,7 +20,6 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 
 from apis.transactions.transaction import Unavailable
-from storage.cache.event_size import AVERAGE_BYTES, event_bytes
 from storage.cache.watch_cache import WatchCache, matches, store_prefix
 from storage.interface import (
     Event,
@@ -32,7 +31,7 @@ from storage.interface import (
 
 QUEUE_EVENTS = 1_000
 HAND_OUT_EVENTS = 500
-HAND_OUT_BYTES = 1024 * 1024
+HAND_OUT_BYTES = 256 * 1024
 """`next` returns at most this much, but at least one event. It bounds how long the caller encodes, and how
 much a connection has to buffer."""
 
@@ -45,7 +44,7 @@ class CacheWatcher:
     """One subscription's queue. `next` is called by one task at a time."""
 
     __slots__ = ("_backlog", "_bound", "_cache", "_failure", "_joined_at", "_predicate", "_queue",
-                 "_queued_bytes", "_reached", "_waiting")  # fmt: skip
+                 "_reached", "_waiting")  # fmt: skip
 
     def __init__(
         self,
@@ -62,7 +61,6 @@ class CacheWatcher:
         self._predicate = predicate
         self._backlog = deque(backlog)
         self._queue: deque[Event] = deque()
-        self._queued_bytes = 0
         self._bound = bound
         self._waiting: asyncio.Future[None] | None = None
         self._failure: StorageError | Unavailable | QueueFull | None = None
@@ -74,11 +72,8 @@ class CacheWatcher:
         size = 0
         for source in (self._backlog, self._queue):
             while source and len(events) < HAND_OUT_EVENTS and size < HAND_OUT_BYTES:
-                event = source.popleft()
-                events.append(event)
-                size += len(event.record.body)
-                if source is self._queue:
-                    self._queued_bytes -= event_bytes(event)
+                events.append(source.popleft())
+                size += len(events[-1].record.body)
         if events:
             self._reached = events[-1].resource_version
         elif self._failure is not None:
@@ -101,14 +96,20 @@ class CacheWatcher:
             return
         if self._predicate is not None and not matches(event, self._predicate):
             return
-        if len(self._queue) < self._bound and self._queued_bytes < self._bound * AVERAGE_BYTES:
+        if len(self._queue) < self._bound:
             self._queue.append(event)
-            self._queued_bytes += event_bytes(event)
         else:
-            self._failure = QueueFull(f"{len(self._queue)} events are waiting")
+            self._failure = QueueFull(f"more than {self._bound} events are waiting")
         self._wake()
 
-    def fail(self, failure: StorageError | Unavailable) -> None:
+    def release(self, floor: int) -> None:
+        """Drop the waiting events if the window, which starts after `floor`, no longer has them all."""
+        waiting = self._backlog or self._queue
+        if waiting and waiting[0].resource_version <= floor:
+            self._reached = waiting[0].resource_version - 1
+            self.fail(QueueFull("the window has dropped events that were waiting"))
+
+    def fail(self, failure: StorageError | Unavailable | QueueFull) -> None:
         """End now, and drop the events that are waiting."""
         self._failure = failure
         self._backlog.clear()
@@ -158,6 +159,7 @@ class Fanout:
         self._queue_events = queue_events
         self._watchers: dict[str, set[CacheWatcher | HandlerWatcher]] = {}
         self._by_handler: dict[EventHandler, HandlerWatcher] = {}
+        self._floors = cache.floors()
 
     def join(self, prefix: str, since: int, predicate: Predicate | None) -> CacheWatcher:
         """Watch `prefix` (of a resource or a namespace) after version `since`; end it with `leave`.
@@ -211,6 +213,16 @@ class Fanout:
             if namespace != resource:
                 for watcher in self._watchers.get(namespace, ()):
                     watcher.offer(event)
+        if (floors := self._cache.floors()) != self._floors:
+            self._floors = floors
+            self._release()
+
+    def _release(self) -> None:
+        for prefix, watchers in self._watchers.items():
+            floor = self._cache.floor(prefix)
+            for watcher in watchers:
+                if isinstance(watcher, CacheWatcher):
+                    watcher.release(floor)
 
     def expire_all(self) -> None:
         """The cache is rebuilt, and the events in between are unknown."""

@@ -12,6 +12,7 @@ writers need their newest value, but never sent to watches.
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from operator import attrgetter
 
 from apis.group import GROUP
 from apis.transactions.keys import resource_prefix
@@ -25,7 +26,14 @@ from storage.versioner import list_version
 WINDOW_EVENTS = 10_000
 """Events kept per resource, unless they are large."""
 
+BYTES_PER_EVENT = 8 * 1024
+"""Times the size of one window, this bounds all windows together. An ordinary write of a shoot takes
+less, with the events of its quota."""
+
+_MIN_WINDOW_BYTES = 1024 * 1024
+
 _RESOURCE_AT = len(f"{GROUP}/")
+_BYTES_OF = attrgetter("bytes")
 
 
 def store_prefix(key: str) -> str:
@@ -41,6 +49,7 @@ class WatchCache:
         """`extracts`: by plural resource name."""
         self._extracts = {resource_prefix(name): extract for name, extract in extracts.items()}
         self._window_size = window
+        self._window_bytes = max(window * BYTES_PER_EVENT, _MIN_WINDOW_BYTES)
         self.revision = 0
         self._hidden: dict[str, Record] = {}
         self._stores = {prefix: ResourceStore(of) for prefix, of in self._extracts.items()}
@@ -83,8 +92,14 @@ class WatchCache:
                 untrack(event, event.record)
                 self._windows[prefix].append(event)
                 events.append(event)
+        self._shrink_windows()
         self.revision = revision
         return events
+
+    def _shrink_windows(self) -> None:
+        windows = self._windows.values()
+        while sum(map(_BYTES_OF, windows)) > self._window_bytes:
+            max(windows, key=_BYTES_OF).shrink()
 
     def _apply_hidden(self, raw: RawEvent) -> None:
         if raw.record is None:
@@ -155,6 +170,10 @@ class WatchCache:
         """The version after which the window has all events under `prefix`."""
         window = self._windows.get(store_prefix(prefix))
         return window.floor if window is not None else 0
+
+    def floors(self) -> list[int]:
+        """The `floor` of every resource."""
+        return [window.floor for window in self._windows.values()]
 
     def statistics(self) -> dict[str, int]:
         """Numbers of objects and events by resource prefix, and of hidden keys."""

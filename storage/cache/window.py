@@ -2,44 +2,45 @@
 
 from bisect import bisect_right
 
-from storage.cache.event_size import AVERAGE_BYTES, event_bytes
+from storage.cache.event_size import event_bytes
 from storage.interface import Event
 
 
 class Window:
-    """The last `size` events or some more, in version order; fewer if they exceed AVERAGE_BYTES each.
+    """At least the last `size` events, in version order, unless it was shrunk.
 
     The window has every event after the version `floor`: that of the newest dropped event, or of
-    the list with which the cache was loaded.
+    the list with which the cache was loaded. `bytes`: the estimated memory of its events.
     """
 
-    __slots__ = ("_bytes", "_events", "_max_bytes", "_size", "_slack", "_versions", "floor")
+    __slots__ = ("_events", "_size", "_slack", "_versions", "bytes", "floor")
 
     def __init__(self, size: int, floor: int) -> None:
         self._size = size
         # Dropping from the front of a list moves the rest, so it is done once per `_slack` events.
         self._slack = max(size // 4, 16)
-        self._max_bytes = (size + self._slack) * AVERAGE_BYTES
-        self._bytes = 0
         self._events: list[Event] = []
         self._versions: list[int] = []
+        self.bytes = 0
         self.floor = floor
 
     def append(self, event: Event) -> None:
         """`event` is later than those in the window."""
         self._events.append(event)
         self._versions.append(event.record.resource_version)
-        self._bytes += event_bytes(event)
-        if len(self._events) >= self._size + self._slack or self._bytes > self._max_bytes:
-            self._drop_surplus()
+        self.bytes += event_bytes(event)
+        surplus = len(self._events) - self._size
+        if surplus >= self._slack:
+            self._drop(surplus)
 
-    def _drop_surplus(self) -> None:
-        surplus = 0
-        while len(self._events) - surplus > self._size or self._bytes > self._size * AVERAGE_BYTES:
-            self._bytes -= event_bytes(self._events[surplus])
-            surplus += 1
-        self.floor = self._versions[surplus - 1]
-        del self._events[:surplus], self._versions[:surplus]
+    def shrink(self) -> None:
+        """Drop the oldest quarter of the events, and at least one."""
+        self._drop(len(self._events) // 4 or 1)
+
+    def _drop(self, count: int) -> None:
+        self.bytes -= sum(map(event_bytes, self._events[:count]))
+        self.floor = self._versions[count - 1]
+        del self._events[:count], self._versions[:count]
 
     def after(self, version: int, most: int | None = None) -> list[Event] | None:
         """The first `most` events after `version`, or all; None if some of them were dropped."""

@@ -154,7 +154,9 @@ class _WatchServer:
             if events:
                 data = await self._lines(events)
                 self._sizes.observe_mean(len(data) / len(events), len(events))
+                del events  # a slow client must keep no large objects, and an idle one no lines
                 await self._write(data)
+                del data
             if bookmarks and loop.time() >= self.bookmark_at:
                 self.bookmark_at = loop.time() + self.watches.bookmark_interval_seconds()
                 await self._write(self.encoder.bookmark(subscription.progress))

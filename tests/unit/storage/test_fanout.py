@@ -5,7 +5,6 @@ from collections.abc import Sequence
 
 import pytest
 
-from storage.cache.event_size import AVERAGE_BYTES
 from storage.cache.fanout import HAND_OUT_BYTES, HAND_OUT_EVENTS, Fanout, QueueFull
 from storage.cache.watch_cache import WatchCache
 from storage.interface import Event, Expired, Facts, RawEvent
@@ -103,18 +102,17 @@ async def test_a_full_queue_returns_what_it_has_and_then_fails() -> None:
         await watcher.next(1)
 
 
-async def test_a_queue_takes_fewer_events_if_they_are_large() -> None:
-    fed = Fed(queue_events=10)
-    large = {"text": "x" * 5 * AVERAGE_BYTES}
-    watcher = fed.fanout.join(SHOOTS, 1999, None)
-    for revision in range(2, 7):
-        fed.revision(revision, [put_event(A, revision, labels=large)])
-        assert versions(await watcher.next(1)) == [revision * 1000]
-    for revision in range(7, 12):
-        fed.revision(revision, [put_event(A, revision, labels=large)])
-    assert versions(await watcher.next(1)) == [7000, 8000]
+async def test_a_queue_keeps_no_event_that_the_window_has_dropped() -> None:
+    fed = Fed(window=2)
+    watcher, idle = fed.fanout.join(SHOOTS, 1999, _red), fed.fanout.join(QUOTAS, 1999, None)
+    for revision in range(2, 40):
+        key, team = (A, "red") if revision == 7 else (B, "blue")
+        fed.revision(revision, [put_event(key, revision, labels={"team": team})])
+
     with pytest.raises(QueueFull):
         await watcher.next(1)
+    assert watcher.progress == 6999
+    assert await idle.next(0) == []
 
 
 async def test_a_backlog_does_not_count_against_the_queue() -> None:

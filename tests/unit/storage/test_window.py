@@ -7,12 +7,12 @@ from collections.abc import Callable
 import pytest
 
 from apis.transactions.record import Header
-from storage.cache.event_size import AVERAGE_BYTES
-from storage.cache.watch_cache import WatchCache
+from storage.cache.watch_cache import BYTES_PER_EVENT, WatchCache
 from storage.etcd import records
 from storage.interface import RawEvent
 from tests.storage_kit import (
     EXTRACTS,
+    QUOTAS,
     SHOOTS,
     a_body,
     a_record,
@@ -56,7 +56,7 @@ def test_large_events_take_no_more_memory_than_a_full_window(change: str) -> Non
     finally:
         tracemalloc.stop()
 
-    assert kept < 3 * SIZE * AVERAGE_BYTES
+    assert kept < 2 * SIZE * BYTES_PER_EVENT
     floor = cache.floor(SHOOTS)
     assert cache.events_after(SHOOTS, floor - 1) is None
     later = versions(cache.events_after(SHOOTS, floor) or ())
@@ -78,7 +78,20 @@ def test_ordinary_events_fill_the_window_again_after_large_ones() -> None:
     cache = WatchCache(EXTRACTS, window=SIZE)
     cache.load(1, ())
     for revision in range(2, 4 * SIZE):
-        text = "x" * (50_000 if revision < SIZE else AVERAGE_BYTES // 2)
+        text = "x" * (50_000 if revision < SIZE else 3_000)
         cache.apply(revision, [put_event(KEY, revision, labels={"text": text})])
 
     assert cache.events_after(SHOOTS, 3 * SIZE * 1000) is not None
+
+
+def test_the_bound_is_for_all_windows_and_the_largest_gives_way() -> None:
+    cache = WatchCache(EXTRACTS, window=SIZE)
+    cache.load(1, ())
+    profiles = "garden.sapcloud.io/cloudprofiles/"
+    for revision in range(2, SIZE):
+        large = [put_event(key, revision, labels=LONG) for key in (KEY, f"{profiles}aws")]
+        cache.apply(revision, [*large, put_event(f"{QUOTAS}garden-a/q", revision)])
+
+    kept = {prefix: cache.statistics()[f"events:{prefix}"] for prefix in (SHOOTS, profiles, QUOTAS)}
+    assert (kept[SHOOTS] + kept[profiles]) * len(LONG["text"]) < SIZE * BYTES_PER_EVENT
+    assert kept[QUOTAS] == SIZE - 2
