@@ -14,6 +14,9 @@ from apis.transactions.keys import parse_object_key
 from apis.transactions.record import Record
 from apis.transactions.transaction import Snapshot
 
+_MACHINE_TYPE_BYTES = 160
+"""A decoded name in a quota's set of machine types."""
+
 
 class ViewCache:
     """`size`: entries kept per kind. All are dropped after MAX_BODY_BYTES have been decoded.
@@ -33,13 +36,13 @@ class ViewCache:
     def quota(self, record: Record) -> QuotaView:
         found = self._quotas.get(record.key)
         if found is None or not _is_same(found[0], record):
-            self._count_bytes(record)
             if len(self._quotas) >= self._size:
                 self._quotas.clear()
                 self._written.clear()
             body, view = self._written.get(record.key, _NOTHING_WRITTEN)
             if view is None or body != record.body:
                 view = quota_view(record)
+            self._count(len(record.body) + _MACHINE_TYPE_BYTES * len(view.machine_types or ()))
             found = self._quotas[record.key] = (record, view)
         return found[1]
 
@@ -51,7 +54,7 @@ class ViewCache:
     def binding(self, record: Record) -> BindingView:
         found = self._bindings.get(record.key)
         if found is None or not _is_same(found[0], record):
-            self._count_bytes(record)
+            self._count(len(record.body))
             if len(self._bindings) >= self._size:
                 self._bindings.clear()
             found = self._bindings[record.key] = (record, binding_view(record))
@@ -77,13 +80,13 @@ class ViewCache:
             self._charge_targets[record.key] = (record, charge_targets)
         return charge_targets
 
-    def _count_bytes(self, added: Record) -> None:
+    def _count(self, added_bytes: int) -> None:
         """Start afresh after MAX_BODY_BYTES, since nothing else removes the entries of deleted objects."""
         if self._added_bytes > MAX_BODY_BYTES:
             for entries in (self._quotas, self._written, self._bindings, self._charge_targets):
                 entries.clear()
             self._added_bytes = 0
-        self._added_bytes += len(added.body)
+        self._added_bytes += added_bytes
 
     def _find_charge_targets(
         self, record: Record, view: BindingView, known: Mapping[str, Snapshot]

@@ -78,3 +78,14 @@ def test_large_records_are_released_although_there_are_few() -> None:
     again = views.binding(record_of("crosssecretbindings", a_binding(name="other"), 5))
     views.quota(first[0])
     assert views.binding(record_of("crosssecretbindings", a_binding(name="other"), 5)) is again
+
+
+def test_decoded_machine_types_count_as_well() -> None:
+    views, quota = ViewCache(), a_quota()
+    quota["spec"]["machineTypes"] = [str(number) for number in range(MAX_BODY_BYTES // 100)]
+    record = record_of("quotas", quota, 3)
+    first = views.quota(record)
+
+    views.binding(record_of("crosssecretbindings", a_binding(), 4))
+
+    assert views.quota(record) is not first
