@@ -51,7 +51,7 @@ class SubjectAccessReviewAuthorizer:
     ) -> None:
         self._api = api
         self._decisions = ReviewCache[Review, Decision](
-            _ttl_seconds, size=CACHED_DECISIONS, monotonic=monotonic, spawn=spawn
+            _ttl_seconds, size=CACHED_DECISIONS, monotonic=monotonic, spawn=spawn, weight_of=_weight
         )
 
     async def authorize(self, user: UserInfo, attributes: AuthorizationAttributes) -> Decision:
@@ -115,6 +115,11 @@ class ClusterReferenceChecker:
 
 def _ttl_seconds(review: Review) -> float:
     return 0.0 if review.length > MAX_CACHED_LENGTH else TTL_SECONDS
+
+
+def _weight(review: Review) -> int:
+    """One for each thousand characters, which take up to 4 KB."""
+    return 1 + review.length // 1000
 
 
 def _target(attributes: AuthorizationAttributes) -> Target:

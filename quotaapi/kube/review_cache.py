@@ -6,6 +6,8 @@ unavailable, its last decision stays valid for up to `UNAVAILABLE_TTL_SECONDS`.
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Hashable
+from dataclasses import replace
+from operator import attrgetter
 from typing import Any, Final, Generic, TypeVar
 
 from cachetools import LRUCache
@@ -29,6 +31,7 @@ class _CachedDecision(Generic[V]):
     """Expiry times on the `monotonic` clock."""
 
     value: V
+    weight: int
     expires: float
     expires_if_unavailable: float
 
@@ -36,8 +39,9 @@ class _CachedDecision(Generic[V]):
 class ReviewCache(Generic[K, V]):
     """`ttl_of(key)` in seconds; 0: the decision is only shared by the requests that wait for it.
 
-    At most `size` decisions are cached; the least recently used one is evicted. `spawn` runs a review
-    as a task of its own, so that it survives the request that started it: others may wait for it.
+    At most `size` decisions are cached; the least recently used one is evicted. A decision with a long
+    key counts as `weight_of(key)` decisions. `spawn` runs a review as a task of its own, so that it
+    survives the request that started it: others may wait for it.
     """
 
     def __init__(
@@ -47,11 +51,13 @@ class ReviewCache(Generic[K, V]):
         size: int,
         monotonic: Callable[[], float],
         spawn: Callable[[Coroutine[Any, Any, None]], object],
+        weight_of: Callable[[K], int] = lambda _key: 1,
     ) -> None:
         self._ttl_of = ttl_of
+        self._weight_of = weight_of
         self._monotonic = monotonic
         self._spawn = spawn
-        self._entries: LRUCache[K, _CachedDecision[V]] = LRUCache(size)
+        self._entries: LRUCache[K, _CachedDecision[V]] = LRUCache(size, attrgetter("weight"))
         self._reviews: dict[K, asyncio.Future[V]] = {}
 
     def __len__(self) -> int:
@@ -103,13 +109,13 @@ class ReviewCache(Generic[K, V]):
         ttl_seconds, now = self._ttl_of(key), self._monotonic()
         if ttl_seconds > 0:
             self._entries[key] = _CachedDecision(
-                value, now + ttl_seconds, now + UNAVAILABLE_TTL_SECONDS
+                value, self._weight_of(key), now + ttl_seconds, now + UNAVAILABLE_TTL_SECONDS
             )
 
     def _extend(self, key: K, entry: _CachedDecision[V]) -> None:
         """Do not ask again for a while, since each attempt may take until its timeout."""
         expires = min(self._monotonic() + self._ttl_of(key), entry.expires_if_unavailable)
-        self._entries[key] = _CachedDecision(entry.value, expires, entry.expires_if_unavailable)
+        self._entries[key] = replace(entry, expires=expires)
 
 
 def _fail(running: "asyncio.Future[Any]", error: Exception) -> None:

@@ -13,6 +13,7 @@ from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from quotaapi.auth.interface import Credentials
 from quotaapi.auth.subject_access_review import (
+    CACHED_DECISIONS,
     ClusterReferenceChecker,
     SubjectAccessReviewAuthorizer,
 )
@@ -62,6 +63,19 @@ async def test_allowed_and_denied_decisions_are_cached_for_ten_seconds(allowed) 
             found.append((len(asker.asked), decision.allowed))
 
     assert found == [(1, allowed), (1, allowed), (2, allowed)]
+
+
+async def test_fewer_decisions_are_cached_if_their_names_are_long() -> None:
+    asker = KubeApi({"allowed": False})
+    paths = [f"/{number}{'x' * 9_000}" for number in range(CACHED_DECISIONS // 8)]
+    async with asyncio.TaskGroup() as tasks:
+        authorizer = SubjectAccessReviewAuthorizer(
+            asker, monotonic=Clock(), spawn=tasks.create_task
+        )
+        for path in (*paths, paths[-1], paths[0]):
+            await authorizer.authorize(ALICE, parse("GET", path))
+
+    assert len(asker.asked) == len(paths) + 1
 
 
 async def test_a_token_that_is_not_utf_8_is_a_401_without_a_review() -> None:

@@ -160,3 +160,14 @@ async def test_cancelling_a_review_cancels_the_requests_that_wait_for_it() -> No
         spawned[0].cancel()
         with pytest.raises(asyncio.CancelledError):
             await asking
+
+
+async def test_a_heavy_decision_takes_the_room_of_several() -> None:
+    async with asyncio.TaskGroup() as tasks:
+        cache: ReviewCache[str, int] = ReviewCache(
+            lambda _key: 10.0, size=4, monotonic=Clock(), spawn=tasks.create_task, weight_of=len
+        )
+        for key in ("a", "b", "c", "ddd"):
+            await cache.get(key, Asked())
+
+    assert len(cache) == 2
