@@ -89,7 +89,14 @@ class ServerConnection(web.RequestHandler):
     Data that is not HTTP is answered with a Status, like all errors.
     """
 
-    __slots__ = ("_head_timer", "_parsing", "_throttle", "_unparsed", "_unread_timer")
+    __slots__ = (
+        "_head_start",
+        "_head_timer",
+        "_parsing",
+        "_throttle",
+        "_unparsed",
+        "_unread_timer",
+    )
 
     _head_timer: asyncio.TimerHandle | None
     _unread_timer: asyncio.TimerHandle | None
@@ -99,6 +106,7 @@ class ServerConnection(web.RequestHandler):
         super().__init__(server, **options)
         self._throttle = throttle
         self._head_timer = None
+        self._head_start = b""
         self._unparsed = b""
         self._parsing: asyncio.Task[None] | None = None
 
@@ -132,7 +140,7 @@ class ServerConnection(web.RequestHandler):
             self._unparsed += data
             if len(self._unparsed) > MAX_UNPARSED_BYTES:
                 self.parse_throttled()
-        elif len(data) > LONG_LINE_BYTES and self._is_long_line(data):
+        elif self._continues_long_line(data):
             self._unparsed = data
             self._start_head_timer()
             parsing = self._throttle.run(self._parse_unparsed)
@@ -147,9 +155,14 @@ class ServerConnection(web.RequestHandler):
             self._parsing.cancel()
             self._parse_unparsed()
 
-    def _is_long_line(self, data: bytes) -> bool:
-        awaits_head = not self._request_count or (self._waiter and not self._waiter.done())
-        return bool(awaits_head) and b"\n" not in data[:LONG_LINE_BYTES]
+    def _continues_long_line(self, data: bytes) -> bool:
+        """Whether `data` is part of a head with a long request line. Its last piece causes the work, however short."""
+        if self._request_count and (self._waiter is None or self._waiter.done()):
+            return False
+        start = self._head_start = (
+            self._head_start + data[: LONG_LINE_BYTES - len(self._head_start)]
+        )
+        return len(start) == LONG_LINE_BYTES and b"\n" not in start.lstrip()
 
     def _parse_unparsed(self) -> None:
         data, self._unparsed, self._parsing = self._unparsed, b"", None
@@ -159,6 +172,7 @@ class ServerConnection(web.RequestHandler):
         heads = self._request_count
         super().data_received(data)
         if self._request_count != heads:
+            self._head_start = b""
             self._stop_head_timer()
         elif self._waiter is not None:
             # The connection was idle: these bytes start a request's head and do not complete it.

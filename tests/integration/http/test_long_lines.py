@@ -5,8 +5,10 @@ import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
+from aiohttp import web
 
 from quotaapi.endpoints.request.list_options import LONG_BYTES
 from quotaapi.endpoints.watch import open_watches
@@ -100,6 +102,27 @@ async def test_a_long_line_without_an_end_loses_its_connection(
 
     async with sent(server, f"GET /{LONG_QUERY}".encode()) as reader:
         assert await reader.read() == b""
+
+
+@pytest.mark.parametrize("piece_bytes", [1_000, 9_000])
+async def test_the_last_piece_of_a_long_line_is_throttled_too(
+    monkeypatch: pytest.MonkeyPatch, piece_bytes: int
+) -> None:
+    parsed: list[bytes] = []
+    monkeypatch.setattr(web.RequestHandler, "data_received", lambda _, data: parsed.append(data))
+    connection = server_connection.ServerConnection(
+        Mock(), Throttle(share=0.5), loop=asyncio.get_running_loop()
+    )
+    head = b"\r\n" + request(QUOTAS + LONG_QUERY + "x" * 2_000)
+
+    for start in range(0, len(head), piece_bytes):
+        connection.parse_throttled()
+        connection.data_received(head[start : start + piece_bytes])
+
+    assert head.startswith(b"".join(parsed))
+    assert b"".join(parsed) != head
+    connection.parse_throttled()
+    assert b"".join(parsed) == head
 
 
 async def test_a_selector_that_is_too_short_for_a_thread_is_throttled(
