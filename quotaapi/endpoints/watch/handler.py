@@ -75,7 +75,10 @@ async def _serve(watches: OpenWatches, rest: Rest, exchange: Exchange) -> web.St
             await server.response.prepare(exchange.request)
             if exchange.audit is not None:
                 exchange.audit.response_started(HTTPStatus.OK, exchange.clock())
-            await server.stream(subscription, initial)
+            if initial is not None and exchange.request.method != "HEAD":
+                await server.write_state(initial)
+            del initial  # or the watch would keep these values of all objects until it ends
+            await server.stream(subscription)
     except StatusError as error:
         await server.fail(exchange, error)
     except ConnectionError:
@@ -132,12 +135,10 @@ class _WatchServer:
     ends_at: float
     bookmark_at: float
 
-    async def stream(self, subscription: Subscription, initial: Page | None) -> None:
+    async def stream(self, subscription: Subscription) -> None:
         if self.request.method == "HEAD":
             await self.response.write_eof()
             return
-        if initial is not None:
-            await self._write_state(initial)
         bookmarks = self.wanted.bookmarks
         loop = asyncio.get_running_loop()
         delivery = self._delivery()
@@ -191,7 +192,7 @@ class _WatchServer:
         # encode them does so for the others.
         return await self.offload.run(0, encoder.lines, events, predicate)
 
-    async def _write_state(self, state: Page) -> None:
+    async def write_state(self, state: Page) -> None:
         encoder = self.encoder
 
         def lines(records: Sequence[Record]) -> bytes:

@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+import weakref
 
 import aiohttp
 import pytest
@@ -42,6 +43,25 @@ async def test_events_come_as_they_happen(server) -> None:
     server.quotas._remove("ns", "a")
 
     assert await events(answer, 3) == [("ADDED", "a"), ("MODIFIED", "a"), ("DELETED", "a")]
+    answer.close()
+
+
+async def test_a_watch_does_not_keep_its_initial_state(server, monkeypatch) -> None:
+    pages, read = [], server.quotas.list
+
+    async def remembering(*arguments) -> object:
+        page = await read(*arguments)
+        pages.append(weakref.ref(page))
+        return page
+
+    monkeypatch.setattr(server.quotas, "list", remembering)
+    store(server, "a")
+    answer = await open_watch(server)
+    assert await events(answer, 1) == [("ADDED", "a")]
+    store(server, "b")
+    assert await events(answer, 1) == [("ADDED", "b")]
+
+    assert [page() for page in pages] == [None]
     answer.close()
 
 
