@@ -37,7 +37,7 @@ much a connection has to buffer."""
 
 
 class QueueFull(Exception):
-    """More events came than the watcher's queue takes: it has to leave."""
+    """More events came than the watcher's queue takes, or the window dropped waiting ones: it has to leave."""
 
 
 class CacheWatcher:
@@ -88,6 +88,9 @@ class CacheWatcher:
     @property
     def progress(self) -> int:
         """The version up to which `next` has returned every event."""
+        if waiting := self._backlog or self._queue:
+            # Not `_reached`: it is older than an earlier result if the selector has excluded events since.
+            return waiting[0].resource_version - 1
         return max(self._reached, self._cache.version) if self.idle else self._reached
 
     def offer(self, event: Event) -> None:
@@ -106,7 +109,7 @@ class CacheWatcher:
         """Drop the waiting events if the window, which starts after `floor`, no longer has them all."""
         waiting = self._backlog or self._queue
         if waiting and waiting[0].resource_version <= floor:
-            self._reached = waiting[0].resource_version - 1
+            self._reached = self.progress
             self.fail(QueueFull("the window has dropped events that were waiting"))
 
     def fail(self, failure: StorageError | Unavailable | QueueFull) -> None:

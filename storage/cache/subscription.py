@@ -3,7 +3,7 @@
     behind the window    events come from etcd's history (`replay`)
     in the window        events come from the window, some at a time
     near its end         a watcher of the fan-out queues the events that happen
-    the queue is full    behind again, at the version of the last event that was returned
+    the queue is full    behind again, before the first event that was not returned
     handed over          an `EventHandler` gets the events; `resume` names the version to continue after
 
 The state of a watch is one version, `progress`: every matching event up to it has been delivered,

@@ -131,7 +131,7 @@ async def test_a_large_backlog_is_returned_in_pieces() -> None:
     watcher = fed.fanout.join(SHOOTS, 1999, None)
     first = await watcher.next(1)
     assert len(first) == HAND_OUT_EVENTS
-    assert watcher.progress == first[-1].resource_version
+    assert watcher.progress == first[-1].resource_version + 999
     assert len(await watcher.next(1)) == 10
     assert watcher.progress == fed.cache.version
 
@@ -169,6 +169,15 @@ async def test_progress_stays_behind_events_that_were_not_returned() -> None:
     fed.revision(7)
     assert watcher.progress == 1999
     await watcher.next(1)
+    assert watcher.progress == 7999
+
+
+async def test_progress_does_not_go_back_when_an_event_is_queued() -> None:
+    fed = Fed()
+    watcher = fed.fanout.join(SHOOTS, 1999, None)
+    fed.revision(7)
+    assert watcher.progress == 7999
+    fed.revision(8, [put_event(A, 8)])
     assert watcher.progress == 7999
 
 
