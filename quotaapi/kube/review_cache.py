@@ -39,8 +39,8 @@ class _CachedDecision(Generic[V]):
 class ReviewCache(Generic[K, V]):
     """`ttl_of(key)` in seconds; 0: the decision is only shared by the requests that wait for it.
 
-    At most `size` decisions are cached; the least recently used one is evicted. A decision with a long
-    key counts as `weight_of(key)` decisions. `spawn` runs a review as a task of its own, so that it
+    The weights of the cached decisions add up to at most `size`, which `weight_of(key)` must not exceed.
+    The least recently used decision is evicted. `spawn` runs a review as a task of its own, so that it
     survives the request that started it: others may wait for it.
     """
 

@@ -234,8 +234,8 @@ def _add_request_flags(add: _Add) -> None:
     )  # fmt: skip
     add(
         "--watch-cache-size", type=positive, metavar="N",
-        help="recent events of each resource kept in memory, in at most N x 8 KiB for all resources. "
-        "Watches that resume further back read etcd's history (default 10000)",
+        help="recent events of each resource kept in memory, in N x 8 KiB for all resources (at least "
+        "1 MiB). Watches that resume further back read etcd's history (default 10000)",
     )  # fmt: skip
 
 
