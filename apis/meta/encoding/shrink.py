@@ -1,6 +1,6 @@
 """Frees the unused part of orjson's results.
 
-orjson reserves room for the worst case and returns all of it: 4 KB for any value, 32 KB for a shoot of 1.9 KB. `len`
+orjson reserves room for the worst case and returns all of it: 4 KB for any value, 32 KB for an object of 1.9 KB. `len`
 does not show this, so whatever keeps such results would exceed its bound in bytes many times.
 """
 
