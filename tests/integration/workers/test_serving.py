@@ -49,11 +49,14 @@ async def test_connections_are_distributed_evenly_and_a_scrape_counts_the_reques
             answers = [api.get("Quota", "garden-trial", "read") for _ in range(20)]
             assert {answer.status for answer in await asyncio.gather(*answers)} == {200}
 
-        found = await asyncio.to_thread(numbers, two)
+        # A worker's last report may still count closed connections of probes and scrapes.
+        found = await asyncio.to_thread(
+            numbers_when, two, lambda now: sum(per_worker(now, "connections")) <= 22, 30.0
+        )
 
     assert total(found, "apiserver_request_total", 'verb="GET"', 'resource="quotas"') == 200
     one, other = per_worker(found, "connections")
-    assert 20 <= one + other <= 22  # the probes' and the scrape's may still be open
+    assert one + other >= 20
     assert abs(one - other) <= 2
     assert min(per_worker(found, "requests_total")) >= 80
 
