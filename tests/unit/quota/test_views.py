@@ -89,3 +89,17 @@ def test_decoded_machine_types_count_as_well() -> None:
     views.binding(record_of("crosssecretbindings", a_binding(), 4))
 
     assert views.quota(record) is not first
+
+
+def test_new_balances_of_a_large_quota_evict_nothing() -> None:
+    views, quota = ViewCache(), a_quota()
+    quota["spec"]["machineTypes"] = [str(number) for number in range(MAX_BODY_BYTES // 1_000)]
+    binding = record_of("crosssecretbindings", a_binding(), 2)
+    first, view = views.binding(binding), views.quota(record_of("quotas", quota, 3))
+
+    for revision in range(4, 20):
+        written = record_of("quotas", quota, revision)
+        views.wrote(written.body, view)
+        assert views.quota(written) is view
+
+    assert views.binding(binding) is first
