@@ -13,7 +13,7 @@ class Window:
     the list with which the cache was loaded. `bytes`: the estimated memory of its events.
     """
 
-    __slots__ = ("_events", "_size", "_slack", "_versions", "bytes", "floor")
+    __slots__ = ("_event_bytes", "_events", "_size", "_slack", "_versions", "bytes", "floor")
 
     def __init__(self, size: int, floor: int) -> None:
         self._size = size
@@ -21,6 +21,7 @@ class Window:
         self._slack = max(size // 4, 16)
         self._events: list[Event] = []
         self._versions: list[int] = []
+        self._event_bytes: list[int] = []
         self.bytes = 0
         self.floor = floor
 
@@ -28,7 +29,8 @@ class Window:
         """`event` is later than those in the window."""
         self._events.append(event)
         self._versions.append(event.record.resource_version)
-        self.bytes += event_bytes(event)
+        self._event_bytes.append(event_bytes(event))
+        self.bytes += self._event_bytes[-1]
         surplus = len(self._events) - self._size
         if surplus >= self._slack:
             self._drop(surplus)
@@ -38,9 +40,9 @@ class Window:
         self._drop(len(self._events) // 4 or 1)
 
     def _drop(self, count: int) -> None:
-        self.bytes -= sum(map(event_bytes, self._events[:count]))
+        self.bytes -= sum(self._event_bytes[:count])
         self.floor = self._versions[count - 1]
-        del self._events[:count], self._versions[:count]
+        del self._events[:count], self._versions[:count], self._event_bytes[:count]
 
     def after(self, version: int, most: int | None = None) -> list[Event] | None:
         """The first `most` events after `version`, or all; None if some of them were dropped."""
