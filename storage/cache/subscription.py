@@ -22,7 +22,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from apis.transactions.transaction import Unavailable
-from storage.cache.fanout import CacheWatcher, Fanout, QueueFull
+from storage.cache.fanout import HAND_OUT_BYTES, CacheWatcher, Fanout, QueueFull
 from storage.cache.replay import RETRY_SECONDS, Replay
 from storage.cache.time_slice import TimeSlices
 from storage.cache.watch_cache import WatchCache, concerns
@@ -30,9 +30,8 @@ from storage.interface import Event, EventHandler, Expired, Predicate
 from storage.versioner import list_version, revision_of
 
 HAND_OUT_EVENTS: Final = 128
-HAND_OUT_BYTES: Final = 256 * 1024
-"""`next` returns at most this much of the past, but at least one event: it is what a client that does not
-read keeps in memory."""
+"""`next` returns at most this many events of the past, and at most HAND_OUT_BYTES, but at least one event: it is
+what a client that does not read keeps in memory."""
 
 JOIN_EVENTS: Final = 16
 """Few enough to be filtered in one step by a selector of any size."""
