@@ -41,6 +41,7 @@ _LOADS: Final = {
     "create:1": 30,
     "create:20": 120,
     "create:100": 300,
+    "patch:20": 120,
     "get:20": 300,
     "list:1": 3,
     "watch:100": 20,
@@ -92,9 +93,11 @@ class Variant:
         if verb == "list":
             # Lists with equal selectors would share their work.
             return head("GET", f"{_SHOOTS}?labelSelector=team!={self._serial}")
-        if verb == "watch":
+        if verb in ("patch", "watch"):
             body = b'{"metadata":{"labels":{"serial":"%d"}}}' % self._serial
             method, path, kind = "PATCH", f"{_WATCHED}/{_PROFILE}", "merge-patch+json"
+            if verb == "patch":
+                path = f"{_SHOOTS}/shoot-{1 + self._serial % _CONNECTIONS}"
         else:
             body = fixtures.template().replace("NAME", f"shoot-{self._serial}").encode()
             method, path, kind = "POST", _SHOOTS, "json"
