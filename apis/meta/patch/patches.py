@@ -1,7 +1,7 @@
 """JSON merge patch (RFC 7386) and JSON patch (RFC 6902), as bodies of PATCH requests.
 
 A body is parsed once and may be applied several times: after a conflict, it is applied to the newest object. The
-result shares nothing with the original object or the patch.
+result shares nothing with the patch. That of a merge patch shares the unchanged values with the original object.
 """
 
 from collections.abc import Callable
@@ -38,7 +38,8 @@ def parse_merge_patch(data: bytes) -> Patch:
     if not isinstance(decoded.value, dict):
         raise _mistyped(decoded.value, "map[string]interface {}")
     changes = decoded.value
-    return Patch(lambda old: _detach(merge(old, changes)), decoded.duplicates, decoded.size)
+    # The result is nested no deeper than the object or the patch.
+    return Patch(lambda old: merge(old, _detach(changes)), decoded.duplicates, decoded.size)
 
 
 def merge(target: Any, patch: Any) -> Any:

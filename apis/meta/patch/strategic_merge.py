@@ -1,7 +1,7 @@
 """Strategic merge patch: a merge patch that merges lists according to the kind's schema.
 
 Lists of type map are merged item by item, by their first key. For sets, the result is the union. Atomic lists are
-remerged_lists. As in a merge patch, objects are merged, and null deletes a field. Directives:
+replaced. As in a merge patch, objects are merged, and null deletes a field. Directives:
 
     $patch: replace | delete             for an object or a list item
     $setElementOrder/<list>: [...]       the order of the merged list

@@ -96,11 +96,16 @@ def merge_patches(first: Any, second: Any) -> Any:
 
 
 @given(objects, objects)
-def test_an_applied_merge_patch_shares_nothing(old: Any, patch: Any) -> None:
+def test_a_merge_patch_never_changes_the_object_and_shares_nothing_with_its_result(
+    old: Any, patch: Any
+) -> None:
     before = copy.deepcopy(old)
-    new = parse_merge_patch(orjson.dumps(patch)).apply(old)
-    scramble(new)
+    parsed = parse_merge_patch(orjson.dumps(patch))
+    new = parsed.apply(old)
     assert old == before
+    expected = copy.deepcopy(new)
+    scramble(new)
+    assert parsed.apply(before) == expected
 
 
 @given(objects, st.lists(operations, max_size=6))
