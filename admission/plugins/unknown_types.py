@@ -81,11 +81,10 @@ class UnknownTypeWarnings:
         names_of = _READERS.get(attributes.resource.plural)
         if names_of is None or attributes.obj is None or attributes.subresource:
             return
-        known = (
-            set()
-            if attributes.old is None
-            else {(n.what, n.name) for n in names_of(attributes.old)}
-        )
+        old = attributes.old
+        if old is not None and old.get("spec") == attributes.obj.get("spec"):
+            return
+        known = set() if old is None else {(n.what, n.name) for n in names_of(old)}
         new = [n for n in names_of(attributes.obj) if (n.what, n.name) not in known]
         if not new or not _unknown(new, await self._profiles.profiles(newest=False)):
             return

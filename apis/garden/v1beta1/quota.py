@@ -111,9 +111,9 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 def _warnings(new: Object, old: Object | None) -> list[str]:
     metrics, before = new["spec"]["metrics"], dict_at(old, "spec", "metrics")
+    if old is not None and metrics == before:
+        return []
     if not metrics:
-        if old is not None and not before:
-            return []
         others = [name for name in ("clusterLifetimeDays", "machineTypes") if name in new["spec"]]
         effect = f"limited only by {' and '.join(others)}" if others else "not limited"
         return [f"{_METRICS}: is empty: clusters are {effect}"]
