@@ -31,7 +31,7 @@ from storage.interface import (
 
 QUEUE_EVENTS = 1_000
 HAND_OUT_EVENTS = 500
-HAND_OUT_BYTES = 256 * 1024
+HAND_OUT_BYTES = 64 * 1024
 """`next` returns at most this much, but at least one event. It bounds how long the caller encodes, and how
 much a connection has to buffer."""
 

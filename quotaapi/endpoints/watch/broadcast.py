@@ -19,9 +19,9 @@ Each event is written exactly once, in order
     of a round too, its subscription resumes after the last event that was written to it.
 Memory is bounded
     When more than MAX_PENDING_EVENTS are pending, all watchers leave. A watcher whose connection is full
-    leaves at its turn. It returns when the connection has drained, so a slow client costs the
-    high-water mark of its connection and one piece: PIECE_EVENTS or, if they are large, PIECE_BYTES and an
-    event.
+    leaves at its turn, and its task writes the rest of the piece. It returns when the connection has drained. So
+    a slow client costs its connection's buffers, and keeps one shared piece: PIECE_EVENTS or, if they are
+    large, PIECE_BYTES and an event.
 Faults stay with their watch
     If encoding fails, or would take too long for the event loop, all watchers leave. Each of them encodes
     the events by itself, and reports the fault to its client.
@@ -54,7 +54,7 @@ class Sink(Protocol):
 
     @property
     def ready(self) -> bool:
-        """Whether it takes bytes without buffering more than its high-water mark."""
+        """Whether all earlier data has been written, and the connection is not full."""
         ...
 
     def write(self, data: bytes) -> None:
@@ -160,9 +160,7 @@ class Broadcaster:
         receivers = 0
         for watcher in tuple(self._watchers):
             if watcher in self._watchers and watcher.reached < last:
-                if not watcher.sink.ready:
-                    self._remove(watcher)
-                else:
+                if watcher.sink.ready:
                     if watcher.reached < first:
                         watcher.sink.write(encoded)
                     else:  # it joined when some of these were pending, and had written them itself
@@ -170,6 +168,8 @@ class Broadcaster:
                         watcher.sink.write(self._encode(later))
                     watcher.reached = last
                     receivers += 1
+                if not watcher.sink.ready:
+                    self._remove(watcher)
             yield
         self._sizes.observe_mean(len(encoded) / len(piece), len(piece) * receivers)
 

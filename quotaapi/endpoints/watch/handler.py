@@ -15,7 +15,6 @@ import logging
 from collections.abc import Sequence
 from dataclasses import dataclass
 from http import HTTPStatus
-from typing import Final
 
 from aiohttp import web
 
@@ -28,6 +27,7 @@ from quotaapi.endpoints.request.list_options import LONG_BYTES, WatchQuery, read
 from quotaapi.endpoints.request.negotiation import Representation, Shape, streamed
 from quotaapi.endpoints.response import respond, transform
 from quotaapi.endpoints.response.list_encoding import JSON_PART, LARGE_JSON_BYTES
+from quotaapi.endpoints.watch.backpressure import LARGE_BYTES
 from quotaapi.endpoints.watch.broadcast import Delivery
 from quotaapi.endpoints.watch.encoder import ADDED, LineCache, WatchEncoder, error_event
 from quotaapi.endpoints.watch.open_watches import OpenWatches
@@ -38,9 +38,6 @@ from quotaapi.registry.rest import ListQuery, Rest
 from storage.interface import Event, Page, Predicate, Subscription
 
 _log = logging.getLogger(__name__)
-
-WRITE_SECONDS: Final = 60.0
-"""A client that reads nothing for this long is disconnected."""
 
 
 async def serve_watch(watches: OpenWatches, rest: Rest, exchange: Exchange) -> web.StreamResponse:
@@ -65,6 +62,7 @@ async def _serve(watches: OpenWatches, rest: Rest, exchange: Exchange) -> web.St
         _encoder(exchange, resource, representation, watches.lines),
         exchange.offload,
         exchange.request,
+        WatchSink(exchange.request, watches.backpressure, exchange.offload.next_iteration),
         web.StreamResponse(headers=respond.headers(exchange)),
         ends_at=now + watches.lifetime_seconds(wanted.timeout_seconds),
         bookmark_at=now + watches.bookmark_interval_seconds(),
@@ -131,39 +129,40 @@ class _WatchServer:
     encoder: WatchEncoder
     offload: ThreadOffload
     request: web.BaseRequest
+    sink: WatchSink
     response: web.StreamResponse
     ends_at: float
     bookmark_at: float
 
     async def stream(self, subscription: Subscription) -> None:
         if self.request.method == "HEAD":
-            await self.response.write_eof()
+            await self._end()
             return
         bookmarks = self.wanted.bookmarks
         loop = asyncio.get_running_loop()
         delivery = self._delivery()
         while loop.time() < self.ends_at:
             until = min(self.ends_at, self.bookmark_at) if bookmarks else self.ends_at
+            await self.sink.flush()
             try:
                 async with self.watches.interruptible():
                     if delivery is not None and self.encoder.is_shareable:
                         seconds = max(until - loop.time(), 0.0)
                         await self.watches.broadcasts.serve(subscription, delivery, seconds)
+                    if not self.sink.ready:
+                        continue
                     events = await subscription.next(max(until - loop.time(), 0.0))
             except TimeoutError:
                 break
             if events:
-                data = await self._lines(events)
-                self._sizes.observe_mean(len(data) / len(events), len(events))
-                del events  # a slow client must keep no large objects, and an idle one no lines
-                await self._write(data)
-                del data
+                await self._write_events(events)
+                del events  # an idle watch must keep no objects
             if bookmarks and loop.time() >= self.bookmark_at:
                 self.bookmark_at = loop.time() + self.watches.bookmark_interval_seconds()
-                await self._write(self.encoder.bookmark(subscription.progress))
+                await self._send(self.encoder.bookmark(subscription.progress))
         if bookmarks:
-            await self._write(self.encoder.bookmark(subscription.progress))
-        await self.response.write_eof()
+            await self._send(self.encoder.bookmark(subscription.progress))
+        await self._end()
 
     def _delivery(self) -> Delivery | None:
         """How a broadcaster writes this watch's events; None if it cannot."""
@@ -178,13 +177,43 @@ class _WatchServer:
             return chunk(encoder.lines(events, predicate))
 
         key = (self.rest.resource.plural, self.namespace, predicate, encoder.form)
-        return Delivery(key, encode, WatchSink(self.request), self._sizes)
+        return Delivery(key, encode, self.sink, self._sizes)
 
     @property
     def _sizes(self) -> Histogram:
         return self.watches.event_sizes[self.rest.resource.plural]
 
-    async def _lines(self, events: Sequence[Event]) -> bytes:
+    async def write_state(self, state: Page) -> None:
+        for records in split_records(state.records, JSON_PART):
+            size = sum(len(record.body) for record in records)
+            async with self.watches.backpressure.room_for(size):
+                self._write_lines(await self._state_lines(records, size), len(records))
+                self.watches.initial_events[self.rest.resource.plural] += len(records)
+                await self.sink.flush()
+        if self.wanted.initial_events and self.wanted.bookmarks:
+            end = self.encoder.bookmark(state.resource_version, ends_initial_events=True)
+            await self._send(end)
+
+    async def _state_lines(self, records: Sequence[Record], size: int) -> bytes:
+        encoder = self.encoder
+
+        def lines() -> bytes:
+            return b"".join([encoder.record(record, ADDED) for record in records])
+
+        if encoder.plain or size <= LARGE_JSON_BYTES:
+            await self.offload.next_iteration()
+            return lines()
+        return await self.offload.run(size, lines)
+
+    async def _write_events(self, events: Sequence[Event]) -> None:
+        size = sum(len(event.record.body) for event in events)
+        async with self.watches.backpressure.room_for(size):
+            if size > LARGE_BYTES:
+                await self.offload.next_iteration()  # copying a megabyte takes milliseconds
+            self._write_lines(await self._event_lines(events), len(events))
+            await self.sink.flush()
+
+    async def _event_lines(self, events: Sequence[Event]) -> bytes:
         encoder, predicate = self.encoder, self.predicate
         if encoder.bytes_to_decode(events, predicate) <= LARGE_JSON_BYTES:
             return encoder.lines(events, predicate)
@@ -192,35 +221,24 @@ class _WatchServer:
         # encode them does so for the others.
         return await self.offload.run(0, encoder.lines, events, predicate)
 
-    async def write_state(self, state: Page) -> None:
-        encoder = self.encoder
+    def _write_lines(self, lines: bytes, count: int) -> None:
+        """Does not wait, so that only the sink's copy is kept for a slow client."""
+        self._sizes.observe_mean(len(lines) / count, count)
+        self._write(lines)
 
-        def lines(records: Sequence[Record]) -> bytes:
-            return b"".join([encoder.record(record, ADDED) for record in records])
+    def _write(self, data: bytes) -> None:
+        # After HEAD, a client takes whatever follows the head for the next response.
+        if data and self.request.method != "HEAD":
+            self.sink.write(chunk(data) if is_chunked(self.request) else data)
 
-        for records in split_records(state.records, JSON_PART):
-            size = sum(len(record.body) for record in records)
-            if encoder.plain or size <= LARGE_JSON_BYTES:
-                await self.offload.next_iteration()
-                data = lines(records)
-            else:
-                data = await self.offload.run(size, lines, records)
-            self._sizes.observe_mean(len(data) / len(records), len(records))
-            self.watches.initial_events[self.rest.resource.plural] += len(records)
-            await self._write(data)
-        if self.wanted.initial_events and self.wanted.bookmarks:
-            end = encoder.bookmark(state.resource_version, ends_initial_events=True)
-            await self._write(end)
-
-    async def _write(self, data: bytes) -> None:
+    async def _send(self, line: bytes) -> None:
         """Raises ConnectionError if the client is gone, or reads nothing for too long."""
-        if not data or self.request.method == "HEAD":
-            return  # a client takes whatever follows the head alone for the next response
-        try:
-            async with asyncio.timeout(WRITE_SECONDS):
-                await self.response.write(data)
-        except TimeoutError:
-            raise ConnectionError("the client does not read its watch") from None
+        await self.sink.flush()
+        self._write(line)
+
+    async def _end(self) -> None:
+        await self.sink.flush()
+        await self.response.write_eof()
 
     async def fail(self, exchange: Exchange, error: StatusError) -> None:
         """Respond with a status while that is possible, else with the last event.
@@ -233,8 +251,8 @@ class _WatchServer:
                 raise error
             await self.response.prepare(exchange.request)
         if error.code != HTTPStatus.SERVICE_UNAVAILABLE:
-            await self._write(error_event(error.status()))
-        await self.response.write_eof()
+            await self._send(error_event(error.status()))
+        await self._end()
 
 
 class _TooLongError(Exception):

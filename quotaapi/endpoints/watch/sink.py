@@ -1,38 +1,72 @@
-"""The client's end of a watch, for `quotaapi.endpoints.watch.broadcast`."""
+"""Writes a watch to its connection, as fast as the client reads.
 
-from typing import Final
+TLS keeps a buffer as large as a connection's largest write for as long as the connection is open. So a sink writes at
+most PIECE_BYTES at a time, until the connection is full. It keeps the rest without a copy, so that the watchers of one
+broadcaster share it.
+"""
+
+from collections.abc import Awaitable, Callable
 
 from aiohttp import HttpVersion11, web
 
-HIGH_WATER_BYTES: Final = 256 * 1024
-"""What a connection may buffer of a watch before its client counts as slow. The kernel's buffers fill first."""
+from quotaapi.endpoints.streaming.long_response import PIECE_BYTES
+from quotaapi.endpoints.watch.backpressure import Backpressure
 
 
 class WatchSink:
-    """Writes to a response in chunks whose head has been written.
+    """The body of a response whose head has been written: a `quotaapi.endpoints.watch.broadcast.Sink`.
 
     It bypasses aiohttp's writer, which frames and joins each chunk anew, with a copy for every watch. The
     broadcaster frames a chunk once for all of them (`chunk`).
     """
 
-    __slots__ = ("_protocol",)
+    __slots__ = ("_backpressure", "_next_iteration", "_protocol", "_request", "_rest")
 
-    def __init__(self, request: web.BaseRequest) -> None:
+    def __init__(
+        self,
+        request: web.BaseRequest,
+        backpressure: Backpressure,
+        next_iteration: Callable[[], Awaitable[None]],
+    ) -> None:
+        self._request = request
         self._protocol = request.protocol
-        transport = request.transport
-        if transport is not None:
-            transport.set_write_buffer_limits(high=HIGH_WATER_BYTES)
+        self._backpressure = backpressure
+        self._next_iteration = next_iteration
+        self._rest: memoryview | None = None
 
     @property
     def ready(self) -> bool:
+        return self._rest is None and self._is_writable()
+
+    def write(self, data: bytes) -> None:
+        """Only if `ready`. `flush` writes what the connection does not take."""
+        transport = self._protocol.transport
+        if transport is not None and len(data) <= PIECE_BYTES:
+            transport.write(data)
+        else:
+            self._rest = memoryview(data)
+            self._write_rest()
+
+    async def flush(self) -> None:
+        """Wait until `ready`. Raises ConnectionError if the client is gone, or has been disconnected."""
+        while not self.ready:
+            transport = self._protocol.transport
+            if transport is None or transport.is_closing():
+                raise ConnectionError("the watch's connection is closed")
+            await self._backpressure.wait(self._request.writer.drain(), transport.abort)
+            await self._next_iteration()  # a thousand connections can drain at once
+            self._write_rest()
+
+    def _is_writable(self) -> bool:
         protocol = self._protocol
         transport = protocol.transport
         return transport is not None and not protocol.writing_paused and not transport.is_closing()
 
-    def write(self, data: bytes) -> None:
+    def _write_rest(self) -> None:
         transport = self._protocol.transport
-        if transport is not None:
-            transport.write(data)
+        while transport is not None and self._rest is not None and self._is_writable():
+            transport.write(self._rest[:PIECE_BYTES])
+            self._rest = self._rest[PIECE_BYTES:] or None
 
 
 def is_chunked(request: web.BaseRequest) -> bool:

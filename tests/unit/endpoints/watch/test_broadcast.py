@@ -221,6 +221,21 @@ async def test_a_full_connection_leaves_and_returns_when_it_has_drained(fed) -> 
     await cancelled(slow_task, quick_task)
 
 
+async def test_a_watcher_leaves_with_the_write_that_fills_its_connection(fed, monkeypatch) -> None:
+    """Its task has to write the rest, also if no further event comes."""
+    sink, subscription = FakeSink(), fed.subscribe()
+    monkeypatch.setattr(sink, "write", lambda _data: setattr(sink, "ready", False))
+    served = asyncio.ensure_future(
+        fed.broadcasts.serve(subscription, Delivery("key", Encoder(), sink), 60)
+    )
+    await turns()
+
+    fed.events()
+
+    await asyncio.wait_for(served, 5)
+    assert await subscription.next(0) == []
+
+
 async def test_many_events_are_written_in_pieces(fed) -> None:
     watch = fed.watch()
     task = await watch.waiting()
