@@ -55,7 +55,9 @@ def same(one: Any, other: Any) -> bool:
 
     Most compared objects and lists are identical, which is detected fastest by encoding them.
     """
-    if type(one) in (dict, list) and type(one) is type(other):
+    if one != other:
+        return False
+    if type(one) in (dict, list):
         return codec.encode_sorted(one) == codec.encode_sorted(other) or _same(one, other)
     return _same(one, other)
 
