@@ -23,7 +23,7 @@ from admission.quota.view_cache import ViewCache
 from admission.quota.views import quota_view
 from apis.meta.values import Object
 from apis.transactions.keys import pending_lifetime_key
-from apis.transactions.record import NO_HEADER, Header, Record, encode_body
+from apis.transactions.record import NO_HEADER, Header, encode_body
 from apis.transactions.transaction import Snapshot
 
 REFRESHED_USAGES = 50
@@ -45,7 +45,6 @@ class QuotaChange:
         self._views = views
         self._reference_index = references
         self._header = write.stored.header if write.stored is not None else NO_HEADER
-        self._mod_revision = write.stored.mod_revision if write.stored is not None else 0
         self._references_key = references_of(write.key)
         self._ends = write.attributes.obj is None
         self._is_marked = is_terminating(self._obj) and not is_terminating(self._old)
@@ -108,7 +107,7 @@ class QuotaChange:
         refuse_if_used(self._attributes, count, noun, users, advice)
 
     def _store(self, balances: Balances, obj: Object) -> None:
-        view = quota_view(Record(self.key, self._mod_revision, 0, encode_body(obj)))
+        view = quota_view(self.key, obj)
         header = self._header
         if view.secret:
             used = decode(header.charge)

@@ -41,7 +41,7 @@ class ViewCache:
                 self._written.clear()
             body, view = self._written.get(record.key, _NOTHING_WRITTEN)
             if view is None or body != record.body:
-                view = quota_view(record)
+                view = quota_view(record.key, record.object())
                 self._count(len(record.body) + _MACHINE_TYPE_BYTES * len(view.machine_types or ()))
             found = self._quotas[record.key] = (record, view)
         return found[1]

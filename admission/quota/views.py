@@ -39,13 +39,13 @@ class BindingView:
     terminating: bool
 
 
-def quota_view(record: Record) -> QuotaView:
-    obj = record.object()
+def quota_view(key: str, obj: Object) -> QuotaView:
+    """The view refers to the metrics of `obj`."""
     metadata, spec = obj["metadata"], obj["spec"]
     types = spec.get("machineTypes")
     hard = spec.get("metrics") or {}
     return QuotaView(
-        key=record.key,
+        key=key,
         namespace=metadata["namespace"],
         name=metadata["name"],
         secret=spec["scope"] == "secret",
