@@ -150,7 +150,13 @@ class Listener:
         if refusal is not None:
             return closing_response(refusal)
         response = await self._handler(request)
-        if self._stopping or (response.status == HTTPStatus.UNAUTHORIZED and _is_refused(request)):
+        # Without a length, only closing ends an HTTP/1.0 response. aiohttp does not close if the client sent keep-alive.
+        ends_by_closing = request.version == HttpVersion10 and response.content_length is None
+        if (
+            ends_by_closing
+            or self._stopping
+            or (response.status == HTTPStatus.UNAUTHORIZED and _is_refused(request))
+        ):
             response.force_close()
         return response
 

@@ -176,3 +176,19 @@ async def test_large_bodies_that_do_not_end_are_bounded_and_small_ones_come_thro
     finally:
         for writer in writers:
             writer.transport.abort()
+
+
+@pytest.mark.parametrize("query", ["pretty=1", "watch=1"])
+async def test_a_response_of_unknown_length_ends_an_http10_connection(server, query) -> None:
+    fill(server)
+    server.watches.end()
+    reader, writer = await asyncio.open_connection(
+        "127.0.0.1", server.port, ssl=server.client_ssl()
+    )
+    headers = "Authorization: Bearer alice-token\r\nConnection: keep-alive"
+    try:
+        writer.write(f"GET {QUOTAS}?{query} HTTP/1.0\r\n{headers}\r\n\r\n".encode())
+        async with asyncio.timeout(30):
+            assert (await reader.read()).count(TEXT.encode()) == COUNT
+    finally:
+        writer.transport.abort()
