@@ -118,7 +118,7 @@ def _ttl_seconds(review: Review) -> float:
 
 
 def _weight(review: Review) -> int:
-    """One for each thousand characters. In a name, which any client may choose, they take up to 4 KB."""
+    """One for each thousand characters. A client can choose a name in which they take 4 KB."""
     return 1 + review.length // 1000
 
 

@@ -17,7 +17,7 @@ SLOW_ADMISSION_SECONDS: Final = 0.1
 
 
 class WriteQueues:
-    """The queues of one process, by key. None is empty, and the first write of each has the turn."""
+    """The queues of one process, by key. No queue is empty, and the first write of each has the turn."""
 
     def __init__(self) -> None:
         self._queues: dict[str, list[Turn]] = {}

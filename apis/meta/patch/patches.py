@@ -1,7 +1,7 @@
 """JSON merge patch (RFC 7386) and JSON patch (RFC 6902), as bodies of PATCH requests.
 
 A body is parsed once and may be applied several times: after a conflict, it is applied to the newest object. The
-result shares nothing with the patch. That of a merge patch shares the unchanged values with the original object.
+result shares nothing with the patch. A merge patch's result shares unchanged values with the object.
 """
 
 from collections.abc import Callable
@@ -38,7 +38,7 @@ def parse_merge_patch(data: bytes) -> Patch:
     if not isinstance(decoded.value, dict):
         raise _mistyped(decoded.value, "map[string]interface {}")
     changes = decoded.value
-    # The result is nested no deeper than the object or the patch.
+    # The result is nested no deeper than the object or the patch, so its depth needs no check.
     return Patch(lambda old: merge(old, _detach(changes)), decoded.duplicates, decoded.size)
 
 
@@ -114,7 +114,7 @@ def _mistyped(value: Any, wanted: str) -> errors.StatusError:
 
 
 def _detach(value: Any) -> Any:
-    """Copy the result. Raises a 422 if the patch made the nesting too deep."""
+    """Copy a value. Raises a 422 if it is nested too deep."""
     try:
         return codec.deep_copy(value)
     except codec.DecodeError as error:

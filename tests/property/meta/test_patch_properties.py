@@ -96,7 +96,7 @@ def merge_patches(first: Any, second: Any) -> Any:
 
 
 @given(objects, objects)
-def test_a_merge_patch_never_changes_the_object_and_shares_nothing_with_its_result(
+def test_a_merge_patch_changes_no_object_and_stays_the_same_when_a_result_is_changed(
     old: Any, patch: Any
 ) -> None:
     before = copy.deepcopy(old)
