@@ -58,6 +58,12 @@ class Event:
     def resource_version(self) -> int:
         return self.record.resource_version
 
+    @property
+    def shown_bytes(self) -> int:
+        """The size of the largest value that a watcher can get for this event."""
+        size, previous = len(self.record.body), self.previous_record
+        return size if previous is None else max(size, len(previous.body))
+
 
 @valueclass
 class ListOptions:

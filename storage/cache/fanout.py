@@ -73,7 +73,7 @@ class CacheWatcher:
         for source in (self._backlog, self._queue):
             while source and len(events) < HAND_OUT_EVENTS and size < HAND_OUT_BYTES:
                 events.append(source.popleft())
-                size += len(events[-1].record.body)
+                size += events[-1].shown_bytes
         if events:
             self._reached = events[-1].resource_version
         elif self._failure is not None:
@@ -109,11 +109,13 @@ class CacheWatcher:
         """Drop the waiting events if the window, which starts after `floor`, no longer has them all."""
         waiting = self._backlog or self._queue
         if waiting and waiting[0].resource_version <= floor:
-            self._reached = self.progress
             self.fail(QueueFull("the window has dropped events that were waiting"))
 
     def fail(self, failure: StorageError | Unavailable | QueueFull) -> None:
         """End now, and drop the events that are waiting."""
+        # After Expired, the cache's version may belong to another history.
+        if not isinstance(failure, Expired):
+            self._reached = self.progress
         self._failure = failure
         self._backlog.clear()
         self._queue.clear()

@@ -176,7 +176,7 @@ class CacheSubscription:
         for event in found:
             if concerns(event, self._prefix, self._predicate):
                 events.append(event)
-                size += len(event.record.body)
+                size += event.shown_bytes
                 if len(events) == HAND_OUT_EVENTS or size >= HAND_OUT_BYTES:
                     self._reached = event.resource_version
                     return events

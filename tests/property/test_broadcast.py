@@ -51,9 +51,9 @@ class Client:
         self._interrupt: asyncio.Timeout | None = None
         self.task = asyncio.ensure_future(self._run())
 
-    def write(self, data: bytes) -> None:
+    def write(self, parts: Sequence[bytes]) -> None:
         assert self.ready
-        self.got += codec.decode_json(data).value
+        self.got += codec.decode_json(b"".join(parts)).value
 
     def interrupt(self) -> None:
         """As shutdown does."""
@@ -91,8 +91,8 @@ class Client:
             assert self.got == self.expected(until=self._subscription.progress)
 
 
-def _encoded(events: Sequence[Event]) -> bytes:
-    return codec.encode(versions(events))
+def _encoded(events: Sequence[Event]) -> Sequence[bytes]:
+    return [codec.encode(versions(events))]
 
 
 class Scene:

@@ -19,9 +19,8 @@ Each event is written exactly once, in order
     of a round too, its subscription resumes after the last event that was written to it.
 Memory is bounded
     When more than MAX_PENDING_EVENTS are pending, all watchers leave. A watcher whose connection is full
-    leaves at its turn, and its task writes the rest of the piece. It returns when the connection has drained. So
-    a slow client costs its connection's buffers, and keeps one shared piece: PIECE_EVENTS or, if they are
-    large, PIECE_BYTES and an event.
+    leaves at its turn, and its task writes the rest of the batch. It returns when the connection has drained. So
+    a slow client costs its connection's buffers, and keeps one shared batch.
 Faults stay with their watch
     If encoding fails, or would take too long for the event loop, all watchers leave. Each of them encodes
     the events by itself, and reports the fault to its client.
@@ -41,9 +40,10 @@ from storage.interface import Event, Subscription
 
 _log = logging.getLogger(__name__)
 
-PIECE_EVENTS: Final = 64
-PIECE_BYTES: Final = 256 * 1024
-"""Most events of one write, some 100 KB of shoots; and the size after which a piece of large ones ends."""
+BATCH_EVENTS: Final = 64
+BATCH_BYTES: Final = 52 * 1024
+"""The most events that are encoded together, and the size after which a batch ends. With its framing, a batch of
+ordinary objects fits into one write of 64 KiB."""
 
 MAX_PENDING_EVENTS: Final = 1_000
 """Enough for the largest transaction."""
@@ -57,7 +57,7 @@ class Sink(Protocol):
         """Whether all earlier data has been written, and the connection is not full."""
         ...
 
-    def write(self, data: bytes) -> None:
+    def write(self, parts: Sequence[bytes]) -> None:
         """Never waits or raises: the watch's task finds out what is wrong with the connection."""
         ...
 
@@ -71,7 +71,7 @@ class Delivery:
     """
 
     key: Hashable
-    encode: Callable[[Sequence[Event]], bytes]
+    encode: Callable[[Sequence[Event]], Sequence[bytes]]
     sink: Sink
     sizes: Histogram = field(default_factory=lambda: Histogram(()))
 
@@ -96,7 +96,7 @@ class Broadcaster:
 
     def __init__(
         self,
-        encode: Callable[[Sequence[Event]], bytes],
+        encode: Callable[[Sequence[Event]], Sequence[bytes]],
         sizes: Histogram,
         rounds: DeliveryRounds,
         max_pending: int,
@@ -143,7 +143,7 @@ class Broadcaster:
         """Write what is pending; events that arrive meanwhile wait for the next round."""
         left = len(self._pending)
         while left > 0 and self._pending:
-            self._in_flight = _piece(self._pending, min(left, PIECE_EVENTS))
+            self._in_flight = _batch(self._pending, min(left, BATCH_EVENTS))
             left -= len(self._in_flight)
             del self._pending[: len(self._in_flight)]
             try:
@@ -154,9 +154,9 @@ class Broadcaster:
                 self._remove_all()
             self._in_flight = ()
 
-    def _write(self, piece: Sequence[Event]) -> Iterator[None]:
-        encoded = self._encode(piece)
-        first, last = piece[0].resource_version, piece[-1].resource_version
+    def _write(self, batch: Sequence[Event]) -> Iterator[None]:
+        encoded = self._encode(batch)
+        first, last = batch[0].resource_version, batch[-1].resource_version
         receivers = 0
         for watcher in tuple(self._watchers):
             if watcher in self._watchers and watcher.reached < last:
@@ -164,14 +164,14 @@ class Broadcaster:
                     if watcher.reached < first:
                         watcher.sink.write(encoded)
                     else:  # it joined when some of these were pending, and had written them itself
-                        later = [e for e in piece if e.resource_version > watcher.reached]
+                        later = [e for e in batch if e.resource_version > watcher.reached]
                         watcher.sink.write(self._encode(later))
                     watcher.reached = last
                     receivers += 1
                 if not watcher.sink.ready:
                     self._remove(watcher)
             yield
-        self._sizes.observe_mean(len(encoded) / len(piece), len(piece) * receivers)
+        self._sizes.observe_mean(sum(map(len, encoded)) / len(batch), len(batch) * receivers)
 
     def _remove(self, watcher: _Watcher) -> None:
         """Fixes the version after which its subscription resumes, and wakes its task."""
@@ -194,11 +194,11 @@ class Broadcaster:
             self._remove(watcher)
 
 
-def _piece(events: Sequence[Event], most: int) -> Sequence[Event]:
+def _batch(events: Sequence[Event], most: int) -> Sequence[Event]:
     size = 0
     for number, event in enumerate(events[:most], start=1):
-        size += len(event.record.body)
-        if size > PIECE_BYTES:
+        size += event.shown_bytes
+        if size > BATCH_BYTES:
             return events[:number]
     return events[:most]
 

@@ -1,6 +1,6 @@
 """Events of a watch as lines of JSON."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from threading import Lock
 from typing import Any, Final
@@ -23,6 +23,9 @@ INITIAL_EVENTS_END: Final = "k8s.io/initial-events-end"
 
 MAX_CACHED_BYTES: Final = 16 * 1024 * 1024
 
+LARGE_LINE_BYTES: Final = 128 * 1024
+"""Watches share longer lines instead of copying them."""
+
 
 def event_type(event: Event, predicate: Predicate | None) -> str:
     """ADDED, MODIFIED or DELETED as a watcher with this selector sees it; empty if it sees nothing."""
@@ -44,10 +47,10 @@ def error_event(status: Object) -> bytes:
 
 
 class LineCache:
-    """Lines of Tables and PartialObjectMetadata, for whose sake an object has to be decoded.
+    """Large lines, and those of Tables and PartialObjectMetadata, for which an object has to be decoded.
 
-    Watches that cannot share a broadcaster share them here: those that catch up, and those of large
-    objects. Threads use it, too.
+    Watches that cannot share a broadcaster share them here: those that start or catch up, and those with
+    different selectors. Threads use it, too.
     """
 
     def __init__(self, max_bytes: int = MAX_CACHED_BYTES) -> None:
@@ -106,32 +109,37 @@ class WatchEncoder:
             return 0
         form = self._cached_form()
         return sum(
-            len(event.record.body)
-            for event in events
-            if self._cache.get(form, event_type(event, predicate), event.record) is None
+            len(record.body)
+            for record, kind in _shown_events(events, predicate)
+            if self._cache.get(form, kind, record) is None
         )
 
-    def lines(self, events: Sequence[Event], predicate: Predicate | None) -> bytes:
+    def lines(self, events: Sequence[Event], predicate: Predicate | None) -> list[bytes]:
         """As a watcher with this selector sees them."""
-        typed = ((event, event_type(event, predicate)) for event in events)
-        return b"".join([self.event(event, kind) for event, kind in typed if kind])
+        return [self._shared(record, kind) for record, kind in _shown_events(events, predicate)]
 
-    def event(self, event: Event, kind: str) -> bytes:
-        """`kind` comes from `event_type`."""
-        if self.plain or self._columns_due:
-            return self.record(_shown(event, kind), kind)
+    def state_lines(self, records: Sequence[Record]) -> list[bytes]:
+        """ADDED events. Small ones are not cached: they would displace the lines of the latest events."""
+        return [
+            self._shared(record, ADDED) if _is_large(record) else self._line(record, ADDED)
+            for record in records
+        ]
+
+    def _shared(self, record: Record, kind: str) -> bytes:
+        if self._columns_due or (self.plain and not _is_large(record)):
+            return self._line(record, kind)
         form = self._cached_form()
-        line = self._cache.get(form, kind, event.record)
+        line = self._cache.get(form, kind, record)
         if line is None:
-            line = self.record(_shown(event, kind), kind)
-            self._cache.put(form, kind, event.record, line)
+            line = self._line(record, kind)
+            self._cache.put(form, kind, record, line)
         return line
 
     def _cached_form(self) -> str:
         """A Table's row shows the object's age, so its line is only shared within a second."""
         return self.form if self._tables is None else f"{self.form}/{self._tables.second}"
 
-    def record(self, record: Record, kind: str) -> bytes:
+    def _line(self, record: Record, kind: str) -> bytes:
         if self.plain:
             return watch_event(kind, record.json())
         if self._tables is None:
@@ -160,6 +168,18 @@ class WatchEncoder:
         elif not self.plain:
             obj = transform.partial(obj, self._version)
         return watch_event("BOOKMARK", codec.encode(obj))
+
+
+def _is_large(record: Record) -> bool:
+    return len(record.body) > LARGE_LINE_BYTES
+
+
+def _shown_events(
+    events: Sequence[Event], predicate: Predicate | None
+) -> Iterator[tuple[Record, str]]:
+    for event in events:
+        if kind := event_type(event, predicate):
+            yield _shown(event, kind), kind
 
 
 def _shown(event: Event, kind: str) -> Record:

@@ -27,11 +27,10 @@ from quotaapi.endpoints.request.list_options import LONG_BYTES, WatchQuery, read
 from quotaapi.endpoints.request.negotiation import Representation, Shape, streamed
 from quotaapi.endpoints.response import respond, transform
 from quotaapi.endpoints.response.list_encoding import JSON_PART, LARGE_JSON_BYTES
-from quotaapi.endpoints.watch.backpressure import LARGE_BYTES
 from quotaapi.endpoints.watch.broadcast import Delivery
-from quotaapi.endpoints.watch.encoder import ADDED, LineCache, WatchEncoder, error_event
+from quotaapi.endpoints.watch.encoder import LineCache, WatchEncoder, error_event
 from quotaapi.endpoints.watch.open_watches import OpenWatches
-from quotaapi.endpoints.watch.sink import WatchSink, chunk, is_chunked
+from quotaapi.endpoints.watch.sink import WatchSink, framed, is_chunked
 from quotaapi.event_loop.offload import ThreadOffload
 from quotaapi.event_loop.split_records import split_records
 from quotaapi.registry.rest import ListQuery, Rest
@@ -62,7 +61,7 @@ async def _serve(watches: OpenWatches, rest: Rest, exchange: Exchange) -> web.St
         _encoder(exchange, resource, representation, watches.lines),
         exchange.offload,
         exchange.request,
-        WatchSink(exchange.request, watches.backpressure, exchange.offload.next_iteration),
+        WatchSink(exchange.request, watches.unsent, exchange.offload.next_iteration),
         web.StreamResponse(headers=respond.headers(exchange)),
         ends_at=now + watches.lifetime_seconds(wanted.timeout_seconds),
         bookmark_at=now + watches.bookmark_interval_seconds(),
@@ -75,7 +74,7 @@ async def _serve(watches: OpenWatches, rest: Rest, exchange: Exchange) -> web.St
                 exchange.audit.response_started(HTTPStatus.OK, exchange.clock())
             if initial is not None and exchange.request.method != "HEAD":
                 await server.write_state(initial)
-            del initial  # or the watch would keep these values of all objects until it ends
+            del initial  # or the watch would keep its initial list until it ends
             await server.stream(subscription)
     except StatusError as error:
         await server.fail(exchange, error)
@@ -155,13 +154,13 @@ class _WatchServer:
             except TimeoutError:
                 break
             if events:
-                await self._write_events(events)
-                del events  # an idle watch must keep no objects
+                self._write_events(await self._event_lines(events))
+                del events  # a watch that waits must keep no objects
             if bookmarks and loop.time() >= self.bookmark_at:
                 self.bookmark_at = loop.time() + self.watches.bookmark_interval_seconds()
-                await self._send(self.encoder.bookmark(subscription.progress))
+                self._write([self.encoder.bookmark(subscription.progress)])
         if bookmarks:
-            await self._send(self.encoder.bookmark(subscription.progress))
+            self._write([self.encoder.bookmark(subscription.progress)])
         await self._end()
 
     def _delivery(self) -> Delivery | None:
@@ -171,10 +170,10 @@ class _WatchServer:
         # Not `self`: the broadcaster may keep `encode` for longer than this watch lasts.
         encoder, predicate = self.encoder, self.predicate
 
-        def encode(events: Sequence[Event]) -> bytes:
+        def encode(events: Sequence[Event]) -> Sequence[bytes]:
             if encoder.bytes_to_decode(events, predicate) > LARGE_JSON_BYTES:
                 raise _TooLongError
-            return chunk(encoder.lines(events, predicate))
+            return framed(encoder.lines(events, predicate), chunked=True)
 
         key = (self.rest.resource.plural, self.namespace, predicate, encoder.form)
         return Delivery(key, encode, self.sink, self._sizes)
@@ -185,35 +184,20 @@ class _WatchServer:
 
     async def write_state(self, state: Page) -> None:
         for records in split_records(state.records, JSON_PART):
-            size = sum(len(record.body) for record in records)
-            async with self.watches.backpressure.room_for(size):
-                self._write_lines(await self._state_lines(records, size), len(records))
-                self.watches.initial_events[self.rest.resource.plural] += len(records)
-                await self.sink.flush()
-        if self.wanted.initial_events and self.wanted.bookmarks:
-            end = self.encoder.bookmark(state.resource_version, ends_initial_events=True)
-            await self._send(end)
-
-    async def _state_lines(self, records: Sequence[Record], size: int) -> bytes:
-        encoder = self.encoder
-
-        def lines() -> bytes:
-            return b"".join([encoder.record(record, ADDED) for record in records])
-
-        if encoder.plain or size <= LARGE_JSON_BYTES:
-            await self.offload.next_iteration()
-            return lines()
-        return await self.offload.run(size, lines)
-
-    async def _write_events(self, events: Sequence[Event]) -> None:
-        size = sum(len(event.record.body) for event in events)
-        async with self.watches.backpressure.room_for(size):
-            if size > LARGE_BYTES:
-                await self.offload.next_iteration()  # copying a megabyte takes milliseconds
-            self._write_lines(await self._event_lines(events), len(events))
+            self._write_events(await self._state_lines(records))
+            self.watches.initial_events[self.rest.resource.plural] += len(records)
             await self.sink.flush()
+        if self.wanted.initial_events and self.wanted.bookmarks:
+            self._write([self.encoder.bookmark(state.resource_version, ends_initial_events=True)])
 
-    async def _event_lines(self, events: Sequence[Event]) -> bytes:
+    async def _state_lines(self, records: Sequence[Record]) -> list[bytes]:
+        size = sum(len(record.body) for record in records)
+        if self.encoder.plain or size <= LARGE_JSON_BYTES:
+            await self.offload.next_iteration()
+            return self.encoder.state_lines(records)
+        return await self.offload.run(size, self.encoder.state_lines, records)
+
+    async def _event_lines(self, events: Sequence[Event]) -> list[bytes]:
         encoder, predicate = self.encoder, self.predicate
         if encoder.bytes_to_decode(events, predicate) <= LARGE_JSON_BYTES:
             return encoder.lines(events, predicate)
@@ -221,20 +205,16 @@ class _WatchServer:
         # encode them does so for the others.
         return await self.offload.run(0, encoder.lines, events, predicate)
 
-    def _write_lines(self, lines: bytes, count: int) -> None:
-        """Does not wait, so that only the sink's copy is kept for a slow client."""
-        self._sizes.observe_mean(len(lines) / count, count)
-        self._write(lines)
+    def _write_events(self, lines: Sequence[bytes]) -> None:
+        if lines:
+            self._sizes.observe_mean(sum(map(len, lines)) / len(lines), len(lines))
+            self._write(lines)
 
-    def _write(self, data: bytes) -> None:
+    def _write(self, lines: Sequence[bytes]) -> None:
+        """Does not wait: the sink must be flushed before more is taken from the subscription."""
         # After HEAD, a client takes whatever follows the head for the next response.
-        if data and self.request.method != "HEAD":
-            self.sink.write(chunk(data) if is_chunked(self.request) else data)
-
-    async def _send(self, line: bytes) -> None:
-        """Raises ConnectionError if the client is gone, or reads nothing for too long."""
-        await self.sink.flush()
-        self._write(line)
+        if self.request.method != "HEAD":
+            self.sink.write(framed(lines, chunked=is_chunked(self.request)))
 
     async def _end(self) -> None:
         await self.sink.flush()
@@ -251,7 +231,7 @@ class _WatchServer:
                 raise error
             await self.response.prepare(exchange.request)
         if error.code != HTTPStatus.SERVICE_UNAVAILABLE:
-            await self._send(error_event(error.status()))
+            self._write([error_event(error.status())])
         await self._end()
 
 

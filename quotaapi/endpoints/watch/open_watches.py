@@ -10,9 +10,9 @@ from typing import Final
 
 from apis.meta import errors
 from apis.meta.histogram import Histogram
-from quotaapi.endpoints.watch.backpressure import Backpressure
 from quotaapi.endpoints.watch.broadcast import Broadcasts
 from quotaapi.endpoints.watch.encoder import LineCache
+from quotaapi.endpoints.watch.unsent_lines import UnsentLines
 from quotaapi.metrics.kubernetes import WATCH_EVENTS_SIZES
 
 MAX_QUERY_BYTES: Final = 8 * 1024 * 1024
@@ -42,7 +42,7 @@ class OpenWatches:
         self._query_bytes = 0
         self.open = 0
         self.broadcasts = Broadcasts()
-        self.backpressure = Backpressure()
+        self.unsent = UnsentLines()
         self.lines = LineCache()
         self.event_sizes: defaultdict[str, Histogram] = defaultdict(
             lambda: Histogram(WATCH_EVENTS_SIZES.buckets)

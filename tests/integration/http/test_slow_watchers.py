@@ -1,28 +1,25 @@
-"""Watches of large objects, and of clients that read slowly or not at all."""
+"""Watches of large objects whose clients read late or not at all."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable
 from contextlib import AsyncExitStack
-from pathlib import Path
 
 import pytest
 
+from apis.meta import errors
 from apis.meta.encoding import codec
-from quotaapi.endpoints.watch import backpressure
-from tests.builders import a_quota
-from tests.fakes.http_server import QUOTAS, HttpServer, http_server
-from tests.integration.http.test_unread import COUNT, asking, fill
+from quotaapi.endpoints.watch import unsent_lines
+from tests.fakes.http_server import QUOTAS, HttpServer
+from tests.integration.http.test_unread import asking
 
-MANY = 3
 WATCH = f"{QUOTAS}?watch=1"
+SIZE = 12_000_000
+"""More than the kernel buffers for a client."""
 
 
-@pytest.fixture
-async def server(certificates: Path, monkeypatch) -> AsyncIterator[HttpServer]:
-    monkeypatch.setattr(backpressure, "LARGE_WRITES", MANY)
-    monkeypatch.setattr(backpressure, "MAX_WAITING", MANY)
-    async with http_server(certificates) as running:
-        yield running
+def store(server: HttpServer, name: str) -> None:
+    metadata = {"name": name, "namespace": "ns", "text": "x" * SIZE}
+    server.quotas._store("ns", name, {"apiVersion": "v", "kind": "Quota", "metadata": metadata})
 
 
 async def until(holds: Callable[[], bool]) -> None:
@@ -31,55 +28,49 @@ async def until(holds: Callable[[], bool]) -> None:
             await asyncio.sleep(0.01)
 
 
-async def unread(stack: AsyncExitStack, server: HttpServer, count: int) -> None:
-    for _ in range(count):
-        # The callback keeps the writer, which would close its connection when it is freed.
-        stack.callback(lambda writer: writer.transport.abort(), await asking(server, WATCH))
-
-
-async def names(answer, count: int) -> list[str]:
-    """Of the next events. Their lines are too long for aiohttp's `readline`."""
-    data = bytearray()
-    lines = 0
-    async with asyncio.timeout(30):
-        while lines < count:
-            part = await answer.content.readany()
-            assert part, "the watch has ended"
-            data += part
-            lines += part.count(b"\n")
-    events = [codec.decode_json(bytes(line)).value for line in data.splitlines()]
-    return [event["object"]["metadata"]["name"] for event in events]
-
-
-async def test_large_objects_wait_for_a_slot_and_small_ones_do_not(server, monkeypatch) -> None:
-    monkeypatch.setattr(backpressure, "PATIENCE_SECONDS", 3600.0)
-    fill(server)
-    server.quotas._store("ns", "small", a_quota(name="small", namespace="ns"))
-    async with AsyncExitStack() as stack:
-        await unread(stack, server, 2 * MANY)
-        await until(lambda: server.watches.open == 2 * MANY)
-        await until(lambda: server.watches.backpressure.waiting >= MANY)
-
-        async with server.session.get(f"{WATCH}&fieldSelector=metadata.name=small") as answer:
-            assert await names(answer, 1) == ["small"]
-            assert server.watches.backpressure.waiting <= MANY
-
-
-async def test_many_clients_that_do_not_read_are_disconnected_until_few_are_left(
+async def test_a_client_that_does_not_read_is_disconnected_when_another_needs_the_room(
     server, monkeypatch
 ) -> None:
-    monkeypatch.setattr(backpressure, "PATIENCE_SECONDS", 0.05)
-    fill(server)
+    monkeypatch.setattr(unsent_lines, "MAX_BYTES", SIZE * 3 // 2)
+    store(server, "a")
+    store(server, "b")
     async with AsyncExitStack() as stack:
-        await unread(stack, server, 3 * MANY)
-        await until(lambda: server.watches.initial_events["quotas"] >= 3 * MANY)
-        await until(lambda: server.watches.open < MANY)
+        writer = await asking(server, f"{WATCH}&fieldSelector=metadata.name=a")
+        stack.callback(writer.transport.abort)
+        await until(lambda: server.watches.unsent.size > SIZE)
+
+        async with server.session.get(f"{WATCH}&fieldSelector=metadata.name=b") as answer:
+            await until(lambda: server.watches.initial_events["quotas"] == 2)
+            await until(lambda: server.watches.open == 1)
+            server.watches.end()
+            assert codec.decode_json(await answer.read()).value["object"]["metadata"]["name"] == "b"
+
+    assert server.watches.unsent.size == 0
 
 
-async def test_one_client_that_does_not_read_stays_connected(server, monkeypatch) -> None:
-    monkeypatch.setattr(backpressure, "PATIENCE_SECONDS", 0.0)
-    fill(server)
+@pytest.mark.parametrize("last", ["BOOKMARK", "ERROR"])
+async def test_a_watch_that_ends_during_a_large_line_completes_it_first(server, last) -> None:
+    async with server.session.get(f"{WATCH}&allowWatchBookmarks=true") as answer:
+        store(server, "a")
+        await until(lambda: server.watches.unsent.size > SIZE)
+
+        if last == "ERROR":
+            server.quotas.announce(errors.expired("too old"))
+        else:
+            server.watches.end()
+
+        lines = (await answer.read()).splitlines()
+    assert [codec.decode_json(line).value["type"] for line in lines] == ["ADDED", last]
+
+
+async def test_the_size_of_a_watch_s_response_includes_its_events(server) -> None:
+    store(server, "a")
     async with server.session.get(WATCH) as answer:
-        await until(lambda: server.watches.backpressure.waiting == 1)
+        server.watches.end()
+        await answer.read()
 
-        assert sorted(await names(answer, COUNT)) == sorted(f"q{n}" for n in range(COUNT))
+    async with server.session.get("/metrics") as answer:
+        lines = (await answer.text()).splitlines()
+
+    (total,) = (n for n in lines if n.startswith("apiserver_response_sizes_sum") and "WATCH" in n)
+    assert float(total.split()[-1]) > SIZE

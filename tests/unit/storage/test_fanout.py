@@ -115,6 +115,16 @@ async def test_a_queue_keeps_no_event_that_the_window_has_dropped() -> None:
     assert await idle.next(0) == []
 
 
+async def test_progress_stays_when_the_cache_stops() -> None:
+    fed = Fed()
+    watcher = fed.fanout.join(QUOTAS, 1999, None)
+    fed.revision(7, [put_event(A, 7)])
+
+    fed.fanout.stop()
+
+    assert watcher.progress == 7999
+
+
 async def test_a_backlog_does_not_count_against_the_queue() -> None:
     fed = Fed(queue_events=2)
     for revision in range(2, 8):

@@ -7,7 +7,7 @@ import pytest
 
 from apis.meta.encoding import codec
 from apis.transactions.transaction import Unavailable
-from quotaapi.endpoints.watch.broadcast import PIECE_BYTES, PIECE_EVENTS, Broadcasts, Delivery
+from quotaapi.endpoints.watch.broadcast import BATCH_BYTES, BATCH_EVENTS, Broadcasts, Delivery
 from quotaapi.endpoints.watch.rounds import SLICE_SECONDS
 from storage.interface import Event, Expired, Facts, Predicate
 from tests.fakes.fed_cache import FedCache
@@ -32,9 +32,9 @@ class FakeSink:
         self.writes: list[list[int]] = []
         self._written = asyncio.Event()
 
-    def write(self, data: bytes) -> None:
+    def write(self, parts: Sequence[bytes]) -> None:
         self._written.set()
-        self.writes.append(codec.decode_json(data).value)
+        self.writes.append(codec.decode_json(b"".join(parts)).value)
 
     async def has(self, number: int) -> list[int]:
         async with asyncio.timeout(5):
@@ -54,9 +54,9 @@ class Encoder:
     def __init__(self) -> None:
         self.calls = 0
 
-    def __call__(self, events: Sequence[Event]) -> bytes:
+    def __call__(self, events: Sequence[Event]) -> Sequence[bytes]:
         self.calls += 1
-        return codec.encode(versions(events))
+        return [codec.encode(versions(events))]
 
 
 class Watch:
@@ -65,7 +65,7 @@ class Watch:
     def __init__(
         self,
         fed: "FedBroadcasts",
-        encode: Callable[[Sequence[Event]], bytes],
+        encode: Callable[[Sequence[Event]], Sequence[bytes]],
         form: str,
         predicate: Predicate | None,
     ) -> None:
@@ -92,7 +92,7 @@ class FedBroadcasts(FedCache):
 
     def watch(
         self,
-        encode: Callable[[Sequence[Event]], bytes] | None = None,
+        encode: Callable[[Sequence[Event]], Sequence[bytes]] | None = None,
         *,
         form: str = "plain",
         predicate: Predicate | None = None,
@@ -236,22 +236,22 @@ async def test_a_watcher_leaves_with_the_write_that_fills_its_connection(fed, mo
     assert await subscription.next(0) == []
 
 
-async def test_many_events_are_written_in_pieces(fed) -> None:
+async def test_many_events_are_written_in_batches(fed) -> None:
     watch = fed.watch()
     task = await watch.waiting()
-    fed.events(PIECE_EVENTS + 10)
+    fed.events(BATCH_EVENTS + 10)
     await turns()
-    assert [len(write) for write in watch.sink.writes] == [PIECE_EVENTS, 10]
+    assert [len(write) for write in watch.sink.writes] == [BATCH_EVENTS, 10]
     await cancelled(task)
 
 
-async def test_a_piece_ends_early_if_its_objects_are_large(fed) -> None:
+async def test_a_batch_ends_early_if_its_objects_are_large(fed) -> None:
     watch = fed.watch()
     task = await watch.waiting()
-    fed.events(3, labels={"text": "x" * PIECE_BYTES})
-    fed.events(2)
+    fed.events(3, labels={"text": "x" * BATCH_BYTES})
+    fed.events(3)  # the first of them can show the large value before it
     await turns()
-    assert watch.sink.writes == [[2000], [3000], [4000], [5000, 6000]]
+    assert watch.sink.writes == [[2000], [3000], [4000], [5000], [6000, 7000]]
     await cancelled(task)
 
 
@@ -277,7 +277,7 @@ async def test_pending_events_are_bounded_while_the_rounds_rest() -> None:
 
 
 async def test_if_encoding_fails_each_watch_gets_the_events_itself(fed) -> None:
-    def broken(_events: Sequence[Event]) -> bytes:
+    def broken(_events: Sequence[Event]) -> Sequence[bytes]:
         raise ValueError("no bytes for this")
 
     watch, other = fed.watch(broken), fed.watch(form="other")
@@ -291,7 +291,7 @@ async def test_if_encoding_fails_each_watch_gets_the_events_itself(fed) -> None:
 async def test_a_broken_connection_costs_the_others_no_event_and_no_repetition(fed) -> None:
     first, broken, last = watches = [fed.watch() for _ in range(3)]
 
-    def fail(_data: bytes) -> None:
+    def fail(_parts: Sequence[bytes]) -> None:
         raise RuntimeError("broken")
 
     broken.sink.write = fail

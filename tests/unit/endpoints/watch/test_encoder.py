@@ -72,7 +72,7 @@ def test_an_object_that_leaves_the_selection_is_shown_as_it_was_in_it_with_the_n
     before, after = a_record(4, labels={"on": "1"}), a_record(5, labels={"on": "0"})
     event = Event(after, OUT, IN, previous_record=before)
 
-    line = codec.decode_json(plain().event(event, "DELETED")).value
+    line = codec.decode_json(plain().lines([event], selected)[0]).value
 
     assert line["object"]["metadata"]["labels"] == {"on": "1"}
     assert line["object"]["metadata"]["resourceVersion"] == "5000"
@@ -81,7 +81,7 @@ def test_an_object_that_leaves_the_selection_is_shown_as_it_was_in_it_with_the_n
 def test_watchers_of_one_form_share_the_lines_that_needed_decoding() -> None:
     event, cache = Event(a_record(5), IN, None), LineCache()
 
-    first, second = partial(cache).event(event, "ADDED"), partial(cache).event(event, "ADDED")
+    first, second = partial(cache).lines([event], None)[0], partial(cache).lines([event], None)[0]
 
     assert first is second
 
@@ -95,9 +95,9 @@ def test_a_row_shows_the_age_at_the_time_when_it_is_sent() -> None:
     event = Event(a_record(5, creationTimestamp="2026-01-01T00:00:00Z"), IN, None)
     encoder.bookmark(4999)  # takes the columns
 
-    first, second = encoder.event(event, "ADDED"), encoder.event(event, "ADDED")
+    first, second = encoder.lines([event], None)[0], encoder.lines([event], None)[0]
     now = created + timedelta(hours=3)
-    later = encoder.event(event, "ADDED")
+    later = encoder.lines([event], None)[0]
 
     assert first is second
     assert [_cells(line)[-1] for line in (first, later)] == ["10s", "3h"]
@@ -119,9 +119,9 @@ def test_only_uncached_lines_need_decoding() -> None:
 
 def test_a_line_is_not_taken_for_that_of_another_history() -> None:
     encoder = partial(LineCache())
-    encoder.event(Event(a_record(5, labels={"on": "1"}), IN, None), "ADDED")
+    encoder.lines([Event(a_record(5, labels={"on": "1"}), IN, None)], None)[0]
 
-    line = encoder.event(Event(a_record(5, labels={"on": "0"}), OUT, None), "ADDED")
+    line = encoder.lines([Event(a_record(5, labels={"on": "0"}), OUT, None)], None)[0]
 
     assert codec.decode_json(line).value["object"]["metadata"]["labels"] == {"on": "0"}
 
@@ -141,7 +141,7 @@ def test_the_cache_is_bounded_and_passes_over_what_is_larger_than_itself() -> No
 def test_partial_metadata_has_no_spec() -> None:
     event = Event(a_record(5), IN, None)
 
-    line = codec.decode_json(partial(LineCache()).event(event, "ADDED")).value
+    line = codec.decode_json(partial(LineCache()).lines([event], None)[0]).value
 
     assert line["object"]["kind"] == "PartialObjectMetadata"
     assert "spec" not in line["object"]
