@@ -113,9 +113,7 @@ class CacheWatcher:
 
     def fail(self, failure: StorageError | Unavailable | QueueFull) -> None:
         """End now, and drop the events that are waiting."""
-        # After Expired, the cache's version may belong to another history.
-        if not isinstance(failure, Expired):
-            self._reached = self.progress
+        self._reached = self.progress
         self._failure = failure
         self._backlog.clear()
         self._queue.clear()

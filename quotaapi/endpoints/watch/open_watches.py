@@ -23,8 +23,8 @@ _JITTER: Final = 0.25
 
 
 class OpenWatches:
-    """Every open watch waits inside `interruptible`, so that `end` can wake it: shutdown must not wait
-    for watches."""
+    """Every open watch waits for events inside `interruptible`, so that `end` can wake it: shutdown must not
+    wait for watches."""
 
     def __init__(
         self,

@@ -8,7 +8,7 @@ A connection that stays full is closed by its own time limit (`quotaapi.server.s
 
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import nullcontext
+from contextlib import ExitStack
 from itertools import groupby
 
 from aiohttp import HttpVersion11, web
@@ -54,9 +54,13 @@ class WatchSink:
         """Wait until `ready`. Raises ConnectionError if the client is gone, or has been disconnected."""
         if self.ready:
             return
-        largest = max(self._rest, key=len, default=b"")
-        is_large = len(largest) > LARGE_LINE_BYTES
-        with self._unsent.kept(largest, self._disconnect) if is_large else nullcontext():
+        with ExitStack() as stack:
+            self._rest = deque(
+                stack.enter_context(self._unsent.kept(part, self._disconnect))
+                if len(part) > LARGE_LINE_BYTES
+                else part
+                for part in self._rest
+            )
             while not self.ready:
                 await self._writer.drain()
                 if not self._is_open():
