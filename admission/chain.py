@@ -22,7 +22,7 @@ from admission.interface import (
 )
 from apis.meta import metrics
 from apis.meta.errors import StatusError
-from apis.transactions.transaction import Committed
+from apis.meta.storage.transaction import Committed
 
 _Run = Callable[[Any], Awaitable[None]]
 OnRefusal = Callable[[Attributes, StatusError], None]

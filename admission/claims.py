@@ -21,7 +21,7 @@ binding is being deleted, or the number of claims is at its limit. The same righ
 that stand for the objects of a cluster, since deleting one would free what still exists.
 
 **Names are open, and ledgers sum all of them**, so that a limit can be added without a recount. A
-claim has at most 32 names, and `admission.quota.changes.metric_bounds` bounds those of a ledger.
+claim has at most 32 names, and `admission.quota.write_rules.metric_bounds` bounds those of a ledger.
 
 **Expiration** is an ordinary delete by the leader (`quotaapi.controllers.claim_expiration`). A claim
 is charged until it is gone, so exactness depends on no clock.
@@ -34,13 +34,13 @@ from admission.attributes import Attributes
 from admission.quota.balances import QuotaAccount
 from admission.quota.charged_kind import Cost, Read
 from admission.quota.usage import decode, encode
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, binding_of, charged_of
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.meta.storage.record import Header
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
-from apis.transactions.record import Header
 
 FOR_OBSERVATION: Final = "for observation"
 """A key in `Attributes.relied_on`: the new claim asks for nothing, and its author may write its status."""

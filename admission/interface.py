@@ -7,9 +7,9 @@ from apis.garden.v1beta1.common import IN_USE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import errors
 from apis.meta.resource import Resource
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Committed
 from apis.meta.values import valueclass
-from apis.transactions.record import Record
-from apis.transactions.transaction import Committed
 
 
 class MutatingPlugin(Protocol):

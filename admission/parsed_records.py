@@ -5,8 +5,8 @@ from typing import Any, Final, Generic, TypeVar
 
 from cachetools import LRUCache
 
+from apis.meta.storage.record import Record
 from apis.meta.values import Object
-from apis.transactions.record import Record
 
 T = TypeVar("T")
 

@@ -15,7 +15,7 @@ _COMMANDS = {
     "serve": "run the API server",
     "meter": "charge the pods and other objects of a cluster on quotas",
     "ui": "serve the web page for sponsors and members",
-    "audit": "check that the balances are exact at every revision in etcd's history",
+    "verify": "check that the balances are exact at every revision in etcd's history",
     "backup": "save a snapshot of etcd to a file",
     "restore": "create a data directory from a backup",
     "register": "register this server in a cluster",
@@ -27,7 +27,7 @@ _MODULES = {
     "serve": "serve.command",
     "meter": "meter.command",
     "ui": "ui",
-    "audit": "audit.command",
+    "verify": "verify.command",
     "backup": "backup",
     "restore": "backup",
     "register": "register.command",
@@ -65,7 +65,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 def _run(command: str, arguments: Sequence[str]) -> int:
     # Each command imports only what it needs, since imports are most of the start-up time.
     run: Callable[..., int] = import_module(f"quotaapi.cli.{_MODULES[command]}").run
-    if command in ("demo", "serve", "meter", "ui", "audit"):
+    if command in ("demo", "serve", "meter", "ui", "verify"):
         return run(arguments)
     return run(command, arguments)  # modules with two commands
 

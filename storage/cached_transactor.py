@@ -9,8 +9,8 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 
 from cachetools import TTLCache
 
-from apis.transactions.record import Record
-from apis.transactions.transaction import Committed, Conflict, Snapshot, Transaction, Unavailable
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Committed, Conflict, Snapshot, Transaction, Unavailable
 from storage.coalesced_reads import CoalescedReads
 from storage.interface import Backend
 from storage.locks import Locks
@@ -26,7 +26,7 @@ Commit = Callable[[Transaction], Awaitable[Committed]]
 
 
 class CachedTransactor(Locks):
-    """Implements `apis.transactions.transactor.Transactor` on top of the watch cache."""
+    """Implements `apis.meta.storage.transactor.Transactor` on top of the watch cache."""
 
     def __init__(
         self,

@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from typing import Generic, TypeVar
 
-from apis.transactions.transaction import Unavailable
+from apis.meta.storage.transaction import Unavailable
 
 Answer = TypeVar("Answer")
 

@@ -1,6 +1,6 @@
 """The interfaces of storage: reads, lists and watches of records, and the backend below them.
 
-Writes go through `apis.transactions.transactor.Transactor`, which `storage.cached_transactor`
+Writes go through `apis.meta.storage.transactor.Transactor`, which `storage.cached_transactor`
 implements.
 """
 
@@ -9,9 +9,9 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Snapshot, Unavailable
 from apis.meta.values import Object, valueclass
-from apis.transactions.record import Record
-from apis.transactions.transaction import Snapshot, Unavailable
 
 
 @valueclass

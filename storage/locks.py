@@ -2,7 +2,7 @@
 
 Between replicas, etcd's compares decide. Inside one process a failed compare would be self-inflicted,
 so a writer locks keys before it reads them: exclusively those that it writes, and shared those that it
-only guards. `apis.transactions.transactor.Transactor` describes the two ways to lock, and the order
+only guards. `apis.meta.storage.transactor.Transactor` describes the two ways to lock, and the order
 that prevents deadlocks.
 
 No starvation
@@ -127,7 +127,7 @@ class BatchLock:
 
 
 class Locks:
-    """The locking methods of `apis.transactions.transactor.Transactor`, for one event loop."""
+    """The locking methods of `apis.meta.storage.transactor.Transactor`, for one event loop."""
 
     def __init__(self) -> None:
         self.table: LockTable[Waiter] = LockTable()

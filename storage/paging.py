@@ -7,7 +7,7 @@ So the number of keys follows the size of the records that were read last.
 from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
-from apis.transactions.record import Record
+from apis.meta.storage.record import Record
 from storage.interface import Backend
 
 FIRST_PAGE_KEYS: Final = 16

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from apis.transactions.transactor import Transactor
+from apis.meta.storage.transactor import Transactor
 from storage.cache.fanout import QUEUE_EVENTS, Fanout
 from storage.cache.freshness import READ_TIMEOUTS, ReadTimeouts
 from storage.cache.reader import CacheReader

@@ -12,7 +12,7 @@ revision of its deletion.
 from collections import OrderedDict
 from collections.abc import Callable
 
-from apis.transactions.transaction import Snapshot
+from apis.meta.storage.transaction import Snapshot
 
 MAX_ENTRIES = 10_000
 """The oldest entries are dropped first. That is harmless: a transaction's guards detect stale

@@ -7,7 +7,7 @@ Versions are compared as integers. A transaction has fewer than `POSITIONS` writ
 the position of a list.
 """
 
-from apis.transactions.record import POSITIONS
+from apis.meta.storage.record import POSITIONS
 
 LAST_POSITION = POSITIONS - 1
 """The position of lists, which no event has."""

@@ -8,13 +8,13 @@ from admission.attributes import CreateAttributes, DeleteAttributes, UpdateAttri
 from admission.plugins.lookups import NamespacePhase
 from admission.quota.views import BindingView, QuotaLifetime, binding_view, lifetime_of
 from admission.shoots.prices.charges import Charged, charge
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
+from apis.meta.storage.record import Header, Record, encode_body
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
-from apis.transactions.record import Header, Record, encode_body
 from tests import builders
 
 GROUP = "garden.sapcloud.io/v1beta1"

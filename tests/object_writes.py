@@ -2,11 +2,11 @@
 
 from admission.attributes import Attributes, CreateAttributes, DeleteAttributes, UpdateAttributes
 from admission.interface import FencingToken, ObjectWrite
+from apis.garden.storage_keys import parse_object_key
 from apis.garden.v1beta1.register import BY_PLURAL
+from apis.meta.storage.record import Record
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.keys import parse_object_key
-from apis.transactions.record import Record
 
 
 def object_write(

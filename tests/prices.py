@@ -4,8 +4,8 @@ from collections.abc import Mapping
 
 import yaml
 
-from admission.meters.keys import ObjectKey
-from admission.meters.references import Lookup
+from admission.meter_pricing.keys import ObjectKey
+from admission.meter_pricing.references import Lookup
 from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Pricer
@@ -13,7 +13,7 @@ from tests.harness.server import ROOT
 
 SHIPPED = {
     path.stem: list(yaml.safe_load_all(path.read_text()))
-    for path in sorted((ROOT / "hack" / "meters").glob("*.yaml"))
+    for path in sorted((ROOT / "hack" / "meter-catalog").glob("*.yaml"))
 }
 """The objects of each file."""
 

@@ -6,10 +6,10 @@ import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 
+from apis.garden.storage_keys import object_key, resource_prefix
+from apis.meta.storage.record import Record, encode_body
+from apis.meta.storage.transaction import Delete, Put, Transaction
 from apis.meta.values import Object
-from apis.transactions.keys import object_key, resource_prefix
-from apis.transactions.record import Record, encode_body
-from apis.transactions.transaction import Delete, Put, Transaction
 from storage.cache.freshness import READ_TIMEOUTS, ReadTimeouts
 from storage.cache.reflector import ReflectorSettings
 from storage.cached_transactor import Commit

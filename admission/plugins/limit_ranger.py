@@ -16,8 +16,8 @@ from apis.garden.v1beta1.common import text_at
 from apis.garden.v1beta1.shootlimitrange import SHOOT_LIMIT_RANGE
 from apis.meta.errors import MAX_CAUSES, StatusError
 from apis.meta.field_errors import describe_defaults
+from apis.meta.storage.record import Record
 from apis.meta.values import Object
-from apis.transactions.record import Record
 
 MAX_WARNINGS = 10
 """The most contradictions that one write is warned of."""

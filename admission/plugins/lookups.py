@@ -11,9 +11,9 @@ from typing import Any, Protocol
 
 from admission.quota.views import BindingView, QuotaLifetime, QuotaView
 from apis.garden.v1beta1.claim_owners import Owner
+from apis.meta.storage.record import Record
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.record import Record
 
 SHOOTS = "shoots"
 

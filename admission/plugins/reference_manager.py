@@ -13,11 +13,12 @@ answer will do.
 from admission.attributes import Attributes
 from admission.claims import CLAIM_KIND, FOR_OBSERVATION
 from admission.plugins.lookups import SHOOTS, Bindings, Profiles, ReferenceChecker
-from admission.quota.changes.charged_change import CHECKED_BINDINGS
 from admission.quota.usage import decode, difference
+from admission.quota.write_rules.charged_change import CHECKED_BINDINGS
 from admission.shoots.kind import SHOOT_KIND
 from admission.shoots.prices.demand import is_reduction, provider_of, same_demand
 from admission.shoots.prices.price_lists import of_record
+from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.quotaclaim import charged_of
 from apis.garden.v1beta1.secretbindings import (
     BINDING_PLURALS,
@@ -31,7 +32,6 @@ from apis.group import GROUP
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import invalid, object_not_found
 from apis.meta.values import Object
-from apis.transactions.keys import split_object_key
 
 PROFILE = "spec.cloud.profile"
 

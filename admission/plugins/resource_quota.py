@@ -1,7 +1,7 @@
 """Enforces the object counts of the cluster's ResourceQuotas.
 
 kube-apiserver's plugin reserves a place in `status.used`. This one counts the stored objects, and quota admission
-repeats the check in the transaction that stores the new one (`admission.quota.changes.object_counts`).
+repeats the check in the transaction that stores the new one (`admission.quota.write_rules.object_counts`).
 """
 
 from collections.abc import Sequence
@@ -9,9 +9,9 @@ from typing import Protocol
 
 from admission.attributes import Attributes, CreateAttributes
 from admission.claims import FOR_OBSERVATION
-from admission.quota.changes.object_counts import COUNT_LIMITS, Count, CountLimits
+from admission.quota.write_rules.object_counts import COUNT_LIMITS, Count, CountLimits
+from apis.garden.storage_keys import resource_prefix
 from apis.meta.resource import Resource
-from apis.transactions.keys import resource_prefix
 
 
 class ResourceQuotas(Protocol):

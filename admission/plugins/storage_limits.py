@@ -13,14 +13,14 @@ from typing import Final
 
 from admission.attributes import Attributes, CreateAttributes, DeleteAttributes
 from admission.plugins.lookups import SHOOTS, Bindings, Rights
-from admission.quota.changes.object_counts import COUNT_LIMITS, Count, CountLimits
+from admission.quota.write_rules.object_counts import COUNT_LIMITS, Count, CountLimits
 from admission.shoots.kind import SHOOT_KIND
+from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.group import GROUP
 from apis.meta import errors
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
 from apis.meta.values import Object
-from apis.transactions.keys import resource_prefix, split_object_key
 
 _MEMBERS_SHARE: Final = 1 / 8
 """Of a kind's `max_bytes`. For a Shoot it is less than the limit on annotations, so these keep room too."""

@@ -18,8 +18,8 @@ from apis.garden.v1beta1.quota import QUOTA
 from apis.garden.v1beta1.shootlimitrange import AMOUNTS, SHOOT_LIMIT_RANGE
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
+from apis.meta.storage.record import Record
 from apis.meta.values import Object
-from apis.transactions.record import Record
 
 MAX_WARNINGS: Final = 10
 """The most warnings of one write, and the most known names that a warning lists."""

@@ -11,19 +11,19 @@ from admission.quota.selection import Selection
 from admission.quota.usage import left_of, shown
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import QuotaView
-from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA, MAX_PERCENT
-from apis.garden.v1beta1.quotausage import QUOTA_USAGE
-from apis.meta.types.quantity import NANOS
-from apis.meta.values import Object
-from apis.transactions.keys import (
+from apis.garden.storage_keys import (
     IDLE_SPENDING,
     NAMESPACE_LEDGERS,
     idle_spending_key,
     resource_prefix,
     split_object_key,
 )
-from apis.transactions.record import Record
-from apis.transactions.transaction import Snapshot
+from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA, MAX_PERCENT
+from apis.garden.v1beta1.quotausage import QUOTA_USAGE
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Snapshot
+from apis.meta.types.quantity import NANOS
+from apis.meta.values import Object
 
 _USAGES = resource_prefix(QUOTA_USAGE.plural)
 _FROM_SPEC = (

@@ -16,14 +16,14 @@ from admission.quota.charged_kind import ChargedKinds
 from admission.quota.grants import grant_of
 from admission.quota.refusal import QUOTA_EXCEEDED
 from admission.quota.usage import Usage, decode, difference, encode
+from apis.garden.storage_keys import parse_object_key
 from apis.garden.v1beta1.common import quota_of
 from apis.group import GROUP
 from apis.meta import trace
 from apis.meta.errors import StatusError
+from apis.meta.storage.transaction import Committed
 from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object
-from apis.transactions.keys import parse_object_key
-from apis.transactions.transaction import Committed
 
 PREFIX: Final = f"quota.{GROUP}/"
 

@@ -25,11 +25,11 @@ from admission.quota.spending_ledgers import ProjectLedger, SpendingLedger
 from admission.quota.usage import QuotaLimit, Usage, add
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import BindingView, QuotaBudget, QuotaLifetime, QuotaView
+from apis.garden.storage_keys import idle_spending_key, namespace_ledger_key
 from apis.garden.v1beta1.budget_use import BudgetUse
+from apis.meta.storage.record import POSITIONS, Header, Record
+from apis.meta.storage.transaction import Delete, Put, Snapshot, Transaction, Write
 from apis.meta.values import valueclass
-from apis.transactions.keys import idle_spending_key, namespace_ledger_key
-from apis.transactions.record import POSITIONS, Header, Record
-from apis.transactions.transaction import Delete, Put, Snapshot, Transaction, Write
 
 AnyLedger = TypeVar("AnyLedger", bound=Ledger)
 

@@ -8,16 +8,16 @@ from dataclasses import dataclass, field
 
 from admission.interface import FencingToken
 from admission.quota.balances import Balances
-from admission.quota.changes.charge_path import UnresolvedError
-from admission.quota.changes.object_counts import count_objects
 from admission.quota.dependencies import Dependencies
 from admission.quota.queues import Waiter
 from admission.quota.spending import MAX_CLOCK_LAG
 from admission.quota.spending_ledgers import idle_spending_keys
 from admission.quota.view_cache import ViewCache
+from admission.quota.write_rules.charge_path import UnresolvedError
+from admission.quota.write_rules.object_counts import count_objects
 from apis.meta import errors, metrics
-from apis.transactions.transaction import Committed, Conflict, Snapshot, TooLarge
-from apis.transactions.transactor import Lock, Transactor
+from apis.meta.storage.transaction import Committed, Conflict, Snapshot, TooLarge
+from apis.meta.storage.transactor import Lock, Transactor
 
 log = logging.getLogger(__name__)
 

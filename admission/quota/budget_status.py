@@ -8,9 +8,9 @@ from admission.quota.views import QuotaBudget, QuotaView
 from apis.garden.v1beta1.budget import WhenSpent
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.common import BELOW_THRESHOLD
+from apis.meta.storage.record import Header
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from apis.transactions.record import Header
 
 
 def budget_uses(budget: QuotaBudget | None, spending: Spending) -> Sequence[BudgetUse]:

@@ -5,13 +5,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from admission.quota.views import BindingView, QuotaView
-from apis.garden.v1beta1.quota import Scope
-from apis.transactions.keys import (
+from apis.garden.storage_keys import (
     binding_ledger_key,
     object_key,
     quota_references_key,
     split_object_key,
 )
+from apis.garden.v1beta1.quota import Scope
 
 NAME_MAX = 253
 

@@ -17,7 +17,7 @@ transaction that stores the object. A kind never changes a ledger. It can get a 
 cannot make a ledger differ from the sum of the stored charges.
 
 For the same reason, nothing is priced to undo or to verify a charge. A deletion returns what the
-header says. Resync and `quotaapi audit` add up headers, and only ask a kind for the bindings.
+header says. Resync and `quotaapi verify` add up headers, and only ask a kind for the bindings.
 
 All methods are pure, and may be called many times for one request.
 """
@@ -29,8 +29,8 @@ from admission.attributes import Attributes
 from admission.quota.balances import QuotaAccount
 from admission.quota.usage import Usage
 from apis.meta.resource import Resource
+from apis.meta.storage.record import Header, Record
 from apis.meta.values import Object, valueclass
-from apis.transactions.record import Header, Record
 
 Read = Callable[[str], Record | None]
 """Returns the record under a key, and makes the transaction guard it."""

@@ -38,23 +38,23 @@ from admission.interface import FencingToken, ObjectWrite
 from admission.quota.audit_annotations import note_refusal, note_write
 from admission.quota.balances import Balances
 from admission.quota.batch import BatchProcessor
-from admission.quota.changes.binding_change import BindingChange
-from admission.quota.changes.change import Change, ObjectChange, check_size
-from admission.quota.changes.charge_path import ChargePath, UnresolvedError
-from admission.quota.changes.charged_change import ChargedChange
-from admission.quota.changes.object_counts import COUNT_LIMITS, CountedCreate, CountLimits
-from admission.quota.changes.protection import ends_protection
-from admission.quota.changes.quota_change import QuotaChange
-from admission.quota.changes.request_change import RequestChange
 from admission.quota.charged_kind import ChargedKinds
 from admission.quota.dependencies import Dependencies, ReferenceIndex, RequiredKeys
 from admission.quota.queues import Waiter
 from admission.quota.scheduler import BatchScheduler
 from admission.quota.view_cache import ViewCache
+from admission.quota.write_rules.binding_change import BindingChange
+from admission.quota.write_rules.change import Change, ObjectChange, check_size
+from admission.quota.write_rules.charge_path import ChargePath, UnresolvedError
+from admission.quota.write_rules.charged_change import ChargedChange
+from admission.quota.write_rules.object_counts import COUNT_LIMITS, CountedCreate, CountLimits
+from admission.quota.write_rules.protection import ends_protection
+from admission.quota.write_rules.quota_change import QuotaChange
+from admission.quota.write_rules.request_change import RequestChange
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import errors, trace
-from apis.transactions.transaction import Committed, Snapshot
-from apis.transactions.transactor import Transactor
+from apis.meta.storage.transaction import Committed, Snapshot
+from apis.meta.storage.transactor import Transactor
 
 
 def change_of(

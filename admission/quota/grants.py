@@ -13,9 +13,9 @@ from admission.quota.views import QuotaBudget, QuotaLifetime
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.metric_names import canonical_metric, format_of
 from apis.garden.v1beta1.quotarequest import is_granted
+from apis.meta.storage.record import Grant, Grants
 from apis.meta.types.quantity import nanos_of, text_of
 from apis.meta.values import Object
-from apis.transactions.record import Grant, Grants
 
 
 def grant_of(request: Object | None) -> Grant | None:

@@ -18,10 +18,10 @@ from datetime import date, timedelta
 from typing import Final
 
 from admission.quota.spending import Span, Spending, Spent, day_of
+from apis.garden.storage_keys import history_prefix
 from apis.meta.encoding import codec
-from apis.transactions.keys import history_prefix
-from apis.transactions.record import Record
-from apis.transactions.transaction import Put
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Put
 
 KEPT_DAYS: Final = 400
 """How many days before today the history has, at least."""

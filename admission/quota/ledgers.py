@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from admission.quota.selection import Selection
 from admission.quota.usage import Usage, decode, encode
 from admission.quota.view_cache import ViewCache
-from apis.transactions.record import NO_HEADER, Header, Record
-from apis.transactions.transaction import Delete, Put, Write
+from apis.meta.storage.record import NO_HEADER, Header, Record
+from apis.meta.storage.transaction import Delete, Put, Write
 
 HIDDEN = b"{}"
 """The body of a ledger that is no API object."""

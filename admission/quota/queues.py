@@ -10,11 +10,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from admission.interface import FencingToken
-from admission.quota.changes.change import Change
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.spending_ledgers import idle_spending_keys
+from admission.quota.write_rules.change import Change
+from apis.meta.storage.transaction import Committed, Snapshot
 from apis.meta.trace import Trace
-from apis.transactions.transaction import Committed, Snapshot
 
 MAX_BATCH_BYTES = 1_000_000
 """Objects of one batch. As base64 and with the ledgers they fit into etcd's 1.5 MiB."""

@@ -17,13 +17,13 @@ from admission.quota.spending_ledgers import (
 from admission.quota.usage import QuotaLimit, encode, shown
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import QuotaView
+from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.quotausage import QUOTA_USAGE
+from apis.meta.storage.record import Grants, Header, Record, encode_body
+from apis.meta.storage.transaction import Delete, Put, Write
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from apis.transactions.keys import split_object_key
-from apis.transactions.record import Grants, Header, Record, encode_body
-from apis.transactions.transaction import Delete, Put, Write
 
 
 class QuotaLedger(SpendingLedger):

@@ -22,8 +22,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import chain
 
-from admission.quota.changes.protection import GRANTS
-from admission.quota.changes.repair_change import LedgerDiscrepancy, LedgerKind, mod_revision_of
 from admission.quota.charge_targets import binding_ledger_of, references_of, usage_key
 from admission.quota.charged_kind import ChargedKinds
 from admission.quota.grants import grant_of
@@ -33,10 +31,9 @@ from admission.quota.spending_ledgers import total_spending
 from admission.quota.usage import Usage, add, decode, encode, shown
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import QuotaView, quota_keys
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.meta.types.quantity import NANOS, nanos_of
-from apis.transactions.keys import (
+from admission.quota.write_rules.protection import GRANTS
+from admission.quota.write_rules.repair_change import LedgerDiscrepancy, LedgerKind, mod_revision_of
+from apis.garden.storage_keys import (
     LEDGERS,
     NAMESPACE_LEDGERS,
     namespace_ledger_key,
@@ -46,7 +43,10 @@ from apis.transactions.keys import (
     parse_object_key,
     split_object_key,
 )
-from apis.transactions.record import Grant, Record
+from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.meta.storage.record import Grant, Record
+from apis.meta.types.quantity import NANOS, nanos_of
 
 _BINDINGS = frozenset(BINDING_PLURALS.values())
 _BINDING_LEDGERS = LEDGERS + "bindings/"

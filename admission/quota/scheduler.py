@@ -30,11 +30,11 @@ from operator import mul
 from admission.quota.batch import Batch, BatchProcessor
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.queues import LedgerQueues, Waiter
+from apis.garden.storage_keys import parse_object_key
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import errors, metrics
-from apis.transactions.keys import parse_object_key
-from apis.transactions.transaction import Committed, OutcomeUnknown, TooLarge, Unavailable
-from apis.transactions.transactor import Transactor
+from apis.meta.storage.transaction import Committed, OutcomeUnknown, TooLarge, Unavailable
+from apis.meta.storage.transactor import Transactor
 
 log = logging.getLogger(__name__)
 

@@ -39,12 +39,12 @@ from functools import cached_property
 from typing import Final
 
 from admission.quota.charge_targets import ChargeTarget, usage_key
+from apis.garden.storage_keys import namespace_ledger_key, namespace_of_ledger, split_object_key
 from apis.garden.v1beta1.quota import Scope
 from apis.meta.encoding import codec
+from apis.meta.storage.record import Record
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
-from apis.transactions.keys import namespace_ledger_key, namespace_of_ledger, split_object_key
-from apis.transactions.record import Record
 
 MAX_QUOTAS: Final = 16
 """Quotas that may select one namespace. Replacing all of them takes 96 of a transaction's 128 operations."""

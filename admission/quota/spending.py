@@ -36,9 +36,9 @@ from typing import Any, Final
 from admission.quota.usage import Usage, decode
 from apis.garden.v1beta1.budget import Period
 from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
+from apis.meta.storage.record import Header
 from apis.meta.types.times import month_around
 from apis.meta.values import Object, valueclass
-from apis.transactions.record import Header
 
 SECOND: Final = 1000
 HOUR: Final = 3600 * SECOND

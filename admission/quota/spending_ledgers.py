@@ -8,10 +8,10 @@ from admission.quota.ledgers import HIDDEN, Ledger
 from admission.quota.spending import Spending, spending_of
 from admission.quota.usage import decode, encode
 from admission.quota.views import QuotaView
+from apis.garden.storage_keys import idle_spending_key, resource_prefix
 from apis.garden.v1beta1.quotausage import QUOTA_USAGE
-from apis.transactions.keys import idle_spending_key, resource_prefix
-from apis.transactions.record import Header, Record
-from apis.transactions.transaction import Delete, Put, Write
+from apis.meta.storage.record import Header, Record
+from apis.meta.storage.transaction import Delete, Put, Write
 
 _USAGES = resource_prefix(QUOTA_USAGE.plural)
 

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from apis.garden.v1beta1.metric_names import canonical_metric, format_of, format_of_limit
+from apis.meta.storage.record import Charge
 from apis.meta.types.quantity import Format, nanos_of, text_of
-from apis.transactions.record import Charge
 
 Usage = dict[str, int]
 """Canonical metric -> nanos. A missing metric is zero."""

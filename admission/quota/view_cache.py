@@ -6,8 +6,8 @@ from admission.parsed_records import bounded_cache
 from admission.quota.charge_targets import ChargeTargets, targets_of
 from admission.quota.selection import Selection
 from admission.quota.views import BindingView, QuotaView, binding_view, quota_view
-from apis.transactions.record import Record
-from apis.transactions.transaction import Snapshot
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Snapshot
 
 _MACHINE_TYPE_BYTES = 160
 """The memory that one name takes in a quota's set of machine types."""

@@ -4,12 +4,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from admission.quota.usage import QuotaLimit, limits_of
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.budget import Period, WhenSpent
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.garden.v1beta1.secretbindings import allows_missing, secret_of
+from apis.meta.storage.record import Record
 from apis.meta.values import Object, valueclass
-from apis.transactions.keys import object_key
-from apis.transactions.record import Record
 
 
 @valueclass

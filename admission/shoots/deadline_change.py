@@ -18,10 +18,10 @@ from admission.shoots.budget_expiration import (
     with_expiration,
 )
 from admission.shoots.expiration_change import ExpirationChange
+from apis.garden.storage_keys import idle_spending_key, namespace_ledger_key, object_key
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Snapshot
 from apis.meta.values import Object
-from apis.transactions.keys import idle_spending_key, namespace_ledger_key, object_key
-from apis.transactions.record import Record
-from apis.transactions.transaction import Snapshot
 
 
 class DeadlineChange(ExpirationChange):

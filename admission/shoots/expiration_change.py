@@ -11,13 +11,13 @@ from admission.quota.dependencies import RequiredKeys
 from admission.quota.view_cache import ViewCache
 from admission.shoots.budget_expiration import Annotations, annotations_of
 from admission.shoots.kind import SHOOT_KIND
+from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.shoot import SHOOT
 from apis.meta.fieldmanager.managed_fields_updater import ManagedFieldsUpdater
+from apis.meta.storage.record import Record, encode_body
+from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from apis.transactions.keys import split_object_key
-from apis.transactions.record import Record, encode_body
-from apis.transactions.transaction import Snapshot
 
 MANAGER: Final = "quotaapi"
 """Owns the expirations that the leader sets, in managedFields."""

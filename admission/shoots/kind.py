@@ -9,12 +9,12 @@ from typing import Final
 
 from admission.attributes import Attributes, is_terminating
 from admission.quota.balances import Balances, QuotaAccount
-from admission.quota.changes.charge_path import ChargePath
 from admission.quota.charged_kind import Cost, Read
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.usage import Usage, decode, difference
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import QuotaView
+from admission.quota.write_rules.charge_path import ChargePath
 from admission.shoots.lifetimes import LIFETIMES, regular_expiration_of
 from admission.shoots.prices.charges import charge, has_new_prices
 from admission.shoots.prices.demand import (
@@ -26,17 +26,17 @@ from admission.shoots.prices.demand import (
 )
 from admission.shoots.prices.metric_evaluators import Machine
 from admission.shoots.prices.pricing import Unpriceable
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE, VOLUME_PRICE
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND, SHOOT
 from apis.meta import errors
 from apis.meta.field_errors import MAX_ERRORS, go_quote, object_not_found
+from apis.meta.storage.record import Charge, Header, Record
+from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object, valueclass
-from apis.transactions.keys import object_key
-from apis.transactions.record import Charge, Header, Record
-from apis.transactions.transaction import Snapshot
 
 
 @valueclass

@@ -8,8 +8,8 @@ rules decide, such as ShootLimitRanges, a bisection finds the answer.
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 from admission.quota.balances import Balances
-from admission.quota.changes.charged_change import ChargedChange, Judgement
 from admission.quota.usage import Usage
+from admission.quota.write_rules.charged_change import ChargedChange, Judgement
 from admission.shoots.kind import ShootCost
 from admission.shoots.limit_ranges.limits import ShootBounds
 from admission.shoots.prices.demand import demand_of, provider_of

@@ -18,9 +18,9 @@ from admission.shoots.budget_expiration import (
 )
 from admission.shoots.expiration_change import ExpirationChange
 from admission.shoots.lifetimes import earlier_expiration, regular_expiration_of
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Snapshot
 from apis.meta.values import Object
-from apis.transactions.record import Record
-from apis.transactions.transaction import Snapshot
 
 
 class LifetimeChange(ExpirationChange):

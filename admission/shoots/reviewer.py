@@ -5,19 +5,19 @@ from contextlib import suppress
 from admission.interface import ObjectWrite
 from admission.quota.balances import Balances, QuotaAccount
 from admission.quota.budget_status import budget_status
-from admission.quota.changes.change import check_size
-from admission.quota.changes.charge_path import UnresolvedError
-from admission.quota.changes.charged_change import ChargedChange, Judgement
 from admission.quota.dependencies import Dependencies
 from admission.quota.spending_ledgers import idle_spending_keys
 from admission.quota.usage import left_of, shown
 from admission.quota.view_cache import ViewCache
+from admission.quota.write_rules.change import check_size
+from admission.quota.write_rules.charge_path import UnresolvedError
+from admission.quota.write_rules.charged_change import ChargedChange, Judgement
 from admission.shoots.kind import SHOOT_KIND
 from apis.meta import errors
 from apis.meta.errors import StatusError
+from apis.meta.storage.transaction import Conflict, Snapshot
+from apis.meta.storage.transactor import Transactor
 from apis.meta.values import Object, valueclass
-from apis.transactions.transaction import Conflict, Snapshot
-from apis.transactions.transactor import Transactor
 
 ATTEMPTS = 5
 """The number of reads, each of which may show that further keys are needed."""

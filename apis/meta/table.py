@@ -34,7 +34,7 @@ class IncludeObject(StrEnum):
 
 
 class Row(Protocol):
-    """A stored object, such as `apis.transactions.record.Record`."""
+    """A stored object, such as `apis.meta.storage.record.Record`."""
 
     @property
     def header(self) -> Any: ...

@@ -7,7 +7,7 @@
  *   Writer          writes a quota repeatedly, without pauses
  *   Sharer          batches of other bindings' shoots, which only guard a quota, without pauses
  *
- * The keys, in the lock order of apis/transactions/transactor.py: the binding, the profile, two quotas, the ledger.
+ * The keys, in the lock order of apis/meta/storage/transactor.py: the binding, the profile, two quotas, the ledger.
  */
 
 #ifndef SHOOTS

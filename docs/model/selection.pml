@@ -1,8 +1,8 @@
 /* Quotas that select namespaces: the namespace's ledger, its first write, and the move of its sum.
  *
- *   Writer    creates and deletes objects: admission/quota/changes/charged_change.py. A first write resolves the
+ *   Writer    creates and deletes objects: admission/quota/write_rules/charged_change.py. A first write resolves the
  *             selection: quotaapi/apiserver/admission_sources/namespace_resolver.py
- *   Leader    quotaapi/controllers/namespace_selection.py, admission/quota/changes/namespace_change.py, readiness.py
+ *   Leader    quotaapi/controllers/namespace_selection.py, admission/quota/write_rules/namespace_change.py, readiness.py
  *   Operator  changes the selector of the quota, and the label of namespace 1
  *
  * There is one quota of scope `shared`. Labels are in another store, so no transaction guards them.

@@ -103,7 +103,7 @@ def quotaapi(
             (manifests / "namespaces.yaml").write_text("\n---\n".join(map(json.dumps, namespaces)))
             command.append(f"--admission-manifests-dir={manifests}")
         with _process(command, directory / "server.log", f"{url}/readyz") as pid:
-            audit = (program, "audit", "--growth", f"--etcd-servers={etcd_url}")
+            audit = (program, "verify", "--growth", f"--etcd-servers={etcd_url}")
             yield Server(name, pid, url, directory / "server", etcd, [workload], audit)
 
 

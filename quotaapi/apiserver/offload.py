@@ -22,7 +22,7 @@ from functools import partial
 from typing import Final, ParamSpec, TypeVar
 
 from apis.meta import errors
-from apis.transactions.record import Record
+from apis.meta.storage.record import Record
 
 P = ParamSpec("P")
 T = TypeVar("T")

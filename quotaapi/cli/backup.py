@@ -10,11 +10,11 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
-from apis.transactions.transaction import Unavailable
-from quotaapi.cli.audit.revisions import Unreadable
-from quotaapi.cli.audit.sources import embedded_endpoint
+from apis.meta.storage.transaction import Unavailable
 from quotaapi.cli.etcd_flags import add_etcd_flags, check_etcd_flags, etcd_tls
 from quotaapi.cli.parser import CommandParser, positive
+from quotaapi.cli.verify.revisions import Unreadable
+from quotaapi.cli.verify.sources import embedded_endpoint
 from storage.etcd import snapshot
 from storage.etcd.client import Client
 from storage.etcd.releases import EmbeddedEtcdError

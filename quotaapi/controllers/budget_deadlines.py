@@ -20,15 +20,15 @@ from admission.quota.spending import millis_of
 from admission.quota.views import QuotaView
 from admission.shoots.budget_expiration import annotations_of, deadlines_of
 from admission.shoots.deadline_change import DeadlineChange
+from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.common import EXHAUSTED
 from apis.garden.v1beta1.register import QUOTA_USAGE, SHOOT
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.shoot import SPENT_BUDGETS
 from apis.group import GROUP
 from apis.meta import metrics
+from apis.meta.storage.record import Record
 from apis.meta.values import Object
-from apis.transactions.keys import resource_prefix, split_object_key
-from apis.transactions.record import Record
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.registry.guaranteed_update import Commit
 from quotaapi.apiserver.registry.store_options import StoreOptions

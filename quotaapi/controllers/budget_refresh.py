@@ -15,15 +15,15 @@ from typing import Final
 
 from admission.interface import FencingToken
 from admission.quota.budget_status import outdated_at
-from admission.quota.changes.budget_refresh import BudgetRefresh
 from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.spending import millis_of
+from admission.quota.write_rules.budget_refresh import BudgetRefresh
+from apis.garden.storage_keys import object_key, resource_prefix
 from apis.garden.v1beta1.budget_use import ANY_BUDGET, BUDGET_INDEX
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
+from apis.meta.storage.record import Record
 from apis.meta.values import valueclass
-from apis.transactions.keys import object_key, resource_prefix
-from apis.transactions.record import Record
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.controllers.controller import FAILURES, UNREADABLE, WriteRunner, job_group, repeat
 from storage.interface import Reader

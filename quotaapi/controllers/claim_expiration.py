@@ -12,10 +12,10 @@ from typing import Final
 
 from apis.garden.v1beta1.common import text_at
 from apis.meta import metrics
+from apis.meta.storage.record import Record
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.record import Record
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.controllers.controller import (

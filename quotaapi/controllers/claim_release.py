@@ -13,15 +13,15 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
+from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER, OWNER_INDEX, Owner
 from apis.garden.v1beta1.meter_status import clusters_of, shoot_of_cluster
 from apis.garden.v1beta1.register import METER, QUOTA_CLAIM
 from apis.meta import metrics
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import Record
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.keys import split_object_key
-from apis.transactions.record import Record
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
 from quotaapi.apiserver.registry.rest import Rest

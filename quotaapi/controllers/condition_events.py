@@ -11,9 +11,9 @@ from collections.abc import Callable, Sequence
 from datetime import datetime
 from typing import Final
 
+from apis.garden.storage_keys import resource_prefix
+from apis.meta.storage.record import Record
 from apis.meta.values import Object
-from apis.transactions.keys import resource_prefix
-from apis.transactions.record import Record
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.controllers.controller import repeat
 from quotaapi.kube.events import ClusterEvent, EventRecorder

@@ -7,11 +7,11 @@ from contextlib import asynccontextmanager
 from typing import Any, Final, NoReturn, Protocol, TypeVar
 
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import TransactionError
 from apis.meta.types.selectors import FieldSelector, LabelSelector
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.record import Record
-from apis.transactions.transaction import TransactionError
 from quotaapi.apiserver.registry.request_options import DeleteOptions
 from quotaapi.apiserver.registry.rest import ListQuery, Rest
 from storage.interface import StorageError

@@ -16,13 +16,13 @@ from typing import Final
 
 from admission.shoots.budget_expiration import annotations_of, expires_by_budget
 from admission.shoots.lifetimes import expiration_of
+from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta import metrics
+from apis.meta.storage.record import Record
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.keys import split_object_key
-from apis.transactions.record import Record
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.controllers.controller import (

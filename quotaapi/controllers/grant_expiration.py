@@ -15,10 +15,10 @@ from typing import Final
 from apis.garden.v1beta1.quotarequest import expired_status
 from apis.garden.v1beta1.quotarequest_conditions import GRANTED, PENDING
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import Record
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.record import Record
 from quotaapi.apiserver.registry.request_options import WriteOptions
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.controllers.controller import (

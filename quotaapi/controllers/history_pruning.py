@@ -16,16 +16,16 @@ from typing import Final
 from admission.interface import FencingToken
 from admission.quota.history import KEPT_DAYS
 from admission.quota.spending import day_of, millis_of, spending_of
-from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
-from apis.transactions.keys import (
+from apis.garden.storage_keys import (
     history_prefix,
     idle_spending_prefix,
     resource_prefix,
     usage_of_idle_spending,
 )
-from apis.transactions.record import Record
-from apis.transactions.transaction import Delete, Transaction, Unavailable
-from apis.transactions.transactor import Transactor
+from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Delete, Transaction, Unavailable
+from apis.meta.storage.transactor import Transactor
 from quotaapi.controllers.controller import WriteRunner, repeat
 from storage.interface import Backend, Reader
 

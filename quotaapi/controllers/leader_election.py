@@ -20,10 +20,10 @@ from contextlib import suppress
 from typing import Any, Final, Protocol
 
 from admission.interface import FencingToken
+from apis.garden.storage_keys import INTERNAL
 from apis.meta import errors, metrics
 from apis.meta.encoding import codec
-from apis.transactions.keys import INTERNAL
-from apis.transactions.transaction import TransactionError
+from apis.meta.storage.transaction import TransactionError
 from storage.interface import StorageError
 
 _log = logging.getLogger(__name__)

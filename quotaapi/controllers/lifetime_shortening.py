@@ -1,6 +1,6 @@
 """Applies the lifetime of a quota to the clusters that exist when it is set or shortened.
 
-The transaction that shortens a lifetime also stores a work item (`admission.quota.changes.quota_change`), as does one
+The transaction that shortens a lifetime also stores a work item (`admission.quota.write_rules.quota_change`), as does one
 that gives a quota with a lifetime to a binding with shoots. This controller looks for work items, and gives
 every shoot that lives too long an earlier expiration. Then it removes the item. So a crash or a change of
 leader loses nothing, and a lifetime that nobody changes affects no cluster.
@@ -25,17 +25,17 @@ from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.views import QuotaLifetime
 from admission.shoots.lifetime_change import LifetimeApplied, LifetimeChange, was_extended
 from admission.shoots.lifetimes import earlier_expiration
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.group import GROUP
-from apis.meta import metrics
-from apis.meta.values import Object
-from apis.transactions.keys import (
+from apis.garden.storage_keys import (
     PENDING_LIFETIMES,
     parse_pending_lifetime_key,
     resource_prefix,
 )
-from apis.transactions.record import Record
-from apis.transactions.transaction import TooLarge
+from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.group import GROUP
+from apis.meta import metrics
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import TooLarge
+from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.registry.guaranteed_update import Commit
 from quotaapi.apiserver.registry.store_options import StoreOptions

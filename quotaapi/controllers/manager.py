@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from admission.interface import FencingToken, ObjectWrite, QuotaAdmission
 from apis.garden.v1beta1.register import QUOTA, QUOTA_CLAIM, QUOTA_REQUEST, QUOTA_USAGE, SHOOT
-from apis.transactions.transaction import Committed
+from apis.meta.storage.transaction import Committed
 from quotaapi.apiserver.composition.server import Server
 from quotaapi.apiserver.registry.metadata import new_uid
 from quotaapi.apiserver.registry.store import Store

@@ -11,21 +11,21 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from admission.interface import FencingToken
-from admission.quota.changes import readiness
-from admission.quota.changes.change import Change
-from admission.quota.changes.namespace_change import NamespaceChange, NamespaceRemoval
 from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.selection import MAX_QUOTAS, Selection, Selectors
-from apis.garden.v1beta1.quota import NOT_READY, QUOTA, READY, SELECTOR_INDEX
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.meta.values import Object
-from apis.transactions.keys import (
+from admission.quota.write_rules import readiness
+from admission.quota.write_rules.change import Change
+from admission.quota.write_rules.namespace_change import NamespaceChange, NamespaceRemoval
+from apis.garden.storage_keys import (
     NAMESPACE_LEDGERS,
     namespace_of_ledger,
     resource_prefix,
     split_object_key,
 )
-from apis.transactions.record import Record
+from apis.garden.v1beta1.quota import NOT_READY, QUOTA, READY, SELECTOR_INDEX
+from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.meta.storage.record import Record
+from apis.meta.values import Object
 from quotaapi.apiserver.admission_sources.namespace_resolver import (
     NamespaceSource,
     SelectionResolver,

@@ -9,9 +9,9 @@ from collections import Counter
 from typing import Final
 
 from admission.plugins.lookups import NamespaceLookup
+from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta import metrics
-from apis.transactions.keys import resource_prefix, split_object_key
 from quotaapi.controllers.controller import repeat
 from storage.interface import Reader
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from apis.meta.resource import Resource
-from apis.transactions.record import Record
+from apis.meta.storage.record import Record
 
 FOREGROUND: Final = "foregroundDeletion"
 ORPHAN: Final = "orphan"

@@ -1,4 +1,4 @@
-"""Removes terminating quotas and bindings after their last user; see `admission.quota.changes.protection`.
+"""Removes terminating quotas and bindings after their last user; see `admission.quota.write_rules.protection`.
 
 The controller has no state, and reads only the watch cache. Quota admission has the last word on a
 removal, and what fails is tried again in the next round.
@@ -10,15 +10,15 @@ from functools import partial
 from typing import Final
 
 from admission.charged_kinds import CHARGED_KINDS
+from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.common import IN_USE, PROTECTED, is_protected
 from apis.garden.v1beta1.quota import selector_of
 from apis.garden.v1beta1.register import QUOTA, QUOTA_REQUEST
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import Record
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.keys import split_object_key
-from apis.transactions.record import Record
 from quotaapi.apiserver.admission_sources.lookups import CacheReferenceIndex
 from quotaapi.apiserver.registry.request_options import WriteOptions
 from quotaapi.apiserver.registry.rest import Rest

@@ -24,13 +24,13 @@ from typing import Final
 from admission.interface import FencingToken
 from admission.quota.evaluator import QuotaEvaluator
 from admission.shoots.kind import Repricing, profile_key, repriced_header
+from apis.garden.storage_keys import resource_prefix
 from apis.meta import metrics
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Snapshot, TooLarge
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.keys import resource_prefix
-from apis.transactions.record import Record
-from apis.transactions.transaction import Snapshot, TooLarge
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.registry.guaranteed_update import Commit
 from quotaapi.apiserver.registry.store_options import StoreOptions

@@ -10,10 +10,10 @@ import logging
 from collections.abc import Iterable
 from typing import Final
 
-from admission.quota.changes.object_counts import count_name, hard_count, whole_number
+from admission.quota.write_rules.object_counts import count_name, hard_count, whole_number
+from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.values import Object
-from apis.transactions.keys import resource_prefix
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient, KubeUnavailable
 from storage.interface import Reader
 

@@ -15,13 +15,17 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from admission.interface import FencingToken
-from admission.quota.changes.repair_change import LedgerCorrection, LedgerDiscrepancy, LedgerKind
 from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.recount import Recount
 from admission.quota.usage import encode
+from admission.quota.write_rules.repair_change import (
+    LedgerCorrection,
+    LedgerDiscrepancy,
+    LedgerKind,
+)
+from apis.garden.storage_keys import LEDGERS
 from apis.group import GROUP
 from apis.meta import metrics
-from apis.transactions.keys import LEDGERS
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.controllers.controller import WriteRunner, repeat
 from storage.interface import Backend

@@ -13,11 +13,11 @@ from admission.attributes import UpdateAttributes
 from admission.interface import FencingToken
 from admission.quota.evaluator import QuotaEvaluator
 from admission.shoots.expiration_change import ExpirationChange
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Snapshot
+from apis.meta.storage.transactor import Transactor
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.record import Record
-from apis.transactions.transaction import Snapshot
-from apis.transactions.transactor import Transactor
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.registry.guaranteed_update import Commit, RunPlugins, guaranteed_update
 from quotaapi.apiserver.registry.request_options import WriteOptions

@@ -1,6 +1,6 @@
 """Makes all QuotaUsages show the present limits of their quota.
 
-The transaction that changes a quota has room for only some of them (`admission.quota.changes.quota_change`).
+The transaction that changes a quota has room for only some of them (`admission.quota.write_rules.quota_change`).
 No decision rests on what the others show meanwhile. A new leader checks every quota once.
 """
 
@@ -10,13 +10,13 @@ from functools import partial
 from typing import Final
 
 from admission.interface import FencingToken
-from admission.quota.changes.quota_change import UsageRefresh
 from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.quota_ledgers import shows_limits
 from admission.quota.views import QuotaView, quota_view
+from admission.quota.write_rules.quota_change import UsageRefresh
+from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
-from apis.transactions.keys import resource_prefix
-from apis.transactions.record import Record
+from apis.meta.storage.record import Record
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.controllers.controller import FAILURES, UNREADABLE, WriteRunner, job_group, repeat
 from storage.interface import Reader

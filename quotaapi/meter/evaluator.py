@@ -4,9 +4,9 @@ import contextlib
 import logging
 from collections.abc import Callable, Container
 
-from admission.meters.expression import Unpriceable
-from admission.meters.keys import ObjectKey, ReferencedResource
-from admission.meters.references import Lookup
+from admission.meter_pricing.expression import Unpriceable
+from admission.meter_pricing.keys import ObjectKey, ReferencedResource
+from admission.meter_pricing.references import Lookup
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.common import text_at
 from apis.meta.values import Object, valueclass

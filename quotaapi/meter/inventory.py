@@ -6,7 +6,7 @@ from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Container, Iterator
 from typing import Any, Final
 
-from admission.meters.keys import ObjectKey
+from admission.meter_pricing.keys import ObjectKey
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.meter import OBSERVE, count_metric, group_and_resource
 from apis.meta.types.quantity import NANOS

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from apis.meta.encoding.codec import DecodeError, decode_json, encode
-from apis.transactions.record import Record
+from apis.meta.storage.record import Record
 from storage.interface import BadContinueToken
 
 FORMAT = 1

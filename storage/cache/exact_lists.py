@@ -8,7 +8,7 @@ version would deliver them again.
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from apis.transactions.record import POSITIONS, Record
+from apis.meta.storage.record import POSITIONS, Record
 from storage.cache.continuation import Continuation, token_after
 from storage.cache.lists import CachedLists, EtcdLists
 from storage.cache.replay import Replay

@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from weakref import WeakValueDictionary
 
+from apis.garden.storage_keys import group_resource_of
 from apis.meta import metrics
-from apis.transactions.keys import group_resource_of
-from apis.transactions.record import Record
+from apis.meta.storage.record import Record
 from storage.cache.continuation import token_after
 from storage.cache.watch_cache import WatchCache
 from storage.interface import Backend, Extract, Facts, ListOptions, Page

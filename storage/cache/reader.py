@@ -8,8 +8,8 @@ etcd has reached and the cache has not.
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 
-from apis.transactions.record import Record
-from apis.transactions.transaction import Unavailable
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Unavailable
 from storage.cache.continuation import Continuation, read_token
 from storage.cache.exact_lists import ExactLists
 from storage.cache.fanout import Fanout

@@ -26,10 +26,10 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
+from apis.garden.storage_keys import HISTORY
 from apis.meta.backoff import Backoff
-from apis.transactions.keys import HISTORY
-from apis.transactions.record import Record
-from apis.transactions.transaction import Unavailable
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Unavailable
 from storage.cache.fanout import Fanout
 from storage.cache.watch_cache import SnapshotBuilder, WatchCache
 from storage.interface import (

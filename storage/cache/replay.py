@@ -42,9 +42,9 @@ from typing import Final
 
 from cachetools import LRUCache
 
-from apis.transactions.keys import resource_prefix, resource_prefix_of
-from apis.transactions.record import Record
-from apis.transactions.transaction import Unavailable
+from apis.garden.storage_keys import resource_prefix, resource_prefix_of
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Unavailable
 from storage.cache.watch_cache import deletion
 from storage.cache.window import value_bytes
 from storage.interface import (

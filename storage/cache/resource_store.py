@@ -8,8 +8,8 @@ from itertools import islice
 
 from sortedcontainers import SortedDict
 
+from apis.meta.storage.record import Record
 from apis.meta.values import valueclass
-from apis.transactions.record import Record
 from storage.interface import Extract, Facts
 
 

@@ -20,7 +20,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from apis.transactions.transaction import Unavailable
+from apis.meta.storage.transaction import Unavailable
 from storage.cache.fanout import HAND_OUT_BYTES, CacheWatcher, Fanout, QueueFull
 from storage.cache.lists import YIELD_OBJECTS
 from storage.cache.replay import RETRY_SECONDS, Replay

@@ -17,8 +17,8 @@ from operator import attrgetter
 
 from sortedcontainers import SortedDict
 
-from apis.transactions.keys import HISTORY, resource_prefix, resource_prefix_of
-from apis.transactions.record import Record
+from apis.garden.storage_keys import HISTORY, resource_prefix, resource_prefix_of
+from apis.meta.storage.record import Record
 from storage.cache.resource_store import CachedObject, ResourceStore
 from storage.cache.window import Window
 from storage.interface import Event, Extract, Facts, Predicate, RawEvent

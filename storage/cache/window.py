@@ -6,7 +6,7 @@ Whatever keeps events is bounded in bytes, since one object may have a megabyte.
 from bisect import bisect_right
 from typing import Final
 
-from apis.transactions.record import Record
+from apis.meta.storage.record import Record
 from storage.interface import Event, Facts
 
 _LABEL_BYTES: Final = 150

@@ -5,9 +5,9 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 
+from apis.garden.storage_keys import INTERNAL
 from apis.meta.backoff import Backoff
-from apis.transactions.keys import INTERNAL
-from apis.transactions.transaction import (
+from apis.meta.storage.transaction import (
     Conflict,
     NoSpace,
     OutcomeUnknown,

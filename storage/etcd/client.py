@@ -17,7 +17,7 @@ from typing import TypeVar
 
 import aiohttp
 
-from apis.transactions.transaction import Unavailable
+from apis.meta.storage.transaction import Unavailable
 from storage.etcd import wire
 from storage.etcd.errors import (
     Disconnected,

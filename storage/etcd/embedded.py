@@ -23,7 +23,7 @@ from signal import SIGKILL
 from typing import IO
 
 from apis.meta.backoff import Backoff
-from apis.transactions.transaction import TransactionError
+from apis.meta.storage.transaction import TransactionError
 from storage.etcd import wire
 from storage.etcd.client import Client
 from storage.etcd.releases import EmbeddedEtcdError, find_binary, warn_if_it_loses_writes

@@ -2,7 +2,7 @@
 
 Every failure is one of these:
 
-* An exception of `apis.transactions.transaction` or `storage.interface`: etcd gave a definite
+* An exception of `apis.meta.storage.transaction` or `storage.interface`: etcd gave a definite
   answer, or was never reached. Nothing was written. (`NoSpace` is the exception: etcd also sends it
   for the write that filled its database, and that write is applied.)
 * `Unanswered`: the request was sent and no definite answer came. A write may have been applied.
@@ -15,7 +15,7 @@ import aiohttp
 from etcd3 import errors as etcd3_errors
 from etcd3.errors.go_grpc_codes import GRPCCode
 
-from apis.transactions.transaction import NoSpace, TooLarge, TransactionError, Unavailable
+from apis.meta.storage.transaction import NoSpace, TooLarge, TransactionError, Unavailable
 from storage.etcd import wire
 from storage.interface import Expired, StorageError
 

@@ -58,7 +58,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from apis.transactions.transaction import (
+from apis.meta.storage.transaction import (
     Committed,
     OutcomeUnknown,
     Put,

@@ -5,7 +5,7 @@ longer than etcd does. So its writes are guarded by the key's mod_revision: if t
 belongs to somebody else, the compare fails.
 """
 
-from apis.transactions.transaction import Unavailable
+from apis.meta.storage.transaction import Unavailable
 from storage.etcd import records, wire
 from storage.etcd.errors import Unanswered
 from storage.etcd.store import EtcdStore

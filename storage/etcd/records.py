@@ -20,7 +20,7 @@ that change a ledger without advancing its spending.
 
 from functools import lru_cache
 
-from apis.transactions.record import NO_HEADER, Header, Record
+from apis.meta.storage.record import NO_HEADER, Header, Record
 from storage.etcd import wire
 from storage.interface import UnreadableRecord
 

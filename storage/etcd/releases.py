@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from apis.transactions.transaction import TransactionError
+from apis.meta.storage.transaction import TransactionError
 from storage.etcd.client import Client
 from storage.interface import StorageError
 

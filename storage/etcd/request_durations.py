@@ -7,9 +7,9 @@ from typing import TypeVar
 
 from prometheus_client import Counter, Histogram
 
+from apis.garden.storage_keys import group_resource_of
 from apis.meta import metrics
-from apis.transactions.keys import group_resource_of
-from apis.transactions.transaction import Put, Transaction
+from apis.meta.storage.transaction import Put, Transaction
 
 T = TypeVar("T")
 

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from apis.transactions.transaction import TransactionError
+from apis.meta.storage.transaction import TransactionError
 from storage.etcd import wire
 from storage.etcd.client import Client
 from storage.interface import StorageError

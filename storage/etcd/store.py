@@ -3,9 +3,9 @@
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import aclosing, suppress
 
-from apis.transactions.keys import INTERNAL
-from apis.transactions.record import NO_HEADER, Record
-from apis.transactions.transaction import NoSpace, Snapshot, TransactionError, Unavailable
+from apis.garden.storage_keys import INTERNAL
+from apis.meta.storage.record import NO_HEADER, Record
+from apis.meta.storage.transaction import NoSpace, Snapshot, TransactionError, Unavailable
 from storage import versioner
 from storage.coalesced_reads import CoalescedReads
 from storage.etcd import records, wire

@@ -8,8 +8,8 @@ from asyncio import Future
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from apis.transactions.record import POSITIONS, Record
-from apis.transactions.transaction import Committed, Put, TooLarge, Transaction, TransactionError
+from apis.meta.storage.record import POSITIONS, Record
+from apis.meta.storage.transaction import Committed, Put, TooLarge, Transaction, TransactionError
 from storage import versioner
 from storage.etcd import records, wire
 

@@ -28,7 +28,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from apis.transactions.transaction import Unavailable
+from apis.meta.storage.transaction import Unavailable
 from storage.etcd import records, wire
 from storage.etcd.client import Stream
 from storage.interface import Expired, HistoryEvent, RawEvent

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
-from apis.transactions.transaction import Committed, Transaction
+from apis.meta.storage.transaction import Committed, Transaction
 from storage.etcd.client import Client
 from storage.etcd.group_commit import GroupCommit
 from storage.etcd.store import EtcdStore

@@ -6,9 +6,9 @@ from contextlib import aclosing
 
 import pytest
 
-from apis.transactions.keys import INTERNAL
-from apis.transactions.record import Header, Record
-from apis.transactions.transaction import Committed, Conflict, Delete, Put, Transaction, Write
+from apis.garden.storage_keys import INTERNAL
+from apis.meta.storage.record import Header, Record
+from apis.meta.storage.transaction import Committed, Conflict, Delete, Put, Transaction, Write
 from storage.interface import Expired, HistoryEvent, RawEvent, TooLargeResourceVersion
 from storage.versioner import version
 from tests.contract.stacks import Stack

@@ -20,7 +20,7 @@ ROTATIONS = 4
 EXPIRES_SOON = """
 import sys
 from datetime import timedelta
-from quotaapi.component import pki
+from quotaapi.https import pki
 pki.LEAF = pki.Validity(timedelta(days=365), timedelta(days=366))
 from quotaapi.__main__ import main
 sys.exit(main(sys.argv[1:]))

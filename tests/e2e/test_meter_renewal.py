@@ -8,8 +8,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from apis.meta.values import Object
-from quotaapi.component.pki import LEAF
-from quotaapi.component.service_certificate import issue_service_certificate
+from quotaapi.https.pki import LEAF
+from quotaapi.https.service_certificate import issue_service_certificate
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.meter.installation.configuration import NAME, Installation, token_in
 from quotaapi.meter.installation.endpoints import Endpoints, ServingCertificate, listening

@@ -55,7 +55,7 @@ def complaint(cluster: RealCluster, obj: Object) -> str:
 
 
 def shipped_meters(*files: str) -> list[Object]:
-    texts = [(ROOT / "hack/meters" / name).read_text() for name in files]
+    texts = [(ROOT / "hack/meter-catalog" / name).read_text() for name in files]
     return [obj for text in texts for obj in yaml.safe_load_all(text) if obj["kind"] == "Meter"]
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
-from apis.transactions.transaction import Delete, Put, Transaction, Unavailable
+from apis.meta.storage.transaction import Delete, Put, Transaction, Unavailable
 from storage.cache.fanout import QUEUE_EVENTS, Fanout
 from storage.cache.replay import Replay
 from storage.cache.subscription import CacheSubscription

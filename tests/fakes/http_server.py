@@ -35,9 +35,9 @@ from quotaapi.apiserver.filters.max_in_flight import InFlightLimit
 from quotaapi.apiserver.filters.request_metrics import RequestMetrics
 from quotaapi.apiserver.offload import ThreadOffload
 from quotaapi.apiserver.serving.dynamic_certificates import server_context
-from quotaapi.component.connection import mark_authenticated
-from quotaapi.component.listener import Listener
-from quotaapi.component.unauthenticated import UnauthenticatedConnections
+from quotaapi.https.connection import mark_authenticated
+from quotaapi.https.listener import Listener
+from quotaapi.https.unauthenticated import UnauthenticatedConnections
 from tests.fakes.quota_simulator import QuotaSimulator
 from tests.fakes.registry_rig import Rig
 

@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Mapping
 from contextlib import AsyncExitStack
 
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.register import BY_KIND, QUOTA_REQUEST
 from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError, conflict
+from apis.meta.storage.record import Record
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
-from apis.transactions.record import Record
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
 from tests.fakes.registry_rig import USER
 from tests.fakes.stored_registry import a_registry

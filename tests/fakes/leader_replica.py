@@ -7,11 +7,11 @@ from typing import Any, TypeVar
 
 from admission.interface import FencingToken
 from apis.garden.v1beta1.shoot import SHOOT
-from apis.transactions.record import Header
-from apis.transactions.transaction import Committed, Delete, Put, Transaction
-from quotaapi.cli.audit.auditor import Auditor
-from quotaapi.cli.audit.revisions import Span, audit
-from quotaapi.cli.audit.stored_objects import LedgerViolation
+from apis.meta.storage.record import Header
+from apis.meta.storage.transaction import Committed, Delete, Put, Transaction
+from quotaapi.cli.verify.revisions import Span, audit
+from quotaapi.cli.verify.stored_objects import LedgerViolation
+from quotaapi.cli.verify.verifier import Auditor
 from quotaapi.controllers.leader_election import KEY
 from tests import builders
 from tests.fakes.memory_backend import MemoryBackend

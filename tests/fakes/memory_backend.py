@@ -8,8 +8,8 @@ import asyncio
 from bisect import bisect_right
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Sequence
 
-from apis.transactions.record import Record
-from apis.transactions.transaction import (
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import (
     Committed,
     Conflict,
     Put,

@@ -4,11 +4,11 @@ import time
 from collections.abc import Mapping
 from typing import cast
 
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.register import BY_KIND, RESOURCES
+from apis.meta.storage.record import NO_HEADER, Header, encode_body
+from apis.meta.storage.transaction import Committed, Delete, Put, Transaction
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
-from apis.transactions.record import NO_HEADER, Header, encode_body
-from apis.transactions.transaction import Committed, Delete, Put, Transaction
 from quotaapi.apiserver.registry.selection import extracts
 from storage.cache.freshness import ReadTimeouts
 from storage.interface import Backend, Extract

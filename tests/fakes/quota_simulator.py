@@ -7,26 +7,26 @@ from datetime import UTC, datetime
 from admission.charged_kinds import CHARGED_KINDS
 from admission.interface import ObjectWrite
 from admission.quota.balances import Balances
-from admission.quota.changes.change import Change
-from admission.quota.changes.charged_change import ChargedChange
-from admission.quota.changes.namespace_change import NamespaceChange
 from admission.quota.charged_kind import ChargedKinds
 from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import change_of
 from admission.quota.selection import Resolution, Selection, Selectors
 from admission.quota.spending_ledgers import idle_spending_keys
 from admission.quota.view_cache import ViewCache
-from apis.garden.v1beta1.register import BY_KIND
-from apis.meta.values import Object
-from apis.transactions.keys import (
+from admission.quota.write_rules.change import Change
+from admission.quota.write_rules.charged_change import ChargedChange
+from admission.quota.write_rules.namespace_change import NamespaceChange
+from apis.garden.storage_keys import (
     HISTORY,
     SELECTORS,
     namespace_ledger_key,
     object_key,
     resource_prefix,
 )
-from apis.transactions.record import Record
-from apis.transactions.transaction import Put, Snapshot
+from apis.garden.v1beta1.register import BY_KIND
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Put, Snapshot
+from apis.meta.values import Object
 from storage.etcd.txn_merging import TxnLimits
 from tests.fakes.namespaces import FakeNamespaces
 from tests.object_writes import object_write

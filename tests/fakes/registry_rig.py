@@ -12,12 +12,12 @@ from apis.garden.v1beta1.register import QUOTA
 from apis.meta.encoding import codec
 from apis.meta.encoding.codec import Decoded
 from apis.meta.resource import Resource
+from apis.meta.storage.record import Record, encode_body
+from apis.meta.storage.transaction import Committed, Delete, Put, Transaction
+from apis.meta.storage.transactor import Transactor
 from apis.meta.types.selectors import FieldSelector, LabelSelector
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.record import Record, encode_body
-from apis.transactions.transaction import Committed, Delete, Put, Transaction
-from apis.transactions.transactor import Transactor
 from quotaapi.apiserver.offload import ThreadOffload
 from quotaapi.apiserver.registry.request_options import (
     DeleteOptions,

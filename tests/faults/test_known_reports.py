@@ -11,8 +11,8 @@ from typing import Any, TypeVar
 import pytest
 
 from apis.meta.errors import StatusError
-from apis.transactions.record import Header
-from apis.transactions.transaction import Committed, Conflict, Transaction, Unavailable
+from apis.meta.storage.record import Header
+from apis.meta.storage.transaction import Committed, Conflict, Transaction, Unavailable
 from quotaapi.controllers.resync import ResyncController
 from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
 from tests.fakes.leader_replica import QUOTA, leader_replica

@@ -46,6 +46,6 @@ async def test_a_create_its_dry_run_and_its_review_agree(
     assert (review["status"]["allowed"], review["status"]["reason"]) == (False, refusal["message"])
     await until(lambda: used() == {SHOOT_COUNT: "1"}, in_thread=True)
     audit = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "quotaapi", "audit", "--etcd-servers", etcd_url, cwd=ROOT
+        sys.executable, "-m", "quotaapi", "verify", "--etcd-servers", etcd_url, cwd=ROOT
     )
     assert await audit.wait() == 0

@@ -16,8 +16,8 @@ import pytest
 from quotaapi.apiserver.certificates.authorities import Authorities as Trusted
 from quotaapi.apiserver.certificates.authorities import ServerCertificate
 from quotaapi.cli.register.objects import ServiceLocation, path_of, registration, secret_data
-from quotaapi.component.pki import LEAF
-from quotaapi.component.service_certificate import issue_service_certificate
+from quotaapi.https.pki import LEAF
+from quotaapi.https.service_certificate import issue_service_certificate
 from tests.frontproxy.cluster import Cluster
 from tests.frontproxy.pki import Pair
 from tests.frontproxy.scene import Authorities, kubeconfig

@@ -2,8 +2,8 @@
 
 import asyncio
 
-from apis.transactions.keys import parse_object_key, resource_prefix
-from quotaapi.cli.audit.sources import open_backend
+from apis.garden.storage_keys import parse_object_key, resource_prefix
+from quotaapi.cli.verify.sources import open_backend
 
 
 def charges(etcd_url: str, prefix: str = "/registry") -> dict[str, dict[str, str]]:

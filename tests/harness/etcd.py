@@ -85,8 +85,8 @@ def _base64(text: str) -> str:
 
 
 def assert_exact(etcd_url: str, *arguments: str) -> dict[str, int]:
-    """Run `quotaapi audit` over all of etcd's history. Returns its statistics."""
-    command = [sys.executable, "-m", "quotaapi", "audit", "--etcd-servers", etcd_url]
+    """Run `quotaapi verify` over all of etcd's history. Returns its statistics."""
+    command = [sys.executable, "-m", "quotaapi", "verify", "--etcd-servers", etcd_url]
     done = subprocess.run(
         [*command, "--growth", "--json", *arguments],
         cwd=ROOT,

@@ -4,9 +4,9 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, date, datetime, time, timedelta
 
+from apis.garden.storage_keys import IDLE_SPENDING, parse_object_key
+from apis.meta.storage.record import Record
 from apis.meta.types.quantity import nanos_of
-from apis.transactions.keys import IDLE_SPENDING, parse_object_key
-from apis.transactions.record import Record
 from storage.interface import RawEvent
 from tests.harness.api import Object
 

@@ -1,4 +1,4 @@
-"""`quotaapi audit` on a real etcd: violations, and the range of revisions."""
+"""`quotaapi verify` on a real etcd: violations, and the range of revisions."""
 
 import asyncio
 import base64
@@ -32,7 +32,7 @@ def audit_data(directory: Path) -> tuple[int, str]:
 def run(*arguments: str) -> tuple[int, str]:
     """The exit code, and all that was printed."""
     done = subprocess.run(
-        [sys.executable, "-m", "quotaapi", "audit", *arguments],
+        [sys.executable, "-m", "quotaapi", "verify", *arguments],
         cwd=ROOT,
         capture_output=True,
         text=True,

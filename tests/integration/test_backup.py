@@ -56,7 +56,7 @@ async def test_a_backup_under_load_is_exact_when_it_is_restored(tmp_path: Path) 
     assert damaged.returncode == 1
     done = quotaapi("restore", backup, "--data-dir", str(restored))
     assert done.returncode == 0, done.stderr
-    audited = quotaapi("audit", "--data-dir", str(restored))
+    audited = quotaapi("verify", "--data-dir", str(restored))
     assert audited.returncode == 0, audited.stdout
     with ServerProcess(restored) as server:
         async with server.client() as session:

@@ -17,7 +17,7 @@ from tests.harness.server import ServerProcess
 PROGRAM = """
 import sys
 from datetime import timedelta
-from quotaapi.component import pki
+from quotaapi.https import pki
 pki.LEAF = pki.Validity(timedelta(seconds=12), timedelta(seconds=11))
 pki.AUTHORITY = pki.Validity(timedelta(seconds=30), timedelta(seconds=25))
 from quotaapi.apiserver.composition import secure_serving

@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 import requests
 
-from quotaapi.cli.audit.auditor import Auditor
-from quotaapi.cli.audit.revisions import Span, audit
-from quotaapi.cli.audit.sources import open_backend
-from quotaapi.cli.audit.stored_objects import Change, LedgerViolation
+from quotaapi.cli.verify.revisions import Span, audit
+from quotaapi.cli.verify.sources import open_backend
+from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
+from quotaapi.cli.verify.verifier import Auditor
 from quotaapi.controllers.leader_election import TTL_SECONDS
 from tests.builders import MACHINES, a_binding, a_profile, a_quota, a_shoot, a_worker
 from tests.harness.api import Api

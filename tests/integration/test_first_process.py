@@ -20,7 +20,7 @@ def test_sigterm_ends_a_command_that_has_no_handler_of_its_own_yet(tmp_path: Pat
         pytest.skip("this machine allows no PID namespace")
     pipe = tmp_path / "ca.crt"
     os.mkfifo(pipe)
-    audit = ("audit", "--etcd-servers", "https://127.0.0.1:1", "--etcd-cafile", str(pipe))
+    audit = ("verify", "--etcd-servers", "https://127.0.0.1:1", "--etcd-cafile", str(pipe))
     with subprocess.Popen([*UNSHARE, sys.executable, "-m", "quotaapi", *audit]) as parent:
         try:
             with pipe.open("w"):  # returns when the command reads the file

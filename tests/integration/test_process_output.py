@@ -49,7 +49,7 @@ def test_every_line_of_a_json_log_is_json(tmp_path) -> None:
 def test_warnings_and_crashes_are_logged_as_json() -> None:
     program = """
 import warnings
-from quotaapi.component.log_format import set_up_logging
+from quotaapi.cli.log_format import set_up_logging
 set_up_logging("json", "INFO")
 warnings.warn("old")
 type("Broken", (), {"__del__": lambda self: 1 / 0})()
@@ -65,7 +65,7 @@ raise KeyError("bug")
     assert done.returncode == 1
 
 
-@pytest.mark.parametrize("command", [["serve"], ["audit"], ["backup", "file"]], ids=" ".join)
+@pytest.mark.parametrize("command", [["serve"], ["verify"], ["backup", "file"]], ids=" ".join)
 def test_a_password_in_the_url_of_etcd_is_refused_and_not_printed(command, capsys) -> None:
     with pytest.raises(SystemExit):
         main([*command, "--etcd-servers", "https://a:2379,https://root:hunter,2@b:2379"])

@@ -42,7 +42,7 @@ def put(url: str, key: str, value: bytes) -> None:
 
 
 def audit(url: str) -> int:
-    command = [sys.executable, "-m", "quotaapi", "audit", "--etcd-servers", url]
+    command = [sys.executable, "-m", "quotaapi", "verify", "--etcd-servers", url]
     return subprocess.run(
         command, cwd=ROOT, capture_output=True, timeout=60, check=False
     ).returncode

@@ -5,7 +5,7 @@ import re
 import pytest
 import yaml
 
-from admission.meters.expression import Unpriceable
+from admission.meter_pricing.expression import Unpriceable
 from apis.meta.values import Object
 from tests.manifests.files import MANIFESTS
 from tests.prices import cost_of, nanos, shipped_meters

@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from quotaapi.apiserver.certificates.data_dir import ensure_certificates
-from quotaapi.component.pki import LEAF, KeyPair, LeafTemplate, issue_leaf, subject
+from quotaapi.https.pki import LEAF, KeyPair, LeafTemplate, issue_leaf, subject
 from tests.admission_configurations import a_policy, a_policy_binding, a_rule
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.etcd_process import EtcdProcess

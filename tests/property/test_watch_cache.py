@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from apis.transactions.keys import quota_references_key, resource_prefix
-from apis.transactions.record import Record
-from apis.transactions.transaction import Delete, Transaction
+from apis.garden.storage_keys import quota_references_key, resource_prefix
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Delete, Transaction
 from quotaapi.apiserver.endpoints.watch.encoder import event_type
 from storage.cache.watch_cache import WatchCache
 from storage.interface import Event, Expired, ListOptions, Predicate, RawEvent

@@ -16,9 +16,9 @@ from admission.shoots.prices.charges import ResourceUsage, ShootUsage, requests_
 from admission.shoots.prices.demand import Demand, WorkerPool, demand_of
 from admission.shoots.prices.pricing import Unpriceable
 from apis.garden.v1beta1.amounts import shown_amount
+from apis.meta.storage.record import Record
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object, valueclass
-from apis.transactions.record import Record
 
 _MICROS = 10**6
 

@@ -15,9 +15,9 @@ from admission.shoots.prices.metric_evaluators import (
 from admission.shoots.prices.price_lists import ProfilePrices, of_record
 from admission.shoots.prices.pricing import Pricing
 from apis.garden.v1beta1.metric_names import format_of
+from apis.meta.storage.record import Record
 from apis.meta.types.quantity import text_of
 from apis.meta.values import Object, valueclass
-from apis.transactions.record import Record
 
 
 @valueclass

@@ -18,9 +18,9 @@ from admission.parsed_records import ParsedRecords
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE, VOLUME_PRICE
 from apis.garden.v1beta1.workers import PROVIDERS
+from apis.meta.storage.record import Record
 from apis.meta.types.quantity import canonical, coerce, nanos_of, text_of
 from apis.meta.values import Object
-from apis.transactions.record import Record
 
 _QUANTITIES = ("cpu", "gpu", "memory", "volumeSize")
 

@@ -12,9 +12,9 @@ import re
 from collections.abc import Iterable, Mapping
 
 from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.meta.storage.record import Charge
 from apis.meta.types.quantity import NANOS, nanos_of, text_of
 from apis.meta.values import Object
-from apis.transactions.record import Charge
 
 LOAD_BALANCERS = "services.loadbalancers"
 STORAGE_SUFFIX = ".storageclass.storage.k8s.io/requests.storage"

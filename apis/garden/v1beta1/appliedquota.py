@@ -18,8 +18,8 @@ from apis.group import GARDEN_V1BETA1
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct
+from apis.meta.storage.record import Header
 from apis.meta.values import Object
-from apis.transactions.record import Header
 
 MAX_PERCENT = 2**31 - 1
 """Usage can be any multiple of a limit that was set later, but clients have integers of a fixed size."""

@@ -2,10 +2,10 @@
 
 from typing import Final, NamedTuple
 
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.common import at, list_at, own_namespace, text_at
 from apis.group import GROUP
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
 
 METER_FINALIZER: Final = f"quota.{GROUP}/metered"
 """The finalizer of the claims that a meter keeps. It ties a claim to the Meter of its `spec.objectRef`."""

@@ -21,9 +21,9 @@ from apis.meta.schema.structural import (
     String,
     Struct,
 )
+from apis.meta.storage.record import Header
 from apis.meta.types.quantity import coerce
 from apis.meta.values import Object
-from apis.transactions.record import Header
 
 MACHINE_PRICE = "pricePerHour"
 VOLUME_PRICE = "pricePerGiHour"

@@ -25,8 +25,8 @@ from apis.meta.schema.structural import (
     String,
     Struct,
 )
+from apis.meta.storage.record import Header
 from apis.meta.values import Object
-from apis.transactions.record import Header
 
 MAX_METRICS = 256
 """The most metrics that one quota or limit may name: enough for all volume classes, and few enough to sum quickly."""

@@ -24,8 +24,8 @@ from apis.meta.field_errors import FieldError
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import String, Struct
+from apis.meta.storage.record import Header
 from apis.meta.values import Object
-from apis.transactions.record import Header
 
 # These Meters know what their objects cost, and need no `charges`.
 PODS: Final = "pods"

@@ -1,4 +1,4 @@
-"""The parts of a Meter that say what an object costs. `admission.meters` compiles their expressions."""
+"""The parts of a Meter that say what an object costs. `admission.meter_pricing` compiles their expressions."""
 
 from collections.abc import Iterator
 from typing import Final

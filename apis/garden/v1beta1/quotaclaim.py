@@ -28,10 +28,10 @@ from apis.meta.field_errors import FieldError
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Format, String, Struct
+from apis.meta.storage.record import Header
 from apis.meta.types import names
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
-from apis.transactions.record import Header
 
 MAX_CLAIMED_METRICS: Final = 32
 

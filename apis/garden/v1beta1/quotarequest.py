@@ -41,9 +41,9 @@ from apis.meta.field_errors import FieldError
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Format, Integer, SchemaNode, String, Struct
+from apis.meta.storage.record import Header
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from apis.transactions.record import Header
 
 
 def _amounts(verb: str) -> dict[str, SchemaNode]:

@@ -25,8 +25,8 @@ from apis.meta.schema.structural import (
     String,
     Struct,
 )
+from apis.meta.storage.record import Header
 from apis.meta.values import Object
-from apis.transactions.record import Header
 
 _METRIC = Struct(
     doc="The amounts of one metric.",

@@ -19,8 +19,8 @@ from apis.group import GARDEN_V1BETA1
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import String, Struct
+from apis.meta.storage.record import Header
 from apis.meta.values import Object
-from apis.transactions.record import Header
 
 
 def _used(obj: Object, _header: Header) -> object:

@@ -26,8 +26,8 @@ from apis.meta.field_errors import FieldError
 from apis.meta.resource import Column, Resource, Writers
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import ListOf, Struct
+from apis.meta.storage.record import Header
 from apis.meta.values import Object
-from apis.transactions.record import Header
 
 MAX_QUOTAS = 16
 """Only one quota per scope is allowed; this limit bounds the work of finding that out."""

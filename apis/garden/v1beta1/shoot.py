@@ -31,8 +31,8 @@ from apis.meta.schema.structural import (
     String,
     Struct,
 )
+from apis.meta.storage.record import Header
 from apis.meta.values import Object
-from apis.transactions.record import Header
 
 EXPIRATION = f"shoot.{GROUP}/expirationTimestamp"
 """The annotation with the time at which a shoot is deleted."""

@@ -23,9 +23,9 @@ from apis.meta.field_errors import MAX_ERRORS, FieldError
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import ListOf, ListType, String, Struct
+from apis.meta.storage.record import Header
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
-from apis.transactions.record import Header
 
 TYPES = ("Machine", "Shoot", "Worker")
 

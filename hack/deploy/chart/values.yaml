@@ -56,7 +56,7 @@ networkPolicy: true
 # Ports besides 443 at which the NetworkPolicy lets the servers reach the pods of admission webhooks. Gatekeeper uses 8443, Kyverno 9443.
 webhookPorts: [8443, 9443]
 
-# Check all balances every four minutes with `quotaapi audit`.
+# Check all balances every four minutes with `quotaapi verify`.
 audit: true
 
 meter:

@@ -152,13 +152,13 @@ groups:
     annotations:
       summary: The clock of a replica of quotaapi is or was wrong. Budgets and the history of spending may stand still.
   - alert: QuotaapiAuditViolations
-    # kube-state-metrics has this metric, of the CronJob that runs `quotaapi audit`.
+    # kube-state-metrics has this metric, of the CronJob that runs `quotaapi verify`.
     expr: max by (namespace, job_name) (kube_job_status_failed{job_name=~"quotaapi-audit.*"}) > 0
     labels:
       severity: critical
     annotations:
       summary: >-
-        Job {{ $labels.namespace }}/{{ $labels.job_name }} has failed. `quotaapi audit` found wrong balances, or could not
+        Job {{ $labels.namespace }}/{{ $labels.job_name }} has failed. `quotaapi verify` found wrong balances, or could not
         read etcd's history; the log of the Job says which.
   - alert: QuotaapiOrphanedObjects
     expr: max by (job) (quotaapi_orphaned_objects) > 0

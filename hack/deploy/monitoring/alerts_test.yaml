@@ -238,7 +238,7 @@ tests:
     - exp_labels: {severity: critical, namespace: quotaapi, job_name: quotaapi-audit-29500000}
       exp_annotations:
         summary: >-
-          Job quotaapi/quotaapi-audit-29500000 has failed. `quotaapi audit` found wrong balances, or could not read etcd's
+          Job quotaapi/quotaapi-audit-29500000 has failed. `quotaapi verify` found wrong balances, or could not read etcd's
           history; the log of the Job says which.
 
 - name: a ledger is ahead of the clock of a replica

@@ -18,7 +18,7 @@ from admission.policy.registration.configuration_source import (
     ParamKind,
     Params,
 )
-from admission.quota.changes.object_counts import hard_counts
+from admission.quota.write_rules.object_counts import hard_counts
 from apis.meta import errors, metrics
 from apis.meta.resource import Resource
 from apis.meta.values import Object

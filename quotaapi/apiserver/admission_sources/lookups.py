@@ -17,21 +17,21 @@ from admission.quota.views import (
     lifetime_of,
     quota_keys,
 )
-from apis.garden.v1beta1.claim_owners import Owner
-from apis.garden.v1beta1.meter import METER
-from apis.garden.v1beta1.quota import NOT_READY, QUOTA, READY, SELECTOR_INDEX, Scope
-from apis.garden.v1beta1.register import BY_KIND, CLOUD_PROFILE, SHOOT_LIMIT_RANGE
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.meta.values import Object
-from apis.transactions.keys import (
+from apis.garden.storage_keys import (
     namespace_ledger_key,
     object_key,
     resource_prefix,
     split_object_key,
 )
-from apis.transactions.record import Record
-from apis.transactions.transaction import Committed, Unavailable
-from apis.transactions.transactor import Transactor
+from apis.garden.v1beta1.claim_owners import Owner
+from apis.garden.v1beta1.meter import METER
+from apis.garden.v1beta1.quota import NOT_READY, QUOTA, READY, SELECTOR_INDEX, Scope
+from apis.garden.v1beta1.register import BY_KIND, CLOUD_PROFILE, SHOOT_LIMIT_RANGE
+from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Committed, Unavailable
+from apis.meta.storage.transactor import Transactor
+from apis.meta.values import Object
 from storage.interface import ListOptions, Reader, StorageError
 
 _SAMPLED_BINDINGS = 100

@@ -6,18 +6,18 @@ from typing import Protocol
 from admission.policy.registration.configuration_source import Namespaces
 from admission.quota.selection import Resolution, Selection, Selectors
 from admission.quota.view_cache import ViewCache
-from apis.garden.v1beta1.quota import QUOTA, SELECTOR_INDEX
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.meta.values import Object
-from apis.transactions.keys import (
+from apis.garden.storage_keys import (
     SELECTORS,
     binding_ledger_key,
     namespace_ledger_key,
     resource_prefix,
 )
-from apis.transactions.record import Record
-from apis.transactions.transaction import Unavailable
-from apis.transactions.transactor import Transactor
+from apis.garden.v1beta1.quota import QUOTA, SELECTOR_INDEX
+from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Unavailable
+from apis.meta.storage.transactor import Transactor
+from apis.meta.values import Object
 from storage.interface import Facts, ListOptions, Reader, StorageError
 
 

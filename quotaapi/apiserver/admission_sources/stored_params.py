@@ -10,10 +10,10 @@ from admission.policy.registration.configuration_source import (
     ParamKind,
     Params,
 )
+from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.resource import Resource
 from apis.meta.values import Object
-from apis.transactions.keys import resource_prefix
 from storage.interface import ListOptions, Reader
 
 

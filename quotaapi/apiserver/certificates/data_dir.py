@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from quotaapi.component.pki import (
+from quotaapi.https.pki import (
     KeyPair,
     LeafTemplate,
     is_issued_by,

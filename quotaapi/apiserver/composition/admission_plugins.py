@@ -14,14 +14,13 @@ from cachetools import TTLCache
 from admission.attributes import Attributes
 from admission.chain import Chain
 from admission.interface import MutatingPlugin, ValidatingPlugin
-from admission.meters.plugin import MeterExpressions
-from admission.meters.quota_warnings import UnmeteredMetricWarnings
 from admission.plugins.claim_owners import ClaimOwners
 from admission.plugins.claim_rights import ClaimRights
 from admission.plugins.created_by import CreatedBy
 from admission.plugins.deletion_confirmation import DeletionConfirmation
 from admission.plugins.expiration_annotation import ExpirationAnnotation
 from admission.plugins.limit_ranger import LimitRanger
+from admission.plugins.meter_expressions import MeterExpressions
 from admission.plugins.namespace_lifecycle import NamespaceLifecycle
 from admission.plugins.namespace_selectors import NamespaceSelectors
 from admission.plugins.omitted_quotas import OmittedQuotaWarnings
@@ -31,6 +30,7 @@ from admission.plugins.reference_manager import ReferenceManager
 from admission.plugins.resource_quota import ResourceQuota
 from admission.plugins.storage_limits import StorageLimits
 from admission.plugins.unknown_types import UnknownTypeWarnings
+from admission.plugins.unmetered_metrics import UnmeteredMetricWarnings
 from admission.policy.expression import Runtime
 from admission.policy.plugin import ValidatingAdmissionPolicy
 from admission.policy.registration.configuration_source import (

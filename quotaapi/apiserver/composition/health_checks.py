@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from apis.transactions.transaction import TransactionError
+from apis.meta.storage.transaction import TransactionError
 from quotaapi.apiserver.composition.storage_backend import Storage
 from quotaapi.apiserver.endpoints.documents.health import Groups, alive
 from storage.etcd.store import EtcdStore

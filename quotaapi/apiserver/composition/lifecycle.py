@@ -29,7 +29,7 @@ from quotaapi.apiserver.composition.server import Server, build, build_handler
 from quotaapi.apiserver.composition.storage_backend import Storage, build_storage
 from quotaapi.apiserver.options.config import Config
 from quotaapi.apiserver.serving.dynamic_certificates import keep_reloading
-from quotaapi.component.listener import Listener
+from quotaapi.https.listener import Listener
 from storage.etcd.embedded import EmbeddedEtcd
 from storage.etcd.releases import check_external_release
 

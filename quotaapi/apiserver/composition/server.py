@@ -54,8 +54,8 @@ from quotaapi.apiserver.observability.event_loop import EventLoopMonitor
 from quotaapi.apiserver.observability.quota_metrics import quota_metrics
 from quotaapi.apiserver.options.config import Config
 from quotaapi.apiserver.registry.metadata import new_uid
-from quotaapi.component.connection import mark_authenticated
-from quotaapi.component.listener import WebHandler
+from quotaapi.https.connection import mark_authenticated
+from quotaapi.https.listener import WebHandler
 
 _log = logging.getLogger(__name__)
 

@@ -14,17 +14,17 @@ from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.applied_quotas import AppliedQuotas
 from admission.quota.dependencies import Dependencies
 from admission.quota.view_cache import ViewCache
-from apis.garden.v1beta1.register import APPLIED_QUOTA, QUOTA, QUOTA_USAGE
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.meta import errors
-from apis.meta.values import Object, valueclass
-from apis.transactions.keys import (
+from apis.garden.storage_keys import (
     idle_spending_prefix,
     namespace_ledgers_prefix,
     object_key,
     resource_prefix,
 )
-from apis.transactions.record import Record, encode_body
+from apis.garden.v1beta1.register import APPLIED_QUOTA, QUOTA, QUOTA_USAGE
+from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.meta import errors
+from apis.meta.storage.record import Record, encode_body
+from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.computed.computed_rest import ComputedRest
 from quotaapi.apiserver.registry import interpret, selection
 from quotaapi.apiserver.registry.rest import ListQuery

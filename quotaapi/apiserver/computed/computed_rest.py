@@ -8,8 +8,8 @@ from apis.meta import errors
 from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
 from apis.meta.resource import Resource
+from apis.meta.storage.record import Record
 from apis.meta.user import UserInfo
-from apis.transactions.record import Record
 from quotaapi.apiserver.registry import selection
 from quotaapi.apiserver.registry.request_options import (
     DeleteOptions,

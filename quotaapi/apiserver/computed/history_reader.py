@@ -10,16 +10,16 @@ from datetime import date, timedelta
 from admission.quota.charge_targets import usage_name
 from admission.quota.history import KEPT_DAYS, days_of, open_spans, stored_spans
 from admission.quota.spending import Spending, Spent, day_of, spending_of
-from apis.garden.v1beta1.quotausage import QUOTA_USAGE
-from apis.meta.values import valueclass
-from apis.transactions.keys import (
+from apis.garden.storage_keys import (
     history_prefix,
     idle_spending_prefix,
     split_object_key,
     usage_of_idle_spending,
 )
-from apis.transactions.record import Record
-from apis.transactions.transaction import Unavailable
+from apis.garden.v1beta1.quotausage import QUOTA_USAGE
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Unavailable
+from apis.meta.values import valueclass
 from storage.interface import Backend, Reader
 
 

@@ -6,8 +6,8 @@ from typing import Final
 from admission.shoots.reviewer import ShootReviewer
 from apis.garden.v1beta1.register import QUOTA_REVIEW
 from apis.meta.encoding.codec import Decoded
+from apis.meta.storage.record import NO_HEADER, encode_body
 from apis.meta.user import UserInfo
-from apis.transactions.record import NO_HEADER, encode_body
 from quotaapi.apiserver.computed.computed_rest import ComputedRest
 from quotaapi.apiserver.computed.shoot_review import Bounds, Question, ShootReview
 from quotaapi.apiserver.offload import LARGE_BYTES

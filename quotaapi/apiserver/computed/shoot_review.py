@@ -16,7 +16,7 @@ from typing import Final
 
 from admission.attributes import Attributes, UpdateAttributes, WriteAttributes
 from admission.interface import ObjectWrite
-from admission.quota.changes.charged_change import Judgement
+from admission.quota.write_rules.charged_change import Judgement
 from admission.shoots.largest_group import ReviewedShoot, WorkerGroup
 from admission.shoots.limit_ranges.limits import ShootBounds
 from admission.shoots.reviewer import Reviewed, ShootReviewer, quota_figures
@@ -26,10 +26,10 @@ from apis.meta import errors
 from apis.meta.encoding import codec
 from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Conflict
 from apis.meta.user import UserInfo
 from apis.meta.values import Object, valueclass
-from apis.transactions.record import Record
-from apis.transactions.transaction import Conflict
 from quotaapi.apiserver.registry import create, update
 from quotaapi.apiserver.registry.request_options import WriteOptions
 from quotaapi.apiserver.registry.store_options import ATTEMPTS, StoreOptions

@@ -14,9 +14,9 @@ from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.common import at, text_at
 from apis.garden.v1beta1.register import SHOOT
 from apis.garden.v1beta1.usagereport import METADATA_FIELDS
+from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from apis.transactions.record import Record
 
 
 def spans_of(days: Mapping[date, Spent], metrics: Collection[str] | None) -> list[Span]:

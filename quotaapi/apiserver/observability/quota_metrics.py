@@ -10,15 +10,15 @@ from prometheus_client import Metric
 from admission.plugins.omitted_quotas import is_total, omissions
 from admission.quota.charge_targets import usage_name
 from admission.quota.views import BindingView, binding_view, quota_view
+from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.budget_use import uses_at
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, ready_condition, selector_of
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import metrics
+from apis.meta.storage.record import Record
 from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.values import Object
-from apis.transactions.keys import resource_prefix, split_object_key
-from apis.transactions.record import Record
 from storage.interface import Reader
 
 _LABELS = ("quota_namespace", "quota", "project", "metric")

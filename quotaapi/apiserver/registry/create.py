@@ -18,10 +18,10 @@ from apis.meta.encoding import codec
 from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
 from apis.meta.fieldmanager.managed_fields import Entries
+from apis.meta.storage.record import Record, encode_body
+from apis.meta.storage.transaction import Committed, Conflict
 from apis.meta.user import UserInfo
 from apis.meta.values import Object, valueclass
-from apis.transactions.record import Record, encode_body
-from apis.transactions.transaction import Committed, Conflict
 from quotaapi.apiserver.registry import decoding, metadata, prepare
 from quotaapi.apiserver.registry.metadata import NAME_ATTEMPTS, generated_name
 from quotaapi.apiserver.registry.request_options import WarningsOnFailure, WriteOptions, Written

@@ -13,8 +13,8 @@ from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
 from apis.meta.resource import Resource
 from apis.meta.schema.structural import ABSENT
+from apis.meta.storage.record import Record
 from apis.meta.values import Object
-from apis.transactions.record import Record
 from quotaapi.apiserver.registry import metadata
 
 Refusal = Callable[[str], StatusError]

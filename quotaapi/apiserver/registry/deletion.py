@@ -13,10 +13,10 @@ from apis.meta.encoding import codec
 from apis.meta.encoding.codec import json_equal
 from apis.meta.errors import StatusError
 from apis.meta.resource import Resource
+from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.record import Record
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.registry import interpret, reading, update
 from quotaapi.apiserver.registry.guaranteed_update import Commit, RunPlugins, guaranteed_update
@@ -99,7 +99,7 @@ async def _commit(
 ) -> Written | None:
     """Removes the object, or stores it as terminating. Returns None if the record was outdated.
 
-    Only quota admission can tell whether the object is in use; see `admission.quota.changes.protection`.
+    Only quota admission can tell whether the object is in use; see `admission.quota.write_rules.protection`.
     """
     finalizers = finalizers_after(
         attributes.old["metadata"].get("finalizers", ()), options.propagation

@@ -31,9 +31,9 @@ from admission.attributes import Attributes
 from apis.meta import errors
 from apis.meta.encoding.codec import json_equal
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Conflict
 from apis.meta.values import Object
-from apis.transactions.record import Record
-from apis.transactions.transaction import Conflict
 from quotaapi.apiserver.registry.store_options import ATTEMPTS, StoreOptions
 
 T = TypeVar("T")

@@ -3,7 +3,7 @@
 from apis.meta import errors
 from apis.meta.errors import StatusError
 from apis.meta.resource import Resource
-from apis.transactions.transaction import (
+from apis.meta.storage.transaction import (
     Conflict,
     NoSpace,
     OutcomeUnknown,

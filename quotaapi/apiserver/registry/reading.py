@@ -3,9 +3,9 @@
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 
+from apis.garden.storage_keys import resource_prefix
 from apis.meta import errors
-from apis.transactions.keys import resource_prefix
-from apis.transactions.record import Record
+from apis.meta.storage.record import Record
 from quotaapi.apiserver.registry import interpret, selection
 from quotaapi.apiserver.registry.rest import ListQuery
 from quotaapi.apiserver.registry.store_options import StoreOptions

@@ -4,8 +4,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import field, replace
 
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import Header, Record, splice_version
 from apis.meta.values import Object, valueclass
-from apis.transactions.record import Header, Record, splice_version
 
 
 @valueclass

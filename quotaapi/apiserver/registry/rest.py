@@ -6,10 +6,10 @@ from typing import Protocol
 
 from apis.meta.encoding.codec import Decoded
 from apis.meta.resource import Resource
+from apis.meta.storage.record import Record
 from apis.meta.types.selectors import FieldSelector, LabelSelector
 from apis.meta.user import UserInfo
 from apis.meta.values import valueclass
-from apis.transactions.record import Record
 from quotaapi.apiserver.registry.request_options import (
     DeleteOptions,
     Transform,

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Any, Final
 
+from apis.garden.storage_keys import object_key
 from apis.meta.resource import Resource
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
 from quotaapi.apiserver.registry.rest import ListQuery
 from storage.interface import Extract, Facts, Predicate
 

@@ -9,8 +9,8 @@ from apis.meta.encoding import codec
 from apis.meta.encoding.codec import Decoded
 from apis.meta.fieldmanager.apply import Applied, Apply
 from apis.meta.resource import Resource
+from apis.meta.storage.record import Record
 from apis.meta.values import Object
-from apis.transactions.record import Record
 from quotaapi.apiserver.registry import create, decoding, prepare, update
 from quotaapi.apiserver.registry.create import NewObject
 from quotaapi.apiserver.registry.request_options import Written

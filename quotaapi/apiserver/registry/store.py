@@ -10,8 +10,8 @@ from typing import TypeVar
 
 from apis.meta import errors
 from apis.meta.encoding.codec import Decoded
+from apis.meta.storage.record import Record
 from apis.meta.user import UserInfo
-from apis.transactions.record import Record
 from quotaapi.apiserver.offload import LARGE_BYTES
 from quotaapi.apiserver.registry import (
     create,

@@ -12,13 +12,13 @@ from weakref import WeakValueDictionary
 
 from admission.attributes import Attributes, WriteAttributes
 from admission.interface import QuotaAdmission
+from apis.garden.storage_keys import object_key
 from apis.meta.fieldmanager.apply import Applier
 from apis.meta.fieldmanager.managed_fields_updater import ManagedFieldsUpdater
 from apis.meta.resource import Resource
+from apis.meta.storage.record import Record
+from apis.meta.storage.transactor import Transactor
 from apis.meta.types.times import format_rfc3339
-from apis.transactions.keys import object_key
-from apis.transactions.record import Record
-from apis.transactions.transactor import Transactor
 from quotaapi.apiserver.offload import ThreadOffload
 from storage.interface import Reader
 

@@ -27,10 +27,10 @@ from apis.meta.fieldmanager.managed_fields_updater import keep_times
 from apis.meta.go_format import parse_uint
 from apis.meta.resource import Resource
 from apis.meta.schema.structural import ABSENT
+from apis.meta.storage.record import Record, encode_body
+from apis.meta.storage.transaction import Committed
 from apis.meta.user import UserInfo
 from apis.meta.values import Object, valueclass
-from apis.transactions.record import Record, encode_body
-from apis.transactions.transaction import Committed
 from quotaapi.apiserver.registry import decoding, metadata, prepare
 from quotaapi.apiserver.registry.guaranteed_update import Commit, RunPlugins, guaranteed_update
 from quotaapi.apiserver.registry.request_options import (

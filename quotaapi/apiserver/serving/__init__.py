@@ -1,1 +1,1 @@
-"""The TLS settings of the server's port. `quotaapi.component.listener` has its socket and connections."""
+"""The TLS settings of the server's port. `quotaapi.https.listener` has its socket and connections."""

@@ -17,10 +17,10 @@ import uvloop
 
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.demo.server import serve_demo
+from quotaapi.cli.log_format import set_up_logging
 from quotaapi.cli.parser import CommandParser, non_negative
 from quotaapi.cli.serve.command import flatten, stop_signals
 from quotaapi.cli.ui import serving_page
-from quotaapi.component.log_format import set_up_logging
 from quotaapi.console.page.visitors import LocalLogin
 from quotaapi.kube.api_client import KubeClient, KubeUnavailable
 from storage.etcd.releases import EmbeddedEtcdError

@@ -12,10 +12,10 @@ from functools import partial
 
 import uvloop
 
+from quotaapi.cli.log_format import set_up_logging
 from quotaapi.cli.meter import flags, preflight
 from quotaapi.cli.meter.uninstall import uninstall
-from quotaapi.component.log_format import set_up_logging
-from quotaapi.component.service_certificate import issue_service_certificate
+from quotaapi.https.service_certificate import issue_service_certificate
 from quotaapi.kube.api_client import KubeClient, KubeUnavailable
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.meter.installation.cluster_objects import Refused, owner_references
@@ -137,4 +137,6 @@ def _announce(
             installation.url or f"the Service {installation.namespace}/{installation.service}",
             ", ".join(sorted(installation.exempt)),
         )
-    _log.info("`kubectl get meters` shows what is metered; hack/meters has Meters to begin with")
+    _log.info(
+        "`kubectl get meters` shows what is metered; hack/meter-catalog has Meters to begin with"
+    )

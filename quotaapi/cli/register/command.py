@@ -35,7 +35,7 @@ from quotaapi.cli.register.objects import (
     serving_secret,
 )
 from quotaapi.cli.register.serving_secret import current_or_new, find_serving, renew
-from quotaapi.component.service_certificate import ServiceCertificate
+from quotaapi.https.service_certificate import ServiceCertificate
 from quotaapi.kube.api_client import KubeClient, KubeUnavailable
 from quotaapi.kube.kube_api import ClusterAccessError
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from apis.group import GROUP, VERSION
 from quotaapi.cli.register.roles import roles
-from quotaapi.component.service_certificate import ServiceCertificate
+from quotaapi.https.service_certificate import ServiceCertificate
 
 Object = dict[str, Any]
 

@@ -20,7 +20,7 @@ from quotaapi.cli.register.objects import (
     secret_data,
     serving_secret,
 )
-from quotaapi.component.service_certificate import (
+from quotaapi.https.service_certificate import (
     ServiceCertificate,
     is_issued_here,
     is_usable,

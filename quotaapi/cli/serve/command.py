@@ -21,9 +21,9 @@ from quotaapi.apiserver.observability.event_loop import dump_at_signal
 from quotaapi.apiserver.offload import shorten_switch_interval
 from quotaapi.apiserver.options.config import Config, ConfigError
 from quotaapi.apiserver.options.config_file import ConfigFileError
+from quotaapi.cli.log_format import set_up_logging
 from quotaapi.cli.serve.flags import parse
 from quotaapi.cli.serve.startup_message import announce, warn_if_empty
-from quotaapi.component.log_format import set_up_logging
 from quotaapi.controllers.manager import run_controllers
 from quotaapi.kube.kube_api import ClusterAccessError
 from storage.etcd.releases import EmbeddedEtcdError

@@ -4,9 +4,9 @@ import logging
 import shlex
 import sys
 
+from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GARDEN_V1BETA1
-from apis.transactions.keys import resource_prefix
 from quotaapi import __version__
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess, server_url
 from quotaapi.apiserver.options.config import Config

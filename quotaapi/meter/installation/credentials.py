@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Final
 
-from quotaapi.component.service_certificate import (
+from quotaapi.https.service_certificate import (
     ServiceCertificate,
     is_usable,
     issue_service_certificate,

@@ -13,9 +13,9 @@ from prometheus_client import REGISTRY
 from apis.meta import metrics
 from apis.meta.encoding import codec
 from apis.meta.values import Object
-from quotaapi.component.connection import mark_authenticated
-from quotaapi.component.listener import Listener
-from quotaapi.component.service_certificate import ServiceCertificate
+from quotaapi.https.connection import mark_authenticated
+from quotaapi.https.listener import Listener
+from quotaapi.https.service_certificate import ServiceCertificate
 from quotaapi.meter.installation.configuration import TIMEOUT_SECONDS
 
 MAX_REVIEW_BYTES: Final = 8 * 1024 * 1024

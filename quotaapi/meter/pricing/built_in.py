@@ -5,7 +5,7 @@ The first two follow the evaluators of core ResourceQuota in Kubernetes 1.34 (`p
 
 from typing import Final
 
-from admission.meters.pod_resources import amounts, pod_resources
+from admission.meter_pricing.pod_resources import amounts, pod_resources
 from admission.quota.usage import Usage
 from admission.shoots.prices.demand import nginx_enabled
 from apis.meta.types.quantity import NANOS

@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
 
-from admission.meters.expression import Unpriceable
-from admission.meters.keys import ObjectKey
-from admission.meters.program import COST_LIMIT, Program
-from admission.meters.references import Lookup
-from admission.meters.volume_claims import volume_claim_usage
+from admission.meter_pricing.expression import Unpriceable
+from admission.meter_pricing.keys import ObjectKey
+from admission.meter_pricing.program import COST_LIMIT, Program
+from admission.meter_pricing.references import Lookup
+from admission.meter_pricing.volume_claims import volume_claim_usage
 from admission.quota.usage import Usage
 from apis.garden.v1beta1 import meter as meters
 from apis.garden.v1beta1.metric_names import MAX_NAME_LENGTH, canonical_metric, is_fixed_name

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import aiohttp
 
-from apis.transactions.keys import HISTORY, IDLE_SPENDING, INTERNAL
+from apis.garden.storage_keys import HISTORY, IDLE_SPENDING, INTERNAL
 from tests.etcd_process import EtcdProcess
 from tests.faults.filling import call
 from tests.faults.load import Load

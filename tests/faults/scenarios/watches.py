@@ -4,8 +4,8 @@ import asyncio
 import random
 from contextlib import aclosing
 
-from apis.transactions.keys import parse_object_key, resource_prefix
-from quotaapi.cli.audit.sources import open_backend
+from apis.garden.storage_keys import parse_object_key, resource_prefix
+from quotaapi.cli.verify.sources import open_backend
 from storage.interface import RawEvent
 from tests.builders import a_shoot
 from tests.faults.informer import Change, Informer, caught_up

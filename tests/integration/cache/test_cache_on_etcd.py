@@ -7,9 +7,9 @@ from dataclasses import dataclass
 
 import pytest
 
-from apis.transactions.keys import quota_references_key
-from apis.transactions.record import Header
-from apis.transactions.transaction import Conflict, Delete, Put, Transaction
+from apis.garden.storage_keys import quota_references_key
+from apis.meta.storage.record import Header
+from apis.meta.storage.transaction import Conflict, Delete, Put, Transaction
 from storage.interface import Expired, ListOptions
 from storage.stack import Stack
 from storage.versioner import list_version, version

@@ -6,8 +6,8 @@ from collections.abc import AsyncIterator
 from contextlib import aclosing, asynccontextmanager
 from pathlib import Path
 
-from apis.transactions.keys import INTERNAL
-from apis.transactions.transaction import Put, Transaction
+from apis.garden.storage_keys import INTERNAL
+from apis.meta.storage.transaction import Put, Transaction
 from storage.etcd import wire
 from storage.etcd.embedded import EmbeddedEtcd
 from storage.etcd.store import EtcdStore

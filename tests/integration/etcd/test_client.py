@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from apis.transactions.transaction import TooLarge, Unavailable
+from apis.meta.storage.transaction import TooLarge, Unavailable
 from storage.etcd import wire
 from storage.etcd.client import Client, tls_context
 from storage.etcd.errors import Unanswered

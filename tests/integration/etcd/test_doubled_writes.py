@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from apis.transactions.transaction import Committed, Conflict, Delete, Put, Transaction
+from apis.meta.storage.transaction import Committed, Conflict, Delete, Put, Transaction
 from storage.etcd.leases import EtcdLeases
 from tests.contract.stacks import etcd_stack
 from tests.etcd_process import EtcdProcess

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from apis.transactions.transaction import Unavailable
+from apis.meta.storage.transaction import Unavailable
 from storage.etcd.client import Client
 from storage.etcd.embedded import MAX_TXN_OPERATIONS, EmbeddedEtcd, running_endpoint
 from storage.etcd.releases import EmbeddedEtcdError

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 
 import pytest
 
-from apis.transactions.keys import INTERNAL
-from apis.transactions.transaction import (
+from apis.garden.storage_keys import INTERNAL
+from apis.meta.storage.transaction import (
     Committed,
     Conflict,
     Delete,

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from apis.transactions.transaction import Committed, Conflict, Put, Transaction
+from apis.meta.storage.transaction import Committed, Conflict, Put, Transaction
 from storage.etcd.group_commit import LARGE_VALUE_BYTES
 from tests.contract.stacks import etcd_stack
 from tests.etcd_process import EtcdProcess

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from apis.transactions.transaction import Conflict, Put, Transaction, Unavailable
+from apis.meta.storage.transaction import Conflict, Put, Transaction, Unavailable
 from storage.etcd.client import Client
 from storage.etcd.group_commit import GroupCommit
 from storage.etcd.leases import EtcdLeases

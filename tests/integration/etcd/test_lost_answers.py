@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from apis.transactions.transaction import (
+from apis.meta.storage.transaction import (
     Committed,
     Conflict,
     Delete,

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from apis.transactions.transaction import Committed, OutcomeUnknown, Unavailable
+from apis.meta.storage.transaction import Committed, OutcomeUnknown, Unavailable
 from storage.interface import Expired
 from tests.contract.stacks import EtcdStack, etcd_stack
 from tests.etcd_process import EtcdProcess

@@ -6,9 +6,9 @@ from contextlib import aclosing, asynccontextmanager
 
 import pytest
 
-from apis.transactions.keys import INTERNAL
-from apis.transactions.record import Record
-from apis.transactions.transaction import Delete, Put, Transaction, Unavailable
+from apis.garden.storage_keys import INTERNAL
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Delete, Put, Transaction, Unavailable
 from storage.etcd import wire
 from storage.etcd.store import PROGRESS_KEY, EtcdStore
 from storage.interface import Expired, RawEvent, UnreadableRecord

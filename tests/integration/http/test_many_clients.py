@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 import uvloop
 
-from quotaapi.component.connection import WRITE_BUFFER_BYTES
-from quotaapi.component.listener import Listener
+from quotaapi.https.connection import WRITE_BUFFER_BYTES
+from quotaapi.https.listener import Listener
 from tests.fakes.http_server import http_server
 from tests.integration.http.test_unread import asking, fill
 

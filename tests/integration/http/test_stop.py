@@ -7,7 +7,7 @@ import aiohttp
 import pytest
 
 from apis.meta.encoding.codec import decode_json, encode
-from quotaapi.component import listener
+from quotaapi.https import listener
 from tests.builders import a_quota
 from tests.fakes.clock import Clock
 from tests.fakes.http_server import QUOTAS, HttpServer

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from quotaapi.component.unauthenticated import CONNECTION_BYTES, UnauthenticatedConnections
+from quotaapi.https.unauthenticated import CONNECTION_BYTES, UnauthenticatedConnections
 from tests.fakes.http_server import HttpServer, http_server
 
 ROOM = 4

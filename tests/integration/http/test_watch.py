@@ -8,9 +8,9 @@ from unittest.mock import AsyncMock
 import aiohttp
 import pytest
 
+from apis.garden.storage_keys import object_key
 from apis.meta.encoding import codec
-from apis.transactions.keys import object_key
-from apis.transactions.transaction import Delete
+from apis.meta.storage.transaction import Delete
 from storage.cache.subscription import CacheSubscription
 from tests.builders import a_quota
 from tests.fakes.http_server import QUOTAS, HttpServer, http_server, lines_of

@@ -8,12 +8,12 @@ from dataclasses import dataclass, replace
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
+from apis.garden.storage_keys import binding_ledger_key, object_key, quota_references_key
 from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.meta.storage.record import Header, Record, encode_body
 from apis.meta.values import Object
-from apis.transactions.keys import binding_ledger_key, object_key, quota_references_key
-from apis.transactions.record import Header, Record, encode_body
-from quotaapi.cli.audit.auditor import Auditor
-from quotaapi.cli.audit.stored_objects import Change, LedgerViolation
+from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
+from quotaapi.cli.verify.verifier import Auditor
 from tests.builders import a_binding, a_quota, a_shoot, an_object
 
 QUOTA_NAMESPACE = "garden-trial"

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.resource import Resource
 from apis.meta.schema.structural import ListOf, MapOf, SchemaNode, Struct
+from apis.meta.storage.record import NO_HEADER
 from apis.meta.values import Object
-from apis.transactions.record import NO_HEADER
 from tests.prepared import faults, settle
 
 every_kind = pytest.mark.parametrize("resource", RESOURCES, ids=lambda resource: resource.kind)

@@ -9,10 +9,10 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from admission.quota.grants import grant_of
 from admission.quota.usage import Usage, add, decode
 from admission.quota.views import quota_references
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
 from tests import builders
 from tests.admission_examples import charge_by
 from tests.fakes.in_memory_server import InMemoryServer

@@ -6,14 +6,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.quota.balances import Balances
-from admission.quota.changes.charged_change import ChargedChange
 from admission.quota.view_cache import ViewCache
+from admission.quota.write_rules.charged_change import ChargedChange
 from admission.shoots.kind import SHOOT_KIND
 from admission.shoots.largest_group import ReviewedShoot, WorkerGroup
+from apis.garden.storage_keys import namespace_ledger_key
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
-from apis.transactions.keys import namespace_ledger_key
 from tests import builders
 from tests.fakes.quota_simulator import QuotaSimulator
 

@@ -8,12 +8,12 @@ from hypothesis import strategies as st
 
 from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.balances import Balances
-from admission.quota.changes.repair_change import LedgerCorrection, LedgerDiscrepancy
 from admission.quota.recount import Recount
 from admission.quota.view_cache import ViewCache
-from apis.transactions.record import Header, Record
-from apis.transactions.transaction import Put
-from quotaapi.cli.audit.auditor import Auditor
+from admission.quota.write_rules.repair_change import LedgerCorrection, LedgerDiscrepancy
+from apis.meta.storage.record import Header, Record
+from apis.meta.storage.transaction import Put
+from quotaapi.cli.verify.verifier import Auditor
 from tests import builders
 from tests.fakes.quota_simulator import QuotaSimulator
 

@@ -10,9 +10,9 @@ from hypothesis.stateful import initialize, invariant, rule
 from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.recount import Recount
 from admission.quota.view_cache import ViewCache
+from apis.garden.storage_keys import object_key
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
-from quotaapi.cli.audit.auditor import Auditor
+from quotaapi.cli.verify.verifier import Auditor
 from tests import builders
 from tests.fakes.quota_simulator import QuotaSimulator
 from tests.property.quota.balances_machine import (

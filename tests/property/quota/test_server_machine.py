@@ -4,7 +4,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule
 
-from apis.transactions.keys import object_key
+from apis.garden.storage_keys import object_key
 from tests import builders
 from tests.fakes.in_memory_server import InMemoryServer
 from tests.property.quota.balances_machine import (

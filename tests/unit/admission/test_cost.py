@@ -4,8 +4,8 @@ import pytest
 
 from admission.shoots.prices.charges import charge
 from apis.garden.v1beta1.amounts import readable
+from apis.meta.storage.record import Record, encode_body
 from apis.meta.values import Object
-from apis.transactions.record import Record, encode_body
 from tests.builders import a_priced_profile, a_profile, a_shoot, a_worker
 
 

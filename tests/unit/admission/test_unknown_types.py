@@ -6,9 +6,9 @@ from typing import Any
 from admission.attributes import CreateAttributes, UpdateAttributes
 from admission.plugins.unknown_types import MAX_WARNINGS, UnknownTypeWarnings
 from apis.garden.v1beta1.register import BY_KIND
+from apis.meta.storage.record import Record, encode_body
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.record import Record, encode_body
 from tests.builders import a_profile, a_quota, a_shoot, an_object
 
 

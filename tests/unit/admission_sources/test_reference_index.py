@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.register import BY_KIND, RESOURCES
+from apis.meta.storage.record import Record, encode_body
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
-from apis.transactions.record import Record, encode_body
 from quotaapi.apiserver.admission_sources.lookups import CacheReferenceIndex
 from quotaapi.apiserver.registry.selection import extracts
 from storage.cache.watch_cache import WatchCache

@@ -13,7 +13,7 @@ import yaml
 from apis.garden.v1beta1.register import RESOURCES
 from quotaapi.cli.register.command import run
 from quotaapi.cli.register.objects import ServiceLocation, path_of, registration, serving_secret
-from quotaapi.component.service_certificate import (
+from quotaapi.https.service_certificate import (
     ServiceCertificate,
     is_usable,
     issue_service_certificate,

@@ -9,9 +9,9 @@ import pytest_asyncio
 from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA
 from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import NO_HEADER
 from apis.meta.table import cells
 from apis.meta.values import Object
-from apis.transactions.record import NO_HEADER
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
 from quotaapi.apiserver.registry.rest import ListQuery, Rest
 from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from admission.quota.changes.quota_change import REFRESHED_USAGES
+from admission.quota.write_rules.quota_change import REFRESHED_USAGES
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.shoot import EXPIRATION, SPENT_BUDGETS
 from apis.meta.errors import StatusError
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.controllers.budget_deadlines import BudgetDeadlineController
 from quotaapi.controllers.budget_refresh import BudgetRefreshController

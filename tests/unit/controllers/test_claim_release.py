@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
+from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.encoding.codec import Decoded, decode_json
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from apis.transactions.keys import resource_prefix
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.store import Store

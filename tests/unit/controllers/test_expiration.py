@@ -9,8 +9,8 @@ import pytest
 
 from apis.garden.v1beta1.register import SHOOT
 from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.meta.storage.transaction import Unavailable
 from apis.meta.values import Object
-from apis.transactions.transaction import Unavailable
 from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
 from quotaapi.apiserver.registry.request_options import DeleteOptions
 from quotaapi.controllers.controller import repeat

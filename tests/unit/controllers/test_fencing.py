@@ -6,10 +6,10 @@ from collections.abc import AsyncIterator
 import pytest
 
 from admission.interface import FencingToken
+from apis.garden.storage_keys import object_key
 from apis.meta.errors import StatusError
+from apis.meta.storage.transaction import Committed, Put, Transaction
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
-from apis.transactions.transaction import Committed, Put, Transaction
 from quotaapi.controllers.leader_election import KEY
 from tests import builders
 from tests.fakes.leader_replica import QUOTA, LeaderReplica, leader_replica

@@ -9,9 +9,9 @@ import pytest_asyncio
 
 from admission.quota.history import KEPT_DAYS
 from admission.quota.spending import HOUR, millis_of
+from apis.garden.storage_keys import HISTORY, IDLE_SPENDING
+from apis.meta.storage.transaction import Conflict
 from apis.meta.types.quantity import NANOS
-from apis.transactions.keys import HISTORY, IDLE_SPENDING
-from apis.transactions.transaction import Conflict
 from quotaapi.apiserver.computed.history_reader import HistoryReader
 from quotaapi.controllers.history_pruning import RECORDS_PER_ROUND, HistoryPruningController
 from tests.builders import a_claim

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from apis.meta.errors import StatusError
-from apis.transactions.transaction import Unavailable
+from apis.meta.storage.transaction import Unavailable
 from quotaapi.controllers.leader_election import KEY, TTL_SECONDS, LeaderElector
 from tests.waiting import until
 

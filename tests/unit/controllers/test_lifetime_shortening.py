@@ -9,10 +9,10 @@ from typing import Any, TypeVar
 import pytest
 
 from admission.attributes import Attributes
+from apis.garden.storage_keys import PENDING_LIFETIMES
 from apis.garden.v1beta1.shoot import CREATION_TIME, EXPIRATION
+from apis.meta.storage.transaction import TooLarge
 from apis.meta.values import Object
-from apis.transactions.keys import PENDING_LIFETIMES
-from apis.transactions.transaction import TooLarge
 from quotaapi.controllers.controller import WriteRunner
 from quotaapi.controllers.lifetime_shortening import LifetimeController
 from tests import builders

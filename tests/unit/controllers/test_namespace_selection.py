@@ -7,19 +7,19 @@ from itertools import count
 import pytest
 import pytest_asyncio
 
-from admission.quota.changes.namespace_change import NamespaceChange
 from admission.quota.selection import MAX_QUOTAS
-from apis.garden.v1beta1.quota import ready_condition
-from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
-from apis.meta import errors
-from apis.meta.values import Object
-from apis.transactions.keys import (
+from admission.quota.write_rules.namespace_change import NamespaceChange
+from apis.garden.storage_keys import (
     IDLE_SPENDING,
     NAMESPACE_LEDGERS,
     namespace_ledger_key,
     object_key,
 )
-from apis.transactions.transaction import Committed, Delete, Transaction
+from apis.garden.v1beta1.quota import ready_condition
+from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
+from apis.meta import errors
+from apis.meta.storage.transaction import Committed, Delete, Transaction
+from apis.meta.values import Object
 from quotaapi.controllers.namespace_selection import NamespaceSelectionController
 from tests.builders import a_binding, a_quota, a_request, a_shoot
 from tests.fakes.leader_replica import LeaderReplica, directly, leader_replica

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import encode_body
+from apis.meta.storage.transaction import Put, Transaction
 from apis.meta.values import Object
-from apis.transactions.record import encode_body
-from apis.transactions.transaction import Put, Transaction
 from quotaapi.controllers.repricing import RepricingController
 from tests import builders
 from tests.fakes.blocking_webhook import BlockingWebhook

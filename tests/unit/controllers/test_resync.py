@@ -6,8 +6,8 @@ from typing import Any, TypeVar
 import pytest
 
 from apis.meta.errors import StatusError
-from apis.transactions.record import Header, encode_body
-from apis.transactions.transaction import Delete, Put
+from apis.meta.storage.record import Header, encode_body
+from apis.meta.storage.transaction import Delete, Put
 from quotaapi.controllers.resync import ResyncController
 from storage.interface import RawPage
 from storage.paging import PAGE_BYTES

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from apis.meta.encoding import codec
+from apis.meta.storage.record import Record
 from apis.meta.values import Object
-from apis.transactions.record import Record
 from quotaapi.apiserver.endpoints.response.list_encoding import (
     LongObject,
     json_parts,

@@ -7,9 +7,9 @@ import pytest
 from apis.garden.v1beta1.amounts import readable, shown_amount
 from apis.garden.v1beta1.common import amounts_text, usage_text
 from apis.garden.v1beta1.register import BY_KIND, SHOOT_LIMIT_RANGE
+from apis.meta.storage.record import NO_HEADER
 from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object
-from apis.transactions.record import NO_HEADER
 from tests.builders import a_quota, an_object
 from tests.prepared import faults, settle
 

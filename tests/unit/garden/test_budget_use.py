@@ -6,9 +6,9 @@ import pytest
 
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.register import QUOTA
+from apis.meta.storage.record import NO_HEADER
 from apis.meta.table import cells
 from apis.meta.types.quantity import nanos_of
-from apis.transactions.record import NO_HEADER
 from tests.builders import a_quota
 
 

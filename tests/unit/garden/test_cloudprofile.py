@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from apis.garden.v1beta1.register import CLOUD_PROFILE
-from apis.transactions.record import NO_HEADER
+from apis.meta.storage.record import NO_HEADER
 from tests.builders import a_profile, an_object
 from tests.prepared import faults, settle
 

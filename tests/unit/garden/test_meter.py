@@ -5,8 +5,8 @@ import pytest
 from apis.garden.v1beta1.meter import METER, count_metric
 from apis.garden.v1beta1.meter_status import derive_ready
 from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.meta.storage.record import Header
 from apis.meta.values import Object
-from apis.transactions.record import Header
 from tests.builders import a_meter, a_metered_claim, an_object
 from tests.prepared import faults, settle
 

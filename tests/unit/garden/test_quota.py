@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
+from apis.meta.storage.record import NO_HEADER
 from apis.meta.table import cells
 from apis.meta.values import Object
-from apis.transactions.record import NO_HEADER
 from tests.builders import a_quota, an_object
 from tests.prepared import faults, settle
 

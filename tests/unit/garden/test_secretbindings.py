@@ -4,8 +4,8 @@ import pytest
 
 from apis.garden.v1beta1.register import BY_KIND, CROSS_SECRET_BINDING
 from apis.garden.v1beta1.secretbindings import quotas_of, secret_of
+from apis.meta.storage.record import NO_HEADER
 from apis.meta.values import Object
-from apis.transactions.record import NO_HEADER
 from tests.builders import a_binding, an_object
 from tests.prepared import faults, settle
 

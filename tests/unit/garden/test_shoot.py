@@ -8,8 +8,8 @@ import pytest
 from apis.garden.v1beta1.register import SHOOT
 from apis.garden.v1beta1.shoot import binding_of
 from apis.garden.v1beta1.workers import PROVIDERS, provider_of, workers_of
+from apis.meta.storage.record import Header
 from apis.meta.values import Object
-from apis.transactions.record import Header
 from tests.builders import a_shoot, a_worker
 from tests.prepared import faults, settle
 

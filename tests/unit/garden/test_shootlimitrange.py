@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from apis.garden.v1beta1.register import SHOOT_LIMIT_RANGE
+from apis.meta.storage.record import NO_HEADER
 from apis.meta.values import Object
-from apis.transactions.record import NO_HEADER
 from tests.builders import an_object
 from tests.prepared import faults
 

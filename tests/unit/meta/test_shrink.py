@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from apis.meta.encoding import codec
+from apis.meta.storage.record import encode_body
 from apis.meta.values import Object
-from apis.transactions.record import encode_body
 from tests.builders import a_shoot
 
 

@@ -8,8 +8,8 @@ import pytest
 from apis.garden.v1beta1.common import AGE
 from apis.garden.v1beta1.register import QUOTA, RESOURCES
 from apis.meta import table
+from apis.meta.storage.record import NO_HEADER, Header
 from apis.meta.values import Object
-from apis.transactions.record import NO_HEADER, Header
 from tests.builders import a_quota, an_object
 from tests.conformance.api import transcript
 

@@ -10,8 +10,8 @@ import aiohttp
 import pytest
 
 from apis.meta.values import Object
-from quotaapi.component.pki import LEAF
-from quotaapi.component.service_certificate import names_of
+from quotaapi.https.pki import LEAF
+from quotaapi.https.service_certificate import names_of
 from quotaapi.meter.installation.credentials import TOKEN_SECONDS, Credentials
 from quotaapi.meter.installation.endpoints import (
     MAX_REVIEW_BYTES,

@@ -4,7 +4,7 @@ import logging
 import sys
 
 from apis.meta.encoding.codec import decode_json
-from quotaapi.component.log_format import formatter
+from quotaapi.cli.log_format import formatter
 
 
 def record(message: str, **fields: object) -> logging.LogRecord:

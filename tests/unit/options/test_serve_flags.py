@@ -199,7 +199,7 @@ def test_version_prints_the_version(capsys) -> None:
     assert (main(["version"]), capsys.readouterr().out) == (0, f"{__version__}\n")
 
 
-@pytest.mark.parametrize("before", [(), ("serve",), ("audit",)])
+@pytest.mark.parametrize("before", [(), ("serve",), ("verify",)])
 def test_the_version_option_does_so_too(before, capsys) -> None:
     with pytest.raises(SystemExit) as ended:
         main([*before, "--version"])

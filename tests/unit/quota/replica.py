@@ -12,11 +12,11 @@ from admission.interface import ValidatingPlugin
 from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.view_cache import ViewCache
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.register import BY_KIND, RESOURCES
 from apis.meta.errors import StatusError
+from apis.meta.storage.transaction import Committed, Conflict
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
-from apis.transactions.transaction import Committed, Conflict
 from quotaapi.apiserver.admission_sources.lookups import CacheReferenceIndex
 from quotaapi.apiserver.admission_sources.namespace_resolver import SelectionResolver
 from quotaapi.apiserver.registry.selection import extracts

@@ -7,11 +7,11 @@ from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.charged_kind import Cost
 from admission.quota.recount import Recount
 from admission.quota.view_cache import ViewCache
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.shootlimitrange import SHOOT_LIMIT_RANGE
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import Header
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
-from apis.transactions.record import Header
 from tests import builders
 from tests.fakes.quota_simulator import QuotaSimulator
 

@@ -9,8 +9,7 @@ from admission.interface import FencingToken
 from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
 from apis.meta.errors import StatusError
-from apis.meta.values import Object
-from apis.transactions.transaction import (
+from apis.meta.storage.transaction import (
     Committed,
     Conflict,
     Delete,
@@ -19,6 +18,7 @@ from apis.transactions.transaction import (
     Transaction,
     Unavailable,
 )
+from apis.meta.values import Object
 from tests import builders
 from tests.fakes.memory_backend import Deaf, MemoryBackend
 from tests.object_writes import object_write

@@ -3,15 +3,15 @@
 import pytest
 
 from admission.charged_kinds import CHARGED_KINDS
-from admission.quota.changes.charged_change import CHECKED_BINDINGS
 from admission.quota.charge_targets import ChargeTargets
 from admission.quota.recount import Recount
 from admission.quota.view_cache import ViewCache
+from admission.quota.write_rules.charged_change import CHECKED_BINDINGS
 from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import Record, encode_body
+from apis.meta.storage.transaction import Snapshot
 from apis.meta.values import Object
-from apis.transactions.record import Record, encode_body
-from apis.transactions.transaction import Snapshot
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.fakes.quota_simulator import QuotaSimulator
 

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from admission.quota.near_limit import describe, near, set_near_limit
 from admission.quota.usage import limits_of
+from apis.garden.storage_keys import object_key
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
 from tests import builders
 from tests.fakes.quota_simulator import QuotaSimulator
 

@@ -4,9 +4,9 @@ import pytest
 
 from admission.attributes import Attributes
 from admission.interface import ObjectWrite
-from admission.quota.changes.change import check_size
-from apis.transactions.record import Record
-from apis.transactions.transaction import TooLarge
+from admission.quota.write_rules.change import check_size
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import TooLarge
 from tests.admission_examples import creating, removing, shoot_with, updating
 
 MAX = 1600

@@ -8,10 +8,10 @@ from admission.interface import ObjectWrite
 from admission.quota.dependencies import Dependencies
 from admission.quota.view_cache import ViewCache
 from admission.shoots.reviewer import ShootReviewer, quota_figures
+from apis.garden.storage_keys import object_key
+from apis.meta.storage.record import encode_body
+from apis.meta.storage.transaction import Conflict, Put, TooLarge
 from apis.meta.values import Object
-from apis.transactions.keys import object_key
-from apis.transactions.record import encode_body
-from apis.transactions.transaction import Conflict, Put, TooLarge
 from tests import builders
 from tests.fakes.memory_storage import MemoryStorage
 from tests.fakes.quota_simulator import QuotaSimulator

@@ -8,7 +8,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.charged_kinds import CHARGED_KINDS
-from admission.quota.changes.repair_change import LedgerCorrection
 from admission.quota.history import days_of, open_spans, stored_spans
 from admission.quota.recount import Recount
 from admission.quota.selection import MAX_QUOTAS
@@ -22,13 +21,14 @@ from admission.quota.spending import (
     spending_of,
 )
 from admission.quota.view_cache import ViewCache
+from admission.quota.write_rules.repair_change import LedgerCorrection
+from apis.garden.storage_keys import HISTORY, history_prefix, idle_spending_key
 from apis.garden.v1beta1.budget import Period
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import Header
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
-from apis.transactions.keys import HISTORY, history_prefix, idle_spending_key
-from apis.transactions.record import Header
-from quotaapi.cli.audit.auditor import Auditor
+from quotaapi.cli.verify.verifier import Auditor
 from tests.builders import a_binding, a_claim, a_quota
 from tests.fakes.leader_replica import QUOTA, USAGE
 from tests.fakes.quota_simulator import QuotaSimulator

@@ -5,11 +5,11 @@ import sys
 from admission.parsed_records import MAX_BODY_BYTES
 from admission.quota.charge_targets import NAME_MAX, ChargeTargets, usage_key
 from admission.quota.view_cache import ViewCache
+from apis.garden.storage_keys import object_key, parse_object_key
+from apis.meta.storage.record import Record, encode_body
+from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.values import Object
-from apis.transactions.keys import object_key, parse_object_key
-from apis.transactions.record import Record, encode_body
-from apis.transactions.transaction import Snapshot
 from tests.builders import a_binding, a_quota
 
 

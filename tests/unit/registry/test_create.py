@@ -8,8 +8,8 @@ from admission.attributes import Attributes, CreateAttributes
 from apis.garden.v1beta1.register import CLOUD_PROFILE, QUOTA_USAGE
 from apis.meta.encoding.codec import Decoded, decode_json
 from apis.meta.errors import StatusError
+from apis.meta.storage.transaction import Conflict
 from apis.meta.values import Object
-from apis.transactions.transaction import Conflict
 from quotaapi.apiserver.registry.metadata import new_uid, random_suffix
 from quotaapi.apiserver.registry.request_options import WriteOptions
 from tests.builders import a_profile, a_quota

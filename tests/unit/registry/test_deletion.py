@@ -6,8 +6,8 @@ from admission.attributes import Attributes, DeleteAttributes, UpdateAttributes
 from apis.garden.v1beta1.register import QUOTA_USAGE
 from apis.meta.encoding.codec import decode_json
 from apis.meta.errors import StatusError
+from apis.meta.storage.transaction import Delete
 from apis.meta.values import Object
-from apis.transactions.transaction import Delete
 from quotaapi.apiserver.registry.deletion import finalizers_after
 from quotaapi.apiserver.registry.request_options import DeleteOptions, Written
 from tests.builders import a_quota

@@ -4,7 +4,7 @@ import pytest
 
 from apis.garden.v1beta1.register import QUOTA
 from apis.meta.errors import StatusError
-from apis.transactions.transaction import (
+from apis.meta.storage.transaction import (
     Conflict,
     OutcomeUnknown,
     TooLarge,

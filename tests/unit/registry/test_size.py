@@ -7,9 +7,9 @@ import pytest
 from apis.garden.v1beta1.register import SHOOT
 from apis.garden.v1beta1.shoot import MAX_CONTENT_BYTES
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import encode_body
+from apis.meta.storage.transaction import Put
 from apis.meta.values import Object
-from apis.transactions.record import encode_body
-from apis.transactions.transaction import Put
 from tests.builders import a_shoot
 from tests.fakes.registry_rig import NAMESPACE, Rig
 

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from apis.transactions.transaction import Committed, Conflict, Snapshot, Transaction, Unavailable
+from apis.meta.storage.transaction import Committed, Conflict, Snapshot, Transaction, Unavailable
 from storage.cached_transactor import CachedTransactor
 from tests.fakes.memory_backend import MemoryBackend
 from tests.storage_kit import a_put, a_stack, creating, deleting, running, shoot_key

@@ -5,7 +5,7 @@ from collections.abc import Collection
 
 import pytest
 
-from apis.transactions.transaction import Unavailable
+from apis.meta.storage.transaction import Unavailable
 from storage.coalesced_reads import CoalescedReads
 from tests.waiting import idle
 

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from apis.transactions.record import encode_body
-from apis.transactions.transaction import Put, Transaction
+from apis.meta.storage.record import encode_body
+from apis.meta.storage.transaction import Put, Transaction
 from storage.interface import ListOptions, RawPage
 from storage.paging import FIRST_PAGE_KEYS, PAGE_BYTES, read_pages
 from storage.versioner import list_version

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from apis.transactions.transaction import Delete, Put, Transaction, Unavailable
+from apis.meta.storage.transaction import Delete, Put, Transaction, Unavailable
 from storage.cache.freshness import ReadTimeouts
 from storage.cache.lists import YIELD_OBJECTS
 from storage.cached_transactor import Commit

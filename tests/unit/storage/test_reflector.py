@@ -5,7 +5,7 @@ from collections.abc import AsyncGenerator, Sequence
 
 import pytest
 
-from apis.transactions.transaction import Snapshot, Unavailable
+from apis.meta.storage.transaction import Snapshot, Unavailable
 from storage.cache.reflector import ReflectorSettings, ReflectorState
 from storage.interface import Expired, ListOptions, RawEvent
 from storage.stack import CacheLimits

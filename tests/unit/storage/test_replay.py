@@ -5,8 +5,8 @@ from collections.abc import AsyncGenerator, Sequence
 
 import pytest
 
-from apis.transactions.keys import quota_references_key
-from apis.transactions.transaction import Delete, Put, Transaction
+from apis.garden.storage_keys import quota_references_key
+from apis.meta.storage.transaction import Delete, Put, Transaction
 from storage.cache import replay
 from storage.cache.subscription import HAND_OUT_EVENTS
 from storage.interface import Expired, Facts, HistoryEvent, ListOptions, UnreadableRecord

@@ -1,6 +1,6 @@
 """Uncached writes: the later revision wins, and entries that the cache has passed are dropped."""
 
-from apis.transactions.transaction import Snapshot
+from apis.meta.storage.transaction import Snapshot
 from storage.uncached_writes import UncachedWrites
 from tests.storage_kit import a_record
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from apis.transactions.record import Header
+from apis.meta.storage.record import Header
 from storage.cache.watch_cache import BYTES_PER_EVENT, WatchCache
 from storage.etcd import records
 from storage.interface import RawEvent

@@ -1,5 +1,5 @@
 {{- if .Values.meter.enabled }}
-# Collects the rights to read what is metered. Each file in hack/meters has a ClusterRole with this label.
+# Collects the rights to read what is metered. Each file in hack/meter-catalog has a ClusterRole with this label.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -16,9 +16,9 @@ from apis.group import GROUP, VERSION
 from apis.meta import errors
 from apis.meta.errors import StatusError
 from apis.meta.resource import Resource
+from apis.meta.storage.record import Record
 from apis.meta.types.selectors import FieldSelector, LabelSelector
 from apis.meta.values import Object
-from apis.transactions.record import Record
 from quotaapi.apiserver.endpoints.handlers.approval import approval
 from quotaapi.apiserver.endpoints.handlers.usage import own_usage, quota_usage
 from quotaapi.apiserver.endpoints.handlers.verbs import Api, Verb

@@ -12,7 +12,7 @@ from apis.meta.user import ANONYMOUS, UserInfo
 from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
 from quotaapi.apiserver.observability.audit.event import AuditContext
 from quotaapi.apiserver.offload import LARGE_BYTES, ThreadOffload
-from quotaapi.component.connection import expects_continue
+from quotaapi.https.connection import expects_continue
 
 MAX_BODY_BYTES = 3 * 1024 * 1024
 """kube-apiserver's limit."""

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from apis.meta.encoding import codec
+from apis.meta.storage.record import Record
 from apis.meta.values import Object
-from apis.transactions.record import Record
 from quotaapi.apiserver.endpoints.response.streaming import PIECE_BYTES, Bytes
 from quotaapi.apiserver.offload import ThreadOffload, in_parts
 

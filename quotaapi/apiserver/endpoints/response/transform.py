@@ -10,9 +10,9 @@ from aiohttp import web
 from apis.meta import errors, table
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
+from apis.meta.storage.record import Header, Record
 from apis.meta.table import IncludeObject
 from apis.meta.values import Object
-from apis.transactions.record import Header, Record
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.exchange import Exchange
 from quotaapi.apiserver.endpoints.request.negotiation import YAML, Representation, Shape

@@ -14,8 +14,8 @@ from cachetools import LRUCache
 
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
+from apis.meta.storage.record import Record
 from apis.meta.values import Object
-from apis.transactions.record import Record
 from quotaapi.apiserver.endpoints.request.negotiation import Representation, Shape
 from quotaapi.apiserver.endpoints.response import transform
 from quotaapi.apiserver.endpoints.response.streaming import Bytes

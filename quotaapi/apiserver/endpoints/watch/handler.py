@@ -14,7 +14,7 @@ after it has written all that it got. A bookmark is written only at that point, 
 *Slow clients.* A write waits while the connection's buffers are full. Meanwhile the subscription falls behind, and
 later catches up from the watch cache or from etcd's history. So a slow client costs its connection's buffers and one
 batch of events: 64 KiB and at most one large object, which is shared with the cache and with other watches. A
-connection that stays full for a minute is closed (`quotaapi.component.connection`).
+connection that stays full for a minute is closed (`quotaapi.https.connection`).
 
 *The end.* After the first byte, an error is sent as an ERROR event, and the client lists again. The stream ends without
 one when its time is up, when the server stops, or when it cannot deliver events for now. The client then resumes from

@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from admission.meters.pod_resources import pod_resources, with_default_requests
-from admission.meters.volume_claims import volume_claim_usage
+from admission.meter_pricing.pod_resources import pod_resources, with_default_requests
+from admission.meter_pricing.volume_claims import volume_claim_usage
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.common import at, dict_at, list_at
 from apis.garden.v1beta1.meter import PODS, VOLUME_CLAIMS, count_metric

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from apis.transactions.keys import object_key
-from apis.transactions.record import Grant, Record
-from quotaapi.cli.audit.auditor import Auditor
+from apis.garden.storage_keys import object_key
+from apis.meta.storage.record import Grant, Record
+from quotaapi.cli.verify.verifier import Auditor
 from tests import builders
 from tests.fakes.quota_simulator import QuotaSimulator
 

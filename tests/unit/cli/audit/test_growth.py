@@ -2,11 +2,11 @@
 
 import pytest
 
+from apis.garden.storage_keys import binding_ledger_key, object_key, quota_references_key
+from apis.meta.storage.record import Header, Record, encode_body
 from apis.meta.values import Object
-from apis.transactions.keys import binding_ledger_key, object_key, quota_references_key
-from apis.transactions.record import Header, Record, encode_body
-from quotaapi.cli.audit.auditor import Auditor
-from quotaapi.cli.audit.stored_objects import Change, LedgerViolation
+from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
+from quotaapi.cli.verify.verifier import Auditor
 from tests.builders import a_binding, a_quota, a_shoot, a_worker, an_object
 
 BINDING = ("crosssecretbindings", "garden-dev", "binding")

@@ -2,9 +2,9 @@
 
 import pytest
 
+from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
-from apis.transactions.keys import object_key
-from quotaapi.cli.audit.auditor import Auditor
+from quotaapi.cli.verify.verifier import Auditor
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.fakes.quota_simulator import QuotaSimulator
 

@@ -6,12 +6,12 @@ from contextlib import aclosing
 
 import pytest
 
-from apis.transactions.keys import quota_references_key
-from apis.transactions.record import Header
-from apis.transactions.transaction import Put, Transaction
-from quotaapi.cli.audit import revisions
-from quotaapi.cli.audit.auditor import Auditor
-from quotaapi.cli.audit.revisions import Span, Unreadable, audit
+from apis.garden.storage_keys import quota_references_key
+from apis.meta.storage.record import Header
+from apis.meta.storage.transaction import Put, Transaction
+from quotaapi.cli.verify import revisions
+from quotaapi.cli.verify.revisions import Span, Unreadable, audit
+from quotaapi.cli.verify.verifier import Auditor
 from storage.interface import RawEvent
 from tests.fakes.memory_backend import MemoryBackend
 

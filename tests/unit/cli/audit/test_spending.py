@@ -6,9 +6,9 @@ from datetime import timedelta
 
 import pytest
 
-from apis.transactions.keys import HISTORY, history_prefix
-from apis.transactions.record import Record
-from quotaapi.cli.audit.auditor import Auditor
+from apis.garden.storage_keys import HISTORY, history_prefix
+from apis.meta.storage.record import Record
+from quotaapi.cli.verify.verifier import Auditor
 from tests.builders import a_binding, a_claim, a_quota
 from tests.fakes.leader_replica import QUOTA, USAGE
 from tests.fakes.quota_simulator import QuotaSimulator

@@ -6,8 +6,8 @@ import pytest
 
 from apis.garden.v1beta1.register import QUOTA
 from apis.meta.encoding import codec
+from apis.meta.storage.record import Record, encode_body
 from apis.meta.table import IncludeObject
-from apis.transactions.record import Record, encode_body
 from quotaapi.apiserver.endpoints.request.negotiation import Representation, Shape
 from quotaapi.apiserver.endpoints.response.transform import Tables
 from quotaapi.apiserver.endpoints.watch.encoder import (

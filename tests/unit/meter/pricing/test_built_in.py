@@ -2,7 +2,7 @@
 
 import pytest
 
-from admission.meters.expression import Unpriceable
+from admission.meter_pricing.expression import Unpriceable
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Price, Pricer

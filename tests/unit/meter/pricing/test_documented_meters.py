@@ -5,7 +5,7 @@ import re
 import pytest
 import yaml
 
-from admission.meters.expression import Unpriceable
+from admission.meter_pricing.expression import Unpriceable
 from apis.meta.values import Object
 from tests.builders import a_meter
 from tests.documented import example

@@ -4,9 +4,9 @@ import re
 
 import pytest
 
-from admission.meters.expression import Unpriceable
-from admission.meters.keys import ObjectKey, ReferencedResource
-from admission.meters.program import Program
+from admission.meter_pricing.expression import Unpriceable
+from admission.meter_pricing.keys import ObjectKey, ReferencedResource
+from admission.meter_pricing.program import Program
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Pricer
 from tests.builders import a_meter

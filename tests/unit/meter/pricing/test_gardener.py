@@ -2,7 +2,7 @@
 
 import pytest
 
-from admission.meters.expression import Unpriceable
+from admission.meter_pricing.expression import Unpriceable
 from apis.meta.values import Object
 from tests.prices import cost_of, nanos, shipped_meters
 

@@ -1,8 +1,8 @@
-"""The Meters of hack/meters, with objects that their real examples do not cover."""
+"""The Meters of hack/meter-catalog, with objects that their real examples do not cover."""
 
 import pytest
 
-from admission.meters.expression import Unpriceable
+from admission.meter_pricing.expression import Unpriceable
 from apis.garden.v1beta1.meter import group_and_resource
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Pricer

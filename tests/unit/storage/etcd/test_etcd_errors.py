@@ -3,7 +3,7 @@
 import pytest
 
 from apis.meta.encoding import codec
-from apis.transactions.transaction import NoSpace, TooLarge, Unavailable
+from apis.meta.storage.transaction import NoSpace, TooLarge, Unavailable
 from storage.etcd.errors import FutureRevision, Unanswered, response_error
 from storage.interface import Expired
 

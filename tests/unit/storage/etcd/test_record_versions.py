@@ -2,7 +2,7 @@
 
 import pytest
 
-from apis.transactions.record import Header
+from apis.meta.storage.record import Header
 from storage.etcd import records
 from storage.interface import UnreadableRecord
 

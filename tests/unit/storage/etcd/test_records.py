@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apis.transactions.record import NO_HEADER, Header, Record
+from apis.meta.storage.record import NO_HEADER, Header, Record
 from storage.etcd import records, wire
 from storage.interface import UnreadableRecord
 

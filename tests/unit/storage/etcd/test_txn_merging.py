@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apis.transactions.record import Header
-from apis.transactions.transaction import Delete, Put, TooLarge, Transaction
+from apis.meta.storage.record import Header
+from apis.meta.storage.transaction import Delete, Put, TooLarge, Transaction
 from storage.etcd import records, wire
 from storage.etcd.txn_merging import Group, Pending, TxnLimits, next_group, prepare
 

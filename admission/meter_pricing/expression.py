@@ -1,0 +1,95 @@
+"""One compiled expression of a Meter, and the error of an object that cannot be priced."""
+
+import re
+from dataclasses import dataclass
+from typing import Any, Final
+
+from admission.meter_pricing.keys import ObjectKey
+from admission.policy.cel.datatypes import ABSENT, NO_OVERLOAD, EvaluationError, OptionalValue
+from admission.policy.cel.evaluation import CostLimitExceeded, Evaluate, Frame
+
+TOO_EXPENSIVE: Final = (
+    "the cost limit is exceeded: shorten the lists of the object, or simplify the Meter"
+)
+
+_SHOWN: Final = 300
+"""The number of an expression's characters in a message."""
+
+_HINTS: Final = (
+    (
+        re.compile(r"no such key: (object|item|references|variables)\."),
+        "set the field, or let the Meter read it as `a.?b.orValue(DEFAULT)`",
+    ),
+    (
+        re.compile("no such key: "),
+        "the map or table lacks this entry: add it, use another value, or let the Meter read it as "
+        "`a[?key].orValue(DEFAULT)`",
+    ),
+    (
+        re.compile(f"{NO_OVERLOAD}$"),
+        "an operand has the wrong type: use quantity() for a string such as '10Gi', and "
+        "`.orValue(DEFAULT)` after `.?`",
+    ),
+)
+
+
+class Unpriceable(Exception):
+    """An object has no price. The message says why, and is meant for the object's author.
+
+    `field` and `expression` are those of the Meter, or empty if no expression is at fault. `read` has the
+    references that were looked up: a change of one of them may give the object a price.
+    """
+
+    def __init__(
+        self,
+        problem: str,
+        field: str = "",
+        expression: str = "",
+        *,
+        read: frozenset[ObjectKey] = frozenset(),
+    ) -> None:
+        text = " ".join(expression.split())
+        text = text if len(text) <= _SHOWN else f"{text[:_SHOWN]}..."
+        super().__init__(f"{problem} (in the Meter's {field}: {text})" if field else problem)
+        self.problem, self.field, self.expression, self.read = problem, field, expression, read
+
+
+class InnerFailure(EvaluationError):
+    """The failure of a variable or reference, as an error value of the expression that reads it."""
+
+    def __init__(self, cause: Unpriceable) -> None:
+        super().__init__(cause.problem)
+        self.cause = cause
+
+
+@dataclass(frozen=True, slots=True)
+class Expression:
+    """A compiled expression, and the field of the Meter that has it."""
+
+    field: str
+    text: str
+    program: Evaluate
+
+    def evaluate(self, frame: Frame) -> Any:
+        """Returns the result. Raises Unpriceable."""
+        try:
+            return self.program(frame)
+        except InnerFailure as error:
+            raise error.cause from None
+        except EvaluationError as error:
+            hints = [hint for pattern, hint in _HINTS if pattern.match(str(error))]
+            raise self.error(": ".join([str(error), *hints[:1]])) from None
+        except RecursionError:
+            raise self.error("values or variables are nested too deeply") from None
+        except CostLimitExceeded:
+            raise self.error(TOO_EXPENSIVE) from None
+
+    def error(self, problem: str) -> Unpriceable:
+        return Unpriceable(problem, self.field, self.text)
+
+
+def plain(value: Any) -> Any:
+    """Returns the content of an optional value, None for an empty one, and any other value as it is."""
+    if value is ABSENT:
+        return None
+    return value.value if type(value) is OptionalValue else value

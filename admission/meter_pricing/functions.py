@@ -1,0 +1,132 @@
+"""The CEL of Meters: that of policies, with arithmetic on quantities, `podResources` and `fail`.
+
+Every addition is an error in Kubernetes, so an expression that works in a policy means the same here.
+"""
+
+import operator
+from collections.abc import Callable, Iterator
+from fractions import Fraction
+from math import isfinite
+from typing import Any, Final, NoReturn
+
+from admission.meter_pricing.pod_resources import pod_resources, with_default_requests
+from admission.policy.cel.compiler import FUNCTIONS, OVERLOADS, Dialect, functions_of
+from admission.policy.cel.datatypes import NUMBERS, EvaluationError, type_name
+from admission.policy.cel.evaluation import Frame
+from admission.policy.cel.library.overloads import Overload
+from admission.policy.cel.library.quantity_semver_functions import QuantityValue
+from apis.meta.types.quantity import NANOS, nanos_of
+
+_MAX_BITS: Final = 2048
+"""Bounds the cost of repeated multiplication."""
+
+_NEEDS_POD_SPEC: Final = "podResources() needs the spec of a pod"
+
+
+def nanos_of_amount(amount: Any) -> int:
+    """Returns a number, a quantity or the text of one in nanos. Raises ValueError for anything else."""
+    if type(amount) is QuantityValue:
+        return int(amount)
+    if type(amount) is float:
+        if not isfinite(amount):
+            raise ValueError(f"{amount} is not an amount")
+        # The nearest nano, so that 0.1 * 3.0 is 300m.
+        return round(Fraction(amount) * NANOS)
+    if type(amount) in NUMBERS:
+        return int(amount) * NANOS
+    if type(amount) is not str:
+        raise ValueError(f"an amount must be a number or a quantity, not {type_name(amount)}")
+    try:
+        return nanos_of(amount)
+    except ValueError:
+        raise ValueError(f"{amount!r:.80} is not a quantity such as 2, 500m or 10Gi") from None
+
+
+def product(left: int, right: int) -> int:
+    """Multiplies two amounts in nanos, rounding up."""
+    return -(-left * right // NANOS)
+
+
+def _quotient(left: int, right: int) -> int:
+    if not right:
+        raise ValueError("division by zero")
+    return -(-left * NANOS // right)
+
+
+def _quantity(amount: Any) -> QuantityValue:
+    return QuantityValue(nanos_of_amount(amount))
+
+
+def _operator(name: str, compute: Callable[[int, int], int]) -> Iterator[Overload]:
+    """Yields the overloads of an operator for a quantity and any other amount, in either order."""
+
+    def run(left: Any, right: Any) -> bool | QuantityValue:
+        result = compute(nanos_of_amount(left), nanos_of_amount(right))
+        if result.bit_length() > _MAX_BITS:
+            raise ValueError("quantity overflow")
+        return result if isinstance(result, bool) else QuantityValue(result)
+
+    yield Overload(name, (QuantityValue, object), run, 60)
+    yield Overload(name, (object, QuantityValue), run, 60)
+
+
+def _mixed(name: str, compute: Callable[[float, float], float]) -> Iterator[Overload]:
+    """Yields the overloads of an operator for an int and a double. JSON does not keep 2.0 and 2 apart."""
+    yield Overload(name, (int, float), compute)
+    yield Overload(name, (float, int), compute)
+
+
+def _of_list(name: str, compute: Callable[[list[int]], int]) -> Overload:
+    """Extends a method of lists to those that contain a quantity."""
+
+    def run(frame: Frame, items: list[Any]) -> Any:
+        frame.charge(len(items))
+        if QuantityValue not in map(type, items):
+            return FUNCTIONS[name, 1].call(frame, (list,), (items,))
+        frame.charge(60 * len(items))
+        return QuantityValue(compute([nanos_of_amount(item) for item in items]))
+
+    return Overload(name, (list,), run, metered=True)
+
+
+def _pod_resources(frame: Frame, spec: dict[str, Any]) -> dict[str, QuantityValue]:
+    # Operators complete templates, so `containers` may be missing. A path that ends too early must not be free.
+    if "spec" in spec or "template" in spec:
+        raise ValueError(f"{_NEEDS_POD_SPEC}, such as object.spec.template.spec")
+    try:
+        for holder in (spec, *(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
+            frame.charge(100 + 60 * sum(map(len, (holder.get("resources") or {}).values())))
+        frame.charge(len(spec) + 60 * len(spec.get("overhead") or ()))
+        usage = pod_resources(with_default_requests(spec), {})
+    except (AttributeError, KeyError, TypeError):
+        # The schema of a custom resource may allow anything here.
+        raise ValueError(f"{_NEEDS_POD_SPEC}, in which `containers` is a list of objects") from None
+    return {metric: QuantityValue(nanos) for metric, nanos in usage.items()}
+
+
+def _fail(message: str) -> NoReturn:
+    raise EvaluationError(f"{message:.500}")
+
+
+_ADDITIONS: Final = (
+    *(Overload("quantity", (kind,), _quantity, 30) for kind in (*NUMBERS, QuantityValue)),
+    *_operator("_+_", operator.add),
+    *_operator("_-_", operator.sub),
+    *_operator("_*_", product),
+    *_operator("_/_", _quotient),
+    *_operator("_<_", operator.lt),
+    *_operator("_<=_", operator.le),
+    *_operator("_>_", operator.gt),
+    *_operator("_>=_", operator.ge),
+    *_mixed("_+_", operator.add),
+    *_mixed("_-_", operator.sub),
+    *_mixed("_*_", operator.mul),
+    *_mixed("_/_", lambda left, right: left / right if right else _fail("division by zero")),
+    _of_list(".sum", sum),
+    _of_list(".min", min),
+    _of_list(".max", max),
+    Overload("podResources", (dict,), _pod_resources, metered=True),
+    Overload("fail", (str,), _fail),
+)
+
+DIALECT: Final = Dialect(functions_of(*OVERLOADS, *_ADDITIONS), full_paths=True)

@@ -1,0 +1,157 @@
+"""Compiles the references, variables and charges of a Meter, and evaluates them for an object.
+
+References and variables are evaluated when they are first read, once for each object. Each may use those that are
+declared before it, and references come first, so there are no cycles.
+"""
+
+import re
+from collections.abc import Callable, Iterator
+from typing import Any, Final
+
+from admission.meter_pricing.charges import ITEM, Charge, name_problem
+from admission.meter_pricing.expression import Expression, InnerFailure, Unpriceable
+from admission.meter_pricing.functions import DIALECT
+from admission.meter_pricing.keys import ReferencedResource
+from admission.meter_pricing.references import Lookup, Reference
+from admission.policy.cel.compiler import compile_expression
+from admission.policy.cel.datatypes import CompilationError
+from admission.policy.cel.evaluation import Declarations, Evaluate, Frame
+from admission.policy.cel.syntax import Expr, parse
+from admission.quota.usage import Usage
+from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.meta.field_errors import FieldError, invalid
+from apis.meta.values import Object
+
+COST_LIMIT: Final = 1_000_000
+"""The most that all expressions together may cost for one object: about half a second."""
+
+
+class Program:
+    """The compiled expressions of a Meter's spec, which must match the schema.
+
+    `errors` has the fields that do not compile. If there are any, no object has a price.
+    `resources` are those that references read. `written_metrics` are the metrics whose names are literals in the
+    Meter: no object can add to them.
+    """
+
+    def __init__(self, spec: Object) -> None:
+        self.errors: list[FieldError] = []
+        self.resources: set[ReferencedResource] = set()
+        self.written_metrics: set[str] = set()
+        self._scope: dict[str, Evaluate] = {"object": lambda frame: frame.inputs["object"]}
+        for path, entry in _entries(spec, "references"):
+            self._declare(f"references.{entry['name']}", self._reference(path, entry))
+        for path, entry in _entries(spec, "variables"):
+            variable = self._compile(path, entry, "expression", self._scope)
+            self._declare(f"variables.{entry['name']}", variable.evaluate)
+        self._charges = [self._charge(path, entry) for path, entry in _entries(spec, "charges")]
+
+    def evaluate(self, obj: Object, lookup: Lookup, cost_limit: int = COST_LIMIT) -> Usage:
+        """Returns the sum of the charges. Raises Unpriceable."""
+        if self.errors:
+            raise Unpriceable(f"the Meter is invalid: {self.errors[0]}")
+        usage: Usage = {}
+        frame = Frame({"object": obj, "lookup": lookup, "known": {}}, cost_limit)
+        for charge in self._charges:
+            charge.add_to(usage, frame)
+        return usage
+
+    def _declare(self, name: str, compute: Evaluate) -> None:
+        def read(frame: Frame) -> Any:
+            frame.charge(2)
+            known = frame.inputs["known"]
+            if name not in known:
+                try:
+                    known[name] = compute(frame)
+                except Unpriceable as error:
+                    known[name] = error
+            if type(value := known[name]) is Unpriceable:
+                raise InnerFailure(value)
+            return value
+
+        self._scope[name] = read
+
+    def _reference(self, path: str, entry: Object) -> Callable[[Frame], Any]:
+        resources = {}
+        for each in entry["resources"]:
+            group, _, version = each["apiVersion"].rpartition("/")
+            resources[each.get("kind", "")] = ReferencedResource(group, version, each["resource"])
+        self.resources.update(resources.values())
+        reference = Reference(
+            resources,
+            self._optional(path, entry, "objectKind", self._scope),
+            self._optional(path, entry, "objectNamespace", self._scope),
+            self._compile(path, entry, "objectName", self._scope),
+            bool(entry.get("optional")),
+        )
+
+        def resolve(frame: Frame) -> Any:
+            namespace = frame.inputs["object"].get("metadata", {}).get("namespace", "")
+            return reference.resolve(frame, namespace, frame.inputs["lookup"])
+
+        return resolve
+
+    def _charge(self, path: str, entry: Object) -> Charge:
+        for_each, scope = self._optional(path, entry, "forEach", self._scope), dict(self._scope)
+        if for_each is not None:
+            scope[ITEM] = lambda frame: frame.bound[ITEM]
+        times = self._optional(path, entry, "times", scope)
+        return Charge(for_each, times, self._compile(path, entry, "metrics", scope))
+
+    def _optional(
+        self, path: str, entry: Object, key: str, scope: Declarations
+    ) -> Expression | None:
+        return self._compile(path, entry, key, scope) if entry.get(key) else None
+
+    def _compile(self, path: str, entry: Object, key: str, scope: Declarations) -> Expression:
+        field, text = f"{path}.{key}", entry[key]
+        try:
+            program = compile_expression(text, scope, DIALECT)
+        except CompilationError as error:
+            detail = f"compilation failed: {error}{_hint(str(error), scope)}"
+            self.errors.append(invalid(field, text, detail))
+            return Expression(field, text, lambda _frame: None)
+        tree = parse(text)
+        self.written_metrics.update(filter(None, map(canonical_metric, _strings(tree))))
+        if key == "metrics":
+            self.errors += [invalid(field, text, problem) for problem in _metrics_problems(tree)]
+        return Expression(field, text, program)
+
+
+def _hint(error: str, scope: Declarations) -> str:
+    if re.search(r"unexpected '([KMGTPE]i?|m|k)'$", error):
+        return "; write a quantity as a string, such as '10Gi'"
+    if not (error.endswith("'") and "undeclared reference" in error):
+        return ""
+    needs_list = re.search(rf"'{ITEM}[.']", error)
+    return f"; this expression may use {', '.join(scope)}" + (
+        f"; {ITEM} exists only in times and metrics of a charge with forEach" if needs_list else ""
+    )
+
+
+def _entries(spec: Object, key: str) -> Iterator[tuple[str, Object]]:
+    return ((f"spec.{key}[{i}]", entry) for i, entry in enumerate(spec.get(key) or ()))
+
+
+def _strings(tree: Expr) -> Iterator[str]:
+    pending = [tree]
+    while pending:
+        node = pending.pop()
+        pending += node.operands
+        if node.kind == "literal" and type(node.value) is str:
+            yield node.value
+
+
+def _metrics_problems(node: Expr) -> Iterator[str]:
+    """Yields the mistakes in a `metrics` expression that show without an object."""
+    if node.kind == "conditional":
+        for branch in node.operands[1:]:
+            yield from _metrics_problems(branch)
+    elif node.kind == "list_of" or (node.kind == "literal" and node.value is not None):
+        yield "must be a map from metrics to amounts, such as {'example.com/instances': 1}"
+    elif node.kind == "map_of":
+        for entry in node.operands:
+            key = entry.operands[0]
+            key = key.operands[0] if key.kind == "optional_item" else key
+            if key.kind == "literal" and (problem := name_problem(key.value)):
+                yield problem

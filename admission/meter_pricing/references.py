@@ -1,0 +1,76 @@
+"""Finds the other objects that a Meter's expressions read, such as a CloudProfile or a machine template.
+
+A Meter does not say whether a resource has namespaces. An object is looked for in a namespace and then without one,
+and only one of the two can exist.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, Final
+
+from admission.meter_pricing.expression import Expression, plain
+from admission.meter_pricing.keys import ObjectKey, ReferencedResource
+from admission.policy.cel.datatypes import type_name
+from admission.policy.cel.evaluation import Frame
+from apis.meta.values import Object
+
+MAX_NAMES: Final = 100
+"""The most objects that one reference may name."""
+
+
+Lookup = Callable[[ObjectKey], Object | None]
+"""Returns the object with exactly this key, or None, also if the cluster lacks the resource."""
+
+
+@dataclass(frozen=True, slots=True)
+class Reference:
+    """An entry of `spec.references`. `resources` has them by kind; a single one needs no kind."""
+
+    resources: dict[str, ReferencedResource]
+    kind: Expression | None
+    namespace: Expression | None
+    name: Expression
+    optional: bool
+
+    def resolve(self, frame: Frame, own_namespace: str, lookup: Lookup) -> Any:
+        """Returns the object or None, or for a list of names a map of the objects. Raises Unpriceable."""
+        names = plain(self.name.evaluate(frame))
+        if names is None or names == "":
+            return None
+        resource = self._resource(frame)
+        namespace = _text(self.namespace, frame) or own_namespace
+
+        def find(name: Any) -> Object | None:
+            if type(name) is not str:
+                raise self.name.error(f"a name must be a string, not {type_name(name)}")
+            if resource is None:
+                return None
+            for each in dict.fromkeys((namespace, "")):
+                if (found := lookup(ObjectKey(resource, each, name))) is not None:
+                    return found
+            if self.optional:
+                return None
+            raise self.name.error(f'{resource} "{name:.253}" not found: create it first')
+
+        if type(names) is not list:
+            return find(names)
+        if len(names) > MAX_NAMES:
+            raise self.name.error(f"a reference may name at most {MAX_NAMES} objects")
+        return {name: found for name in names if (found := find(name)) is not None}
+
+    def _resource(self, frame: Frame) -> ReferencedResource | None:
+        if self.kind is None:
+            return next(iter(self.resources.values()))
+        kind = _text(self.kind, frame)
+        if kind not in self.resources and not self.optional:
+            known = ", ".join(self.resources)
+            raise self.kind.error(f'the kind "{kind:.63}" has no price: use one of {known}')
+        return self.resources.get(kind)
+
+
+def _text(expression: Expression | None, frame: Frame) -> str:
+    if expression is None or (value := plain(expression.evaluate(frame))) is None:
+        return ""
+    if type(value) is not str:
+        raise expression.error(f"the result must be a string, not {type_name(value)}")
+    return value

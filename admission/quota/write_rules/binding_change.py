@@ -1,0 +1,187 @@
+"""Writes of bindings: references are counted, and charges move between quotas.
+
+* A binding that objects are charged through stays: its removal guards its ledger at zero (`protection.py`).
+* If the quotas of a binding change, the sum of its objects' charges moves from the ledgers of the old
+  quotas to those of the new ones, however many objects there are. The change is refused if the sum
+  does not fit into a new quota.
+* The lifetime of a new quota applies to the shoots that the binding has. The transaction stores a work
+  item, from which the leader finds them (`quotaapi.controllers.lifetime_shortening`).
+
+**Missing quotas.** A binding names only quotas that exist, unless it has the annotation `ALLOW_MISSING`
+and no charges. Both the quotas and its ledger are guarded. This keeps the sums exact:
+
+* Nothing is charged through a binding while a quota is missing, has a selector, or has the scope of the
+  other, which may turn out only when they are created (`ChargeTargets.fault`).
+  So a new quota rightly starts at zero.
+* References are counted by name, also for a missing quota. So a quota is in use from its creation on,
+  and cannot be replaced by another of its name while a binding names it.
+* The author's right to read a quota is checked by name, too. It does not depend on who creates the quota.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from admission.interface import InUseError, ObjectWrite
+from admission.quota.balances import Balances, QuotaAccount
+from admission.quota.charge_targets import (
+    binding_ledger_of,
+    charge_target,
+    have_distinct_scopes,
+    references_of,
+)
+from admission.quota.charged_kind import ChargedKinds
+from admission.quota.dependencies import NO_KEYS, RequiredKeys
+from admission.quota.ledgers import HIDDEN
+from admission.quota.refusal import refusal
+from admission.quota.usage import difference
+from admission.quota.view_cache import ViewCache
+from admission.quota.views import QuotaView, quota_keys
+from admission.quota.write_rules.change import ObjectChange
+from admission.quota.write_rules.metric_bounds import too_many_metrics
+from admission.quota.write_rules.protection import MAX_NAMED_USERS, describe_users, ends_protection
+from apis.garden.storage_keys import pending_lifetime_key, split_object_key
+from apis.garden.v1beta1.secretbindings import allows_missing, missing_reference, missing_warning
+from apis.meta import field_errors
+from apis.meta.storage.record import NO_HEADER
+from apis.meta.storage.transaction import Snapshot
+
+ONE_PER_SCOPE = "Only one quota per scope (project or secret) can be assigned"
+_BOUND_SCOPES = 2
+
+
+def no_machine_type_in_common(quotas: Sequence[QuotaView]) -> Iterator[str]:
+    """Yields a warning if no machine type is allowed by all quotas of a binding."""
+    allowed = {
+        f"{quota.namespace}/{quota.name}": quota.machine_types
+        for quota in quotas
+        if quota.machine_types is not None
+    }
+    if len(allowed) > 1 and not frozenset.intersection(*allowed.values()):
+        names = " and ".join(sorted(allowed))
+        yield (
+            f"quotas: spec.machineTypes of {names} contradict each other: no machine type is in "
+            "all of them, and every shoot of this binding will be refused"
+        )
+
+
+def _charged_quotas(balances: Balances, keys: Sequence[str]) -> list[QuotaView]:
+    """Returns those of the quotas that a binding's charges are on. With any other, it has no charges."""
+    return [quota for quota in map(balances.quota, keys) if quota is not None and not quota.selects]
+
+
+class BindingChange(ObjectChange):
+    """Creates, updates, marks for deletion or removes a binding."""
+
+    def __init__(self, write: ObjectWrite, views: ViewCache, kinds: ChargedKinds) -> None:
+        super().__init__(write)
+        self._views = views
+        self._kinds = kinds
+        self._ledger = binding_ledger_of(write.key)
+        before, after = quota_keys(self._old), quota_keys(self._obj)
+        self._added = tuple(key for key in after if key not in before)
+        self._removed = tuple(key for key in before if key not in after)
+        self._must_be_unused = ends_protection(write.attributes)
+        becomes_strict = allows_missing(self._old) and not allows_missing(self._obj)
+        self._checked = after if self._added or becomes_strict else ()
+
+    def required_keys(self, known: Mapping[str, Snapshot], /) -> RequiredKeys:
+        if not (self._checked or self._removed or self._must_be_unused):
+            return NO_KEYS
+        quotas = {*self._checked, *self._removed}
+        if missing := quotas - known.keys():
+            return RequiredKeys(missing=frozenset(missing))
+        exclusive = {references_of(key) for key in (*self._added, *self._removed)}
+        if self._obj is None:
+            exclusive.add(self._ledger)
+        for key in (*self._added, *self._removed):
+            record = known[key].record
+            if record is not None and not self._views.quota(record).selects:
+                target = charge_target(self._views.quota(record), self._attributes.namespace)
+                exclusive.add(target.usage)
+                if target.has_total:
+                    exclusive.add(key)
+                if key in self._added and self._views.quota(record).lifetime is not None:
+                    exclusive.add(pending_lifetime_key(key, self.key))
+        return RequiredKeys(frozenset(exclusive), frozenset({*quotas, self._ledger} - exclusive))
+
+    def apply(self, balances: Balances, *, enter: bool) -> None:
+        self.warnings = ()
+        balances.read(self.key)
+        if self._must_be_unused:
+            self._refuse_if_used(balances)
+        if self._checked:
+            self._check_quotas(balances)
+        if self._added or self._removed:
+            self._move(balances, enter=enter)
+        if enter:
+            if self._obj is None:
+                balances.count_ledger(self._ledger).touched = True
+            self._store(balances, self._header)
+
+    def _refuse_if_used(self, balances: Balances) -> None:
+        ledger, index = balances.count_ledger(self._ledger), balances.dependencies.references
+        if not ledger.count:
+            return
+        kinds = [kind.resource for kind in self._kinds.values() if kind.count_metric in ledger.used]
+        names = [
+            n for kind in kinds for n in index.users_of(self.key, kind.plural, MAX_NAMED_USERS)
+        ]
+        noun = kinds[0].kind.lower() if len(kinds) == 1 else "object"
+        raise InUseError(self._attributes, describe_users(ledger.count, noun, names))
+
+    def _move(self, balances: Balances, *, enter: bool) -> None:
+        added = _charged_quotas(balances, self._added)
+        ledger = balances.count_ledger(self._ledger)
+        entering = [self._account(balances, quota) for quota in added]
+        removed = _charged_quotas(balances, self._removed)
+        leaving = [self._account(balances, quota) for quota in removed]
+        refused = [over for account in entering if (over := account.refuse(ledger.used))]
+        crowded = list(too_many_metrics(ledger.used, ledger.used, entering))
+        if refused or crowded:
+            raise refusal(self._attributes, refused, crowded)
+        self.warnings = [*self.warnings, *filter(None, (a.warn(ledger.used) for a in entering))]
+        if not enter:
+            return
+        for key in self._added:
+            balances.count_ledger(references_of(key)).add_count(1)
+        for key in self._removed:
+            balances.count_ledger(references_of(key)).add_count(-1)
+        for quota in added:
+            if ledger.count and quota.lifetime is not None:
+                balances.put(pending_lifetime_key(quota.key, self.key), HIDDEN, NO_HEADER)
+        for account in leaving:
+            balances.post(account.ledgers, difference({}, ledger.used))
+        for account in entering:
+            balances.post(account.ledgers, ledger.used)
+
+    def _check_quotas(self, balances: Balances) -> None:
+        """Refuses quotas that the binding may not name, and warns of those that it has to wait for."""
+        found, causes, warnings = [], [], []
+        for index, key in enumerate(self._checked):
+            path, quota = f"quotas[{index}]", balances.quota(key)
+            _, namespace, name = split_object_key(key)
+            if quota is not None:
+                found.append(quota)
+                if quota.selects:
+                    why = f"the Quota {namespace}/{name} has a namespace selector, so no binding may name it"
+                    causes.append(field_errors.forbidden(path, why))
+                elif quota.terminating and key in self._added:
+                    why = f"the Quota in namespace {field_errors.go_quote(namespace)} is being deleted"
+                    causes.append(field_errors.not_found(path, name, why))
+            elif balances.count_ledger(self._ledger).count:
+                why = (
+                    f"there is no Quota of this name in namespace {field_errors.go_quote(namespace)}; "
+                    "create it first, since a binding that is in use cannot wait for a quota"
+                )
+                causes.append(field_errors.not_found(path, name, why))
+            elif allows_missing(self._obj):
+                warnings.append(missing_warning(path, "Quota", namespace, name))
+            else:
+                causes.append(missing_reference(path, "Quota", namespace, name))
+        if causes:
+            raise self._attributes.invalid(*causes)
+        if len(self._checked) > _BOUND_SCOPES or not have_distinct_scopes(found):
+            raise self._attributes.forbidden(ONE_PER_SCOPE)
+        self.warnings = [*warnings, *no_machine_type_in_common(found)]
+
+    def _account(self, balances: Balances, quota: QuotaView) -> QuotaAccount:
+        return balances.account(quota, charge_target(quota, self._attributes.namespace))

@@ -1,0 +1,37 @@
+"""Rewrites a ledger whose status has been overtaken by time: a budget has reached a threshold, or has renewed.
+
+No decision waits for this write. It exists for those who read or watch the stored status, and for events.
+"""
+
+from collections.abc import Mapping
+
+from admission.quota.balances import Balances
+from admission.quota.budget_status import outdated_at
+from admission.quota.dependencies import RequiredKeys
+from apis.meta.storage.transaction import Snapshot
+
+
+class BudgetRefresh:
+    """Advances a Quota or QuotaUsage to the present, unless another write has done so."""
+
+    goes_alone = False
+    size_bytes = 0
+
+    def __init__(self, key: str, quota_key: str) -> None:
+        self.key = key
+        self._quota_key = quota_key
+
+    def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
+        own = frozenset((self.key,))
+        return RequiredKeys(own, frozenset((self._quota_key,)) - own)
+
+    def apply(self, balances: Balances, *, enter: bool) -> None:
+        ledger, quota = balances.read(self.key), balances.quota(self._quota_key)
+        if not enter or ledger is None or quota is None:
+            return
+        if (due := outdated_at(quota, ledger.header)) is None or due > balances.now:
+            return
+        if self.key == self._quota_key:
+            balances.quota_ledger(self.key).touched = True
+        else:
+            balances.usage_ledger(self.key, quota).touched = True

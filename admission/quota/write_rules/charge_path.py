@@ -1,0 +1,110 @@
+"""The ledgers that one object is charged on: those of its bindings, and those of its namespace."""
+
+from collections.abc import Mapping
+
+from admission.quota.balances import Balances, QuotaAccount
+from admission.quota.charge_targets import ChargeTargets
+from admission.quota.dependencies import RequiredKeys
+from admission.quota.ledgers import NamespaceLedger
+from admission.quota.selection import MAX_QUOTAS, Resolution
+from admission.quota.usage import Usage
+from admission.quota.view_cache import ViewCache
+from admission.quota.write_rules.namespace_change import resolution_keys, resolve
+from apis.garden.storage_keys import namespace_ledger_key
+from apis.meta import errors
+from apis.meta.storage.transaction import Snapshot
+
+
+class UnresolvedError(errors.StatusError):
+    """The namespace needs another `Resolution`. A client gets this 504 only if that keeps happening."""
+
+    def __init__(self, namespace: str) -> None:
+        why = f"the quotas that select namespace {namespace} kept changing; nothing was stored"
+        timeout = errors.timeout(why, 1)
+        super().__init__(timeout.code, timeout.reason, timeout.message, details=timeout.details)
+
+
+class ChargePath:
+    """Finds the keys and accounts for the charge of an object. `reads` are the keys of its cost.
+
+    Before the keys are planned, the caller sets `resolution` to what the `NamespaceResolver` returns.
+    """
+
+    def __init__(
+        self,
+        namespace: str,
+        bindings: tuple[str, ...],
+        reads: frozenset[str],
+        views: ViewCache,
+        *,
+        creates: bool = False,
+    ) -> None:
+        self.namespace = namespace
+        self.creates = creates
+        self.resolution: Resolution | None = None
+        self._ledger = namespace_ledger_key(namespace)
+        self._bindings = bindings
+        self._reads = reads
+        self._views = views
+
+    def required_keys(self, known: Mapping[str, Snapshot]) -> RequiredKeys:
+        if missing := [key for key in (self._ledger, *self._bindings) if key not in known]:
+            return RequiredKeys(missing=frozenset(missing))
+        selected = self._namespace_keys(known[self._ledger])
+        exclusive, shared = selected.exclusive, selected.shared | self._reads
+        for key in self._bindings:
+            record = known[key].record
+            if record is None:
+                shared |= {key}
+                continue
+            found = self._views.charge_targets(record, known)
+            if not isinstance(found, ChargeTargets):
+                return RequiredKeys(missing=found)
+            exclusive |= found.exclusive
+            shared |= found.shared
+        return RequiredKeys(exclusive, shared)
+
+    def _namespace_keys(self, ledger: Snapshot) -> RequiredKeys:
+        keys = RequiredKeys(frozenset((self._ledger,)))
+        if self.resolution is not None:
+            keys = resolution_keys(self.resolution)
+        if ledger.record is None:
+            return keys
+        stored = self._views.selection(ledger.record)
+        return RequiredKeys(keys.exclusive | stored.exclusive, keys.shared | stored.shared)
+
+    def accounts(self, balances: Balances) -> list[QuotaAccount]:
+        """Returns the accounts of all quotas. Raises UnresolvedError, or ValueError if a binding is gone."""
+        selected = balances.selected_accounts(self._open_namespace(balances))
+        return [*balances.accounts(self._bindings), *selected]
+
+    def charge(self, balances: Balances, delta: Usage, *, count: int) -> None:
+        """Adds `delta` to all ledgers, and `count` to their numbers of objects. Raises UnresolvedError."""
+        for account in self.accounts(balances):
+            balances.post(account.ledgers, delta)
+        of_bindings = (
+            balances.count_ledger(balances.targets(key).ledger) for key in self._bindings
+        )
+        for ledger in (balances.namespace_ledger(self.namespace), *of_bindings):
+            ledger.add_count(count)
+            balances.post((ledger,), delta)
+
+    def excess(self, balances: Balances) -> str:
+        """Returns why nothing may grow in a namespace that too many quotas select; otherwise ""."""
+        selection = self._open_namespace(balances).selection
+        if selection is None or not selection.excess:
+            return ""
+        return (
+            f"{MAX_QUOTAS + selection.excess} quotas select namespace {self.namespace}, but at most "
+            f"{MAX_QUOTAS} can be enforced: ask the operator to change its labels or their selectors"
+        )
+
+    def _open_namespace(self, balances: Balances) -> NamespaceLedger:
+        """Returns the namespace's ledger. Resolves it first if it is new, or that of an earlier namespace."""
+        ledger, resolution = balances.namespace_ledger(self.namespace), self.resolution
+        uid = resolution.selection.uid if resolution is not None else ""
+        if ledger.selection is not None and uid in ("", ledger.selection.uid):
+            return ledger
+        if resolution is None or not resolve(balances, resolution):
+            raise UnresolvedError(self.namespace)
+        return ledger

@@ -1,0 +1,147 @@
+"""Writes of charged kinds: take the difference, check it, and post it.
+
+A create is charged its cost, an update the difference, and a removal returns the stored charge.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import Final
+
+from admission.interface import ObjectWrite
+from admission.quota.balances import Balances, QuotaAccount
+from admission.quota.charged_kind import ChargedKind, Cost
+from admission.quota.dependencies import NO_KEYS, RequiredKeys
+from admission.quota.refusal import refusal
+from admission.quota.usage import Usage, decode, difference
+from admission.quota.view_cache import ViewCache
+from admission.quota.write_rules.change import ObjectChange
+from admission.quota.write_rules.charge_path import ChargePath
+from admission.quota.write_rules.metric_bounds import too_many_metrics
+from apis.garden.storage_keys import split_object_key
+from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.meta import errors, field_errors
+from apis.meta.errors import StatusError
+from apis.meta.storage.transaction import Snapshot
+from apis.meta.values import Object, valueclass
+
+CHECKED_BINDINGS: Final = "checked bindings"
+"""The key in `Attributes.relied_on` of the uids of the bindings whose secrets a plugin has looked for."""
+
+_BINDING_KINDS = {plural: kind for kind, plural in BINDING_PLURALS.items()}
+
+
+@valueclass
+class Judgement:
+    """The verdict of the quotas on a write.
+
+    `cost` is None if nothing was priced. `asked` is checked against the limits, and `added` is
+    posted to the ledgers. `refusal` builds the error; it is None if the quotas allow the write.
+    """
+
+    cost: Cost | None
+    accounts: Sequence[QuotaAccount]
+    asked: Usage
+    added: Usage
+    refusal: Callable[[], StatusError] | None = None
+
+    def warnings(self) -> list[str]:
+        return [text for account in self.accounts if (text := account.warn(self.asked))]
+
+
+class ChargedChange(ObjectChange):
+    """Creates, updates or removes an object of a charged kind.
+
+    An update that the kind sees no need to check touches no ledger, and no quota can refuse it.
+    """
+
+    goes_alone = False
+
+    def __init__(self, write: ObjectWrite, kind: ChargedKind, views: ViewCache) -> None:
+        super().__init__(write)
+        attributes, obj = write.attributes, write.attributes.obj
+        self._kind = kind
+        self._bindings = kind.bindings(attributes.old if attributes.obj is None else attributes.obj)
+        reads, creates = frozenset[str]() if obj is None else kind.reads(obj), self._old is None
+        self.path = ChargePath(attributes.namespace, self._bindings, reads, views, creates=creates)
+        self.uses_ledgers = obj is None or self._needs_check(obj)
+
+    def required_keys(self, known: Mapping[str, Snapshot], /) -> RequiredKeys:
+        return self.path.required_keys(known) if self.uses_ledgers else NO_KEYS
+
+    def apply(self, balances: Balances, *, enter: bool) -> None:
+        self.warnings = ()
+        if not self.uses_ledgers or (self._obj is None and not enter):
+            super().apply(balances, enter=enter)
+            return
+        balances.read(self.key)
+        judgement = self.judge(balances)
+        if judgement.refusal is not None:
+            raise judgement.refusal()
+        self.warnings = judgement.warnings()
+        if enter:
+            count = (self._obj is not None) - (self._old is not None)
+            self.path.charge(balances, judgement.added, count=count)
+            self._store(balances, self._header if judgement.cost is None else judgement.cost.header)
+
+    def judge(self, balances: Balances, variant: Object | None = None) -> Judgement:
+        """Compares the write with the quotas, and enters nothing.
+
+        If a `variant` of the written object is given, it is judged instead; it must have the same
+        bindings and reads. Raises StatusError if a binding is missing or the object has no cost.
+        """
+        obj, stored = variant or self._obj, decode(self._header.charge)
+        if obj is None:
+            return Judgement(None, self.path.accounts(balances), {}, difference({}, stored))
+        if not (self.uses_ledgers if variant is None else self._needs_check(variant)):
+            return Judgement(None, self.path.accounts(balances), {}, {})
+        self._check_bindings(balances)
+        cost = self._kind.cost(self._attributes, obj, self._header, balances.read)
+        charge = decode(cost.header.charge)
+        added = difference(charge, stored)
+        prolonged = charge if self._kind.prolongs(self._attributes, obj) else None
+        asked = added | {m: max(nanos, added.get(m, 0)) for m, nanos in cost.must_fit.items()}
+        accounts = self.path.accounts(balances)
+        objections = self._kind.objections(self._attributes, obj, cost, accounts)
+        refuse = None
+        needs_room = not cost.exempt and max(asked.values(), default=0) > 0
+        if why := self._blocked(balances, needs_room=needs_room):
+            refuse = partial(self._attributes.forbidden, why)
+        elif not cost.exempt:
+            refused = [
+                exceeded for account in accounts if (exceeded := account.refuse(asked, prolonged))
+            ]
+            own = balances.namespace_ledger(self.path.namespace).used
+            objections = [*objections, *too_many_metrics(added, own, accounts)]
+            if refused or objections:
+                notes = field_errors.describe_defaults(self._attributes.defaulted)
+                refuse = partial(refusal, self._attributes, refused, [*objections, *notes])
+        elif prolonged and (refused := [r for a in accounts if (r := a.refuse({}, prolonged))]):
+            refuse = partial(refusal, self._attributes, refused)
+        return Judgement(cost, accounts, asked, added, refuse)
+
+    def _needs_check(self, obj: Object) -> bool:
+        return self._old is None or self._kind.needs_check(self._attributes, obj)
+
+    def _check_bindings(self, balances: Balances) -> None:
+        for key in self._bindings:
+            binding = balances.binding(key)
+            plural, namespace, name = split_object_key(key)
+            if binding is None:
+                path, kind = self._kind.binding_field, _BINDING_KINDS[plural]
+                cause = field_errors.object_not_found(path, kind, name, namespace)
+                raise self._attributes.invalid(cause)
+            checked = self._attributes.relied_on.get(CHECKED_BINDINGS)
+            if binding.allows_missing and isinstance(checked, set) and binding.uid not in checked:
+                raise errors.timeout(
+                    "the secret binding was created meanwhile; nothing was stored", 1
+                )
+
+    def _blocked(self, balances: Balances, *, needs_room: bool) -> str:
+        """Returns why a binding or the namespace refuses the write, whatever room the quotas have; or ""."""
+        for key in self._bindings:
+            binding, why = balances.binding(key), balances.targets(key).fault
+            if needs_room and binding and binding.terminating:
+                why = "is being deleted, and admits no growth"
+            if why:
+                return f"its secret binding {split_object_key(key)[2]} {why}"
+        return self.path.excess(balances) if needs_room else ""

@@ -1,0 +1,112 @@
+"""Changes of a namespace's selection: its sum moves between quotas.
+
+`admission.quota.selection` explains the design.
+
+A namespace without a ledger may still have charges, from a release that kept no such ledgers. Its first
+ledger then starts with the sum of its bindings' ledgers, and it is enough to guard one of those. Any charged
+write in the meantime creates the namespace's ledger, whose absence is guarded. If that ledger has been
+removed again, then so have the ledgers of all bindings.
+"""
+
+from collections.abc import Mapping
+
+from admission.quota.balances import Balances
+from admission.quota.dependencies import RequiredKeys
+from admission.quota.ledgers import NamespaceLedger
+from admission.quota.selection import Resolution, Selection
+from admission.quota.usage import add, decode, difference
+from apis.garden.storage_keys import SELECTORS, namespace_ledger_key
+from apis.meta.storage.transaction import Snapshot
+
+
+def resolution_keys(resolution: Resolution) -> RequiredKeys:
+    """Returns the keys that `resolve` needs."""
+    new = resolution.selection
+    old = resolution.replaces or new
+    guarded = {SELECTORS, *(ledger.key for ledger in resolution.inherited[:1])}
+    return RequiredKeys(old.exclusive | new.exclusive, old.shared | new.shared | guarded)
+
+
+def resolve(balances: Balances, resolution: Resolution) -> bool:
+    """Gives a namespace its new selection. Returns False, and changes nothing, if that is outdated.
+
+    The change is stored only if something else is entered in the balances, or the ledger is `touched`.
+    """
+    ledger = balances.namespace_ledger(resolution.selection.namespace)
+    if (
+        ledger.selection != resolution.replaces
+        or balances.read(SELECTORS) != resolution.marker
+        or any(balances.read(each.key) != each for each in resolution.inherited[:1])
+    ):
+        return False
+    for inherited in resolution.inherited:
+        add(ledger.used, decode(inherited.header.charge))
+        ledger.count += inherited.header.count or 0
+    _move(balances, ledger, resolution.selection)
+    return True
+
+
+def _move(balances: Balances, ledger: NamespaceLedger, new: Selection) -> None:
+    old = ledger.selection or Selection(new.namespace)
+    for selection, other, delta in (
+        (old, new, difference({}, ledger.used)),
+        (new, old, ledger.used),
+    ):
+        for quota in selection.quotas:
+            if quota in other.quotas:
+                continue
+            account = balances.selected_account(selection, quota)
+            if account is None:
+                balances.discard_usage(selection.targets[quota])
+            elif delta:
+                for each in account.ledgers:
+                    add(each.used, delta)
+                    each.prepared = True
+    ledger.selection, ledger.prepared = new, True
+
+
+class NamespaceChange:
+    """Stores the selection that the leader has resolved. It is `applied` unless it was outdated."""
+
+    goes_alone = False
+    size_bytes = 0
+
+    def __init__(self, resolution: Resolution) -> None:
+        self.key = namespace_ledger_key(resolution.selection.namespace)
+        self.applied = False
+        self._resolution = resolution
+
+    def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
+        return resolution_keys(self._resolution)
+
+    def apply(self, balances: Balances, *, enter: bool) -> None:
+        selection = self._resolution.selection
+        self.applied = enter and resolve(balances, self._resolution)
+        if self.applied and selection != self._resolution.replaces:
+            balances.namespace_ledger(selection.namespace).touched = True
+
+
+class NamespaceRemoval:
+    """Removes the ledger of a namespace, if nothing is charged in it.
+
+    That is always safe, since the next write in the namespace resolves its selection again.
+    """
+
+    goes_alone = False
+    size_bytes = 0
+
+    def __init__(self, stored: Selection) -> None:
+        self.key = namespace_ledger_key(stored.namespace)
+        self.applied = False
+        self._stored = stored
+
+    def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
+        return RequiredKeys(self._stored.exclusive, self._stored.shared)
+
+    def apply(self, balances: Balances, *, enter: bool) -> None:
+        ledger = balances.namespace_ledger(self._stored.namespace)
+        self.applied = enter and not ledger.count and ledger.selection == self._stored
+        if self.applied:
+            _move(balances, ledger, Selection(self._stored.namespace))
+            # A write later in this batch must not take the empty selection for the namespace's.
+            ledger.selection, ledger.touched = None, True

@@ -1,0 +1,149 @@
+"""Writes of quotas: the status follows the limits, and quotas in use stay (`protection.py`).
+
+The balances of a quota do not depend on its limits. They cover all metrics and are stored in the
+header; `status.used` shows the metrics that the quota names. So limits can be added, renamed and removed
+freely. Lowering a limit below what is used evicts nothing.
+
+A lifetime that is set or shortened also applies to the clusters that exist. The transaction stores a work
+item, from which the leader finds them (`quotaapi.controllers.lifetime_shortening`).
+
+A write that sets, changes or deletes a selector also writes the key `SELECTORS` (`admission.quota.selection`).
+"""
+
+from collections.abc import Mapping
+
+from admission.interface import InUseError, ObjectWrite
+from admission.quota.balances import Balances
+from admission.quota.charge_targets import references_of
+from admission.quota.dependencies import ReferenceIndex, RequiredKeys
+from admission.quota.ledgers import HIDDEN
+from admission.quota.quota_ledgers import fill_status, shows_limits
+from admission.quota.spending_ledgers import total_header, total_spending
+from admission.quota.views import is_shortened, lifetime_of, quota_view
+from admission.quota.write_rules.change import ObjectChange
+from admission.quota.write_rules.protection import (
+    GRANTS,
+    MAX_NAMED_USERS,
+    describe_users,
+    ends_protection,
+)
+from admission.quota.write_rules.readiness import PROGRESSING, set_ready
+from apis.garden.storage_keys import SELECTORS, pending_lifetime_key
+from apis.garden.v1beta1.quota import ready_condition, selector_of
+from apis.meta.encoding import codec
+from apis.meta.storage.record import NO_HEADER, encode_body
+from apis.meta.storage.transaction import Snapshot
+from apis.meta.types.quantity import NANOS
+from apis.meta.values import Object
+
+REFRESHED_USAGES = 50
+"""How many QuotaUsages are rewritten together with a quota, to show its new limits. The leader
+updates the others (`UsageRefresh`). Decisions read the quota itself."""
+
+
+class QuotaChange(ObjectChange):
+    """Creates, updates, marks for deletion or removes a quota."""
+
+    def __init__(self, write: ObjectWrite, references: ReferenceIndex) -> None:
+        super().__init__(write)
+        self._reference_index = references
+        self._references_key = references_of(write.key)
+        self._must_be_unused = ends_protection(write.attributes)
+        self._usages = self._to_refresh()
+        self._pending_lifetime = pending_lifetime_key(write.key)
+        self._changes_selector = selector_of(self._obj) != selector_of(self._old)
+
+    def _to_refresh(self) -> frozenset[str]:
+        if self._obj is None or self._old is None:
+            return frozenset()
+        shown_fields = ("metrics", "budget", "warnAtPercent")
+        if all(self._obj["spec"].get(f) == self._old["spec"].get(f) for f in shown_fields):
+            return frozenset()
+        namespace, name = self._attributes.namespace, self._attributes.name
+        return frozenset(self._reference_index.usages_of(namespace, name, REFRESHED_USAGES))
+
+    @property
+    def _shortens_lives(self) -> bool:
+        if self._obj is None or self._old is None:
+            return False
+        return is_shortened(lifetime_of(self._obj), lifetime_of(self._old))
+
+    def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
+        exclusive = self._usages | {SELECTORS} if self._changes_selector else self._usages
+        if self._obj is None:
+            return RequiredKeys(exclusive | {self._references_key, self._pending_lifetime})
+        if self._shortens_lives:
+            exclusive |= {self._pending_lifetime}
+        shared = (self._references_key,) if self._must_be_unused else ()
+        return RequiredKeys(exclusive, frozenset(shared))
+
+    def apply(self, balances: Balances, *, enter: bool) -> None:
+        balances.read(self.key)
+        if self._must_be_unused:
+            self._refuse_if_used(balances)
+        if not enter:
+            return
+        if self._changes_selector:
+            balances.read(SELECTORS)
+            change = {"quota": self.key, "id": balances.dependencies.new_uid()}
+            balances.put(SELECTORS, codec.encode(change), NO_HEADER)
+        if self._obj is None:
+            balances.count_ledger(self._references_key).touched = True
+            balances.remove(self.key)
+            if balances.read(self._pending_lifetime) is not None:
+                balances.remove(self._pending_lifetime)
+            return
+        self._store_quota(balances, self._obj)
+        if self._shortens_lives:
+            balances.put(self._pending_lifetime, HIDDEN, NO_HEADER)
+
+    def _refuse_if_used(self, balances: Balances) -> None:
+        references = balances.count_ledger(self._references_key)
+        selects = selector_of(self._old) is not None
+        count = references.used.get(GRANTS, 0) // NANOS if selects else references.count
+        if not count:
+            return
+        namespace, name = self._attributes.namespace, self._attributes.name
+        bindings = (
+            () if selects else self._reference_index.bindings_of(namespace, name, MAX_NAMED_USERS)
+        )
+        grants = self._reference_index.grants_of(namespace, name, MAX_NAMED_USERS)
+        names = [*bindings, *(f"{grant} (QuotaRequest, ends with the quota)" for grant in grants)]
+        noun = "object" if grants else "binding"
+        raise InUseError(self._attributes, describe_users(count, noun, names))
+
+    def _store_quota(self, balances: Balances, obj: Object) -> None:
+        view = quota_view(self.key, obj)
+        header = self._header
+        if view.scope.has_total:
+            spending = total_spending(header, view.uid, balances.now).advanced(balances.now)
+            stored = self._old.get("status") if self._old is not None else None
+            fill_status(obj, stored, view, spending, balances.dependencies.clock)
+            header = total_header(spending, view)
+        if view.selects:
+            before = ready_condition(self._old)
+            state = PROGRESSING if self._changes_selector or before is None else before
+            set_ready(obj, before, state, balances.dependencies.clock())
+        balances.put(self.key, encode_body(obj), header)
+        for key in self._usages:
+            if balances.read(key) is not None:
+                balances.usage_ledger(key, view).touched = True
+
+
+class UsageRefresh:
+    """Rewrites a QuotaUsage, so that it shows the present limits of its quota."""
+
+    goes_alone = True
+    size_bytes = 0
+
+    def __init__(self, key: str, quota_key: str) -> None:
+        self.key = key
+        self._quota_key = quota_key
+
+    def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
+        return RequiredKeys(frozenset((self.key,)), frozenset((self._quota_key,)))
+
+    def apply(self, balances: Balances, *, enter: bool) -> None:
+        usage, quota = balances.read(self.key), balances.quota(self._quota_key)
+        if enter and usage is not None and quota is not None and not shows_limits(usage, quota):
+            balances.usage_ledger(self.key, quota).touched = True

@@ -1,0 +1,106 @@
+"""Repairs a ledger that differs from its recount (`admission.quota.recount`).
+
+Every admission that changes a sum writes its ledger in the same transaction. So a ledger that is still at
+the revision at which it was read has counted nothing since, and the recounted sum is right. A ledger that
+has been written meanwhile is left for the next recount: newer charges are never overwritten.
+
+A repair changes `used` like any other write: what was spent stays, and the new rate counts from now.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import IntEnum
+
+from admission.quota.balances import Balances
+from admission.quota.dependencies import RequiredKeys
+from admission.quota.selection import Selection
+from admission.quota.usage import Usage
+from apis.garden.storage_keys import (
+    namespace_of_ledger,
+)
+from apis.meta.storage.record import Grants, Record
+from apis.meta.storage.transaction import Snapshot
+
+
+class LedgerKind(IntEnum):
+    """The kinds of ledgers, in the order in which they are repaired."""
+
+    BINDING = 0
+    NAMESPACE = 1
+    REFERENCES = 2
+    USAGE = 3
+    QUOTA = 4
+
+
+@dataclass(frozen=True, slots=True)
+class LedgerDiscrepancy:
+    """A ledger with a wrong value, seen at `mod_revision`.
+
+    `used`, `count` and `grants` are the right values, and `quota` is the key of the quota concerned.
+    `quota_uid` is its uid, if it exists and the ledger is a QuotaUsage.
+    `drift` means that a sum is wrong. Otherwise only the displayed limits are outdated, which happens
+    if very many namespaces use a quota, or an earlier release has stored the ledger without spending.
+    """
+
+    kind: LedgerKind
+    key: str
+    mod_revision: int
+    used: Usage
+    count: int
+    quota: str
+    drift: bool
+    found: str
+    grants: Grants = field(default_factory=dict)
+    quota_uid: str = ""
+
+
+class LedgerCorrection:
+    """Sets a ledger to the computed sum, if it is still at the revision at which it was read."""
+
+    goes_alone = True
+    size_bytes = 0
+
+    def __init__(self, finding: LedgerDiscrepancy) -> None:
+        self.key = finding.key
+        self._finding = finding
+        self._quota = finding.quota if finding.quota != finding.key else ""
+
+    def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
+        shared = frozenset((self._quota,)) if self._quota else frozenset()
+        return RequiredKeys(frozenset((self.key,)), shared)
+
+    def apply(self, balances: Balances, *, enter: bool) -> None:
+        finding = self._finding
+        if not enter or mod_revision_of(balances.read(self.key)) != finding.mod_revision:
+            return
+        if finding.kind in (LedgerKind.BINDING, LedgerKind.REFERENCES):
+            counted = balances.count_ledger(self.key)
+            counted.count, counted.used, counted.touched = finding.count, dict(finding.used), True
+        elif finding.kind is LedgerKind.NAMESPACE:
+            namespace = namespace_of_ledger(self.key)
+            own = balances.namespace_ledger(namespace)
+            own.count, own.used, own.touched = finding.count, dict(finding.used), True
+            own.selection = own.selection or Selection(namespace)
+        elif finding.kind is LedgerKind.QUOTA:
+            quota_ledger = balances.quota_ledger(self.key)
+            quota_ledger.used, quota_ledger.touched = dict(finding.used), True
+        else:
+            self._correct_usage(balances)
+
+    def _correct_usage(self, balances: Balances) -> None:
+        quota = balances.quota(self._quota) if self._quota else None
+        if self._finding.quota_uid != (quota.uid if quota is not None else ""):
+            return  # A quota with a selector can be deleted or replaced without a write of its QuotaUsages.
+        if quota is not None:
+            usage = balances.usage_ledger(self.key, quota)
+            usage.used, usage.touched = dict(self._finding.used), True
+            usage.grants = self._finding.grants
+        elif self._finding.used or self._finding.grants:
+            raise ValueError(f"{self.key} counts on a quota that does not exist")
+        else:
+            balances.stray_usage(self.key).touched = True
+
+
+def mod_revision_of(record: Record | None) -> int:
+    """Returns the revision of a record's last write, or 0 if there is no record, as etcd compares it."""
+    return record.mod_revision if record is not None else 0

@@ -1,0 +1,109 @@
+"""Writes of QuotaRequests: a grant raises the limits of its namespace in the transaction of the decision.
+
+While it lasts, the grant is in the header of the QuotaUsage (`admission.quota.grants`), which then exists even if
+nothing is used, and it counts as a reference to the quota, which is removed only after its grants have
+ended (`protection.py`). A lowered limit evicts nothing.
+"""
+
+from collections.abc import Iterator, Mapping
+from datetime import datetime
+
+from admission.interface import ObjectWrite
+from admission.quota.balances import Balances
+from admission.quota.charge_targets import references_of, usage_key
+from admission.quota.dependencies import NO_KEYS, RequiredKeys
+from admission.quota.grants import grant_of
+from admission.quota.views import QuotaView
+from admission.quota.write_rules.change import ObjectChange
+from admission.quota.write_rules.protection import GRANTS
+from apis.garden.storage_keys import object_key, split_object_key
+from apis.garden.v1beta1.budget import Period
+from apis.garden.v1beta1.common import quota_of, text_at
+from apis.garden.v1beta1.quotarequest import unlimited_errors
+from apis.meta import field_errors
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Snapshot
+from apis.meta.types.quantity import NANOS
+from apis.meta.types.times import format_rfc3339, next_month, parse_rfc3339
+from apis.meta.values import Object
+
+QUOTA_REF = "spec.quotaRef"
+
+
+class RequestChange(ObjectChange):
+    """Creates, decides, ends or removes a QuotaRequest."""
+
+    def __init__(self, write: ObjectWrite) -> None:
+        super().__init__(write)
+        self._before = grant_of(write.attributes.old)
+        self._after = grant_of(self._obj)
+        request: Object = self._obj or write.attributes.old or {}
+        namespace, name = quota_of(request)
+        self._quota = object_key("quotas", namespace, name)
+        self._references = references_of(self._quota)
+        self._usage = usage_key(write.attributes.namespace, namespace, name)
+
+    def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
+        if self._before == self._after:
+            return NO_KEYS
+        return RequiredKeys(frozenset((self._usage, self._references)), frozenset((self._quota,)))
+
+    def apply(self, balances: Balances, *, enter: bool) -> None:
+        balances.read(self.key)
+        if self._before != self._after:
+            quota = self._find_quota(balances)
+            self.warnings = tuple(self._recurring(quota, balances.dependencies.clock()))
+            if enter:
+                self._enter(balances, quota)
+        if enter:
+            self._store(balances, self._header)
+
+    def _find_quota(self, balances: Balances) -> QuotaView:
+        quota = balances.quota(self._quota)
+        if self._after is None:
+            if quota is None:
+                raise ValueError(f"quota of a grant is gone: {self._quota}")
+            return quota
+        if quota is None:
+            _, namespace, name = split_object_key(self._quota)
+            cause = field_errors.object_not_found(f"{QUOTA_REF}.name", "Quota", name, namespace)
+            raise self._attributes.invalid(cause)
+        if faults := tuple(self._faults(quota, balances.read(self._quota))):
+            raise self._attributes.invalid(*faults)
+        return quota
+
+    def _faults(self, quota: QuotaView, record: Record | None) -> Iterator[field_errors.FieldError]:
+        """Yields the reasons why the request cannot be granted on this quota."""
+        where = f"quota {quota.namespace}/{quota.name}"
+        if quota.scope.has_total:
+            detail = f"{where} is shared by all projects: only a quota of scope project can be raised for one"
+            yield field_errors.forbidden(QUOTA_REF, detail)
+        elif quota.terminating:
+            yield field_errors.forbidden(QUOTA_REF, f"{where} is being deleted")
+        elif self._obj is not None and record is not None:
+            yield from unlimited_errors(self._obj["status"].get("granted") or {}, record.object())
+
+    def _recurring(self, quota: QuotaView, now: datetime) -> Iterator[str]:
+        """Warns the sponsor of a grant that raises the budget of later months too."""
+        if quota.budget is None or quota.budget.period is not Period.MONTH:
+            return
+        until, renewal = text_at(self._obj, "status", "granted", "until"), next_month(now)
+        if "budget" in (self._after or {}) and not (until and parse_rfc3339(until) <= renewal):
+            yield (
+                f"the budget is raised in every month until {until or 'the grant is taken back'}; "
+                f"for this month only, grant it until {format_rfc3339(renewal)}"
+            )
+
+    def _enter(self, balances: Balances, quota: QuotaView) -> None:
+        usage = balances.usage_ledger(self._usage, quota)
+        references = balances.count_ledger(self._references)
+        name = self._attributes.name
+        step = (self._before is None) - (self._after is None)
+        references.add_count(step)
+        if quota.selects and step:
+            balances.post((references,), {GRANTS: step * NANOS})
+        if self._after is None:
+            usage.grants = {other: grant for other, grant in usage.grants.items() if other != name}
+        else:
+            usage.grants = dict(sorted({**usage.grants, name: self._after}.items()))
+        usage.touched = True

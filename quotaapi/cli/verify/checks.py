@@ -1,0 +1,239 @@
+"""Compares the stored ledgers with the expected balances."""
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from admission.charged_kinds import CHARGED_KINDS
+from apis.garden.storage_keys import (
+    binding_ledger_key,
+    namespace_ledger_key,
+    object_key,
+    parse_ledger_key,
+    quota_references_key,
+    split_object_key,
+)
+from apis.garden.v1beta1.metric_names import format_of
+from apis.meta.types.quantity import nanos_of, text_of
+from quotaapi.cli.verify.state import Affected, AuditState, QuotaInNamespace
+from quotaapi.cli.verify.stored_objects import (
+    GrantedTerms,
+    LedgerBalance,
+    LedgerViolation,
+    StoredQuota,
+    Sums,
+    canonical,
+    sums_of,
+    text_of_sums,
+)
+
+NO_BALANCE = LedgerBalance()
+_CHARGED = " and ".join(CHARGED_KINDS)
+
+
+@dataclass(slots=True)
+class Findings:
+    """The violations at one revision, and the number of comparisons that were made."""
+
+    revision: int
+    violations: list[LedgerViolation] = field(default_factory=list)
+    checks: int = 0
+
+    def add(self, subject: str, what: str, expected: object, found: object) -> None:
+        self.violations.append(
+            LedgerViolation(self.revision, subject, what, str(expected), str(found))
+        )
+
+    def compare(self, subject: str, what: str, expected: Sums, found: Sums) -> None:
+        if any(expected[m] != found[m] for m in expected.keys() | found.keys()):
+            self.add(subject, what, text_of_sums(expected), text_of_sums(found))
+
+
+def check(state: AuditState, affected: Affected, findings: Findings) -> None:
+    """Checks everything that the changes of a revision affect."""
+    for key in affected.charged & state.charged.keys():
+        findings.checks += 1
+        if not state.charged[key].balance.charge:
+            findings.add(key, "charge", "one", "none")
+    owners = [owner for key in affected.ledgers if (owner := parse_ledger_key(key))]
+    for key in affected.bindings | {object_key(*o) for o in owners if o[0] != "quotas"}:
+        _check_binding(state, key, findings)
+    for namespace in affected.namespaces:
+        _check_namespace(state, namespace, findings)
+    missing = affected.quotas.keys() - state.quotas.keys()
+    for key in affected.references | missing | {object_key(*o) for o in owners if o[0] == "quotas"}:
+        _check_references(state, key, findings)
+    for key in affected.quotas.keys() & state.quotas.keys():
+        _check_quota(state, key, findings)
+    for quota_in_namespace in affected.quotas_in_namespaces:
+        _check_usages(state, quota_in_namespace, affected.usages, findings)
+
+
+def _check_binding(state: AuditState, key: str, findings: Findings) -> None:
+    findings.checks += 1
+    ledger = binding_ledger_key(*split_object_key(key))
+    expected = state.by_binding.get(key, NO_BALANCE)
+    found = state.ledgers.get(ledger, NO_BALANCE)
+    if found.count != expected.count:
+        findings.add(ledger, f"number of {_CHARGED}", expected.count, found.count)
+    findings.compare(ledger, "charge", expected.charge, found.charge)
+    if expected.count and key not in state.bindings:
+        findings.add(key, "binding", f"to exist for {expected.count} {_CHARGED}", "no such binding")
+
+
+def _check_namespace(state: AuditState, namespace: str, findings: Findings) -> None:
+    """Checks the ledger of a namespace. It has none if all its charges are from an earlier server."""
+    key, expected = namespace_ledger_key(namespace), state.by_namespace[namespace]
+    if (found := state.ledgers.get(key)) is not None:
+        findings.checks += 1
+        if found.count != expected.count:
+            findings.add(key, f"number of {_CHARGED}", expected.count, found.count)
+        findings.compare(key, "charge", expected.charge, found.charge)
+
+
+def _check_references(state: AuditState, key: str, findings: Findings) -> None:
+    findings.checks += 1
+    ledger = quota_references_key(*split_object_key(key)[1:])
+    expected = state.references[key]
+    found = state.ledgers.get(ledger, NO_BALANCE).count
+    if found != expected:
+        findings.add(ledger, "number of bindings and grants", expected, found)
+    may_be_missing = expected == len(state.waiting[key]) and not state.by_quota[key].count
+    if key not in state.quotas and not may_be_missing:
+        findings.add(key, "quota", f"to exist for {expected} bindings and grants", "no such quota")
+
+
+def _check_quota(state: AuditState, key: str, findings: Findings) -> None:
+    quota = state.quotas[key]
+    if not quota.has_total:
+        return
+    findings.checks += 1
+    expected = state.by_quota[key].charge
+    findings.compare(key, "charge", expected, quota.charge)
+    _check_shown(key, expected, quota.used, findings)
+    if quota.used.keys() != quota.hard.keys():
+        findings.add(key, "metrics of status.used", sorted(quota.hard), sorted(quota.used))
+    findings.compare(key, "status.hard", sums_of(quota.hard), sums_of(quota.shown_hard))
+    reason = _near_limit(sums_of(quota.hard), quota.warn_at, expected, quota.budget_states)
+    _check_near_limit(key, reason, quota.near_limit, findings)
+
+
+def _check_usages(
+    state: AuditState, quota_in_namespace: QuotaInNamespace, written: set[str], findings: Findings
+) -> None:
+    """Checks that a namespace has one QuotaUsage while it has grants or charges on a quota, and its content.
+
+    Its metrics are compared with the quota's only in revisions that wrote it. When a quota's limits
+    change, the QuotaUsages of its namespaces, which can be very many, are updated in later
+    revisions.
+    """
+    findings.checks += 1
+    quota, namespace = quota_in_namespace
+    expected = state.by_quota_in_namespace[quota_in_namespace]
+    granted = state.grants_of[quota_in_namespace]
+    # The QuotaUsage of a deleted quota stays as long as the namespace's ledger lists that quota.
+    void = {each for each in state.selections.get(namespace, ()) if not state.exists(each)}
+    stored = state.usages_of[quota_in_namespace]
+    keys = {key for key in stored if (quota, state.usages[key].quota_uid) not in void}
+    if len(keys) != bool(expected.count or granted):
+        wanted = "one" if expected.count or granted else "none"
+        found = ", ".join(sorted(keys)) or "none"
+        findings.add(f"{quota} in {namespace}", "QuotaUsage", wanted, found)
+    limits = state.quotas.get(quota)
+    for key in keys:
+        usage = state.usages[key]
+        findings.compare(key, "charge", expected.charge, usage.charge)
+        _check_shown(key, expected.charge, usage.used, findings)
+        if usage.granted != granted:
+            findings.add(key, "grants", _text_of_grants(granted), _text_of_grants(usage.granted))
+        if limits is None or key not in written:
+            continue
+        if usage.used.keys() != limits.hard.keys():
+            findings.add(key, "metrics of status.used", sorted(limits.hard), sorted(usage.used))
+        hard = Counter() if limits.has_total else _limits_in(state, limits, quota_in_namespace)
+        findings.compare(key, "status.hard", hard, sums_of(usage.shown_hard))
+        reason = _near_limit(hard, limits.warn_at, expected.charge, usage.budget_states)
+        _check_near_limit(key, reason, usage.near_limit, findings)
+
+
+def _limits_in(state: AuditState, quota: StoredQuota, of: QuotaInNamespace) -> Sums:
+    """Returns the limits of a namespace on a `project` quota: the quota's own and the grants."""
+    hard = sums_of(quota.hard)
+    for terms in state.grants_of[of].values():
+        for metric in hard:
+            hard[metric] += terms.metrics[metric]
+    return hard
+
+
+def _near_limit(hard: Sums, warn_at: int, used: Sums, budget_states: frozenset[str]) -> str:
+    """Returns the reason that the condition NearLimit should have, or "" if it should not be True."""
+    if "Exhausted" in budget_states:
+        return "Exhausted"
+    expected = "NearLimit" if "NearLimit" in budget_states else ""
+    for metric, limit in hard.items():
+        if used[metric] and used[metric] >= limit:
+            return "Exhausted"
+        if used[metric] and used[metric] * 100 >= limit * warn_at:
+            expected = "NearLimit"
+    return expected
+
+
+def _check_near_limit(key: str, expected: str, found: str, findings: Findings) -> None:
+    if found != expected:
+        findings.add(key, "condition NearLimit", expected or "not True", found or "not True")
+
+
+def _text_of_grants(grants: Mapping[str, GrantedTerms]) -> str:
+    return "; ".join(f"{name}: {grants[name]}" for name in sorted(grants)) or "none"
+
+
+def _check_shown(key: str, expected: Sums, shown: Mapping[str, str], findings: Findings) -> None:
+    wanted = {name: expected[canonical(name)] for name in shown}
+    found = {name: nanos_of(quantity) for name, quantity in shown.items()}
+    if wanted != found:
+        findings.add(key, "status.used", text_of_sums(wanted), text_of_sums(found))
+
+
+def check_growth(state: AuditState, affected: Affected, findings: Findings) -> None:
+    """Checks that no revision raises a usage above its limit, except by exempt changes (see `Affected`).
+
+    If a revision has other growth too, that must have been within the limit: before an exempt change that
+    raises the usage, and after one that lowers it.
+    """
+    for key, before in affected.quotas.items():
+        quota = state.quotas.get(key)
+        if quota is not None and quota.has_total:
+            grown = _Grown(before, state.by_quota[key].charge, _exempt(affected, key))
+            _check_grown(key, sums_of(quota.hard), grown, findings)
+    for (key, namespace), before in affected.quotas_in_namespaces.items():
+        quota = state.quotas.get(key)
+        if quota is not None and not quota.has_total:
+            after = state.by_quota_in_namespace[key, namespace].charge
+            grown = _Grown(before, after, _exempt(affected, (key, namespace)))
+            hard = _limits_in(state, quota, (key, namespace))
+            _check_grown(f"{key} in {namespace}", hard, grown, findings)
+
+
+@dataclass(frozen=True, slots=True)
+class _Grown:
+    """The charge before and after a revision; `exempt` is the part of the change that no limit refuses."""
+
+    before: Sums
+    after: Sums
+    exempt: Sums
+
+
+def _exempt(affected: Affected, key: str | QuotaInNamespace) -> Sums:
+    return affected.exempt.get(key, NO_BALANCE.charge)
+
+
+def _check_grown(subject: str, hard: Sums, grown: _Grown, findings: Findings) -> None:
+    findings.checks += 1
+    for metric, limit in hard.items():
+        exempt = grown.exempt[metric]
+        before = grown.before[metric] + min(exempt, 0)
+        after = grown.after[metric] - max(exempt, 0)
+        if after > limit and after > before:
+            form = format_of(metric)
+            change = f"{text_of(before, form)} to {text_of(after, form)}"
+            findings.add(subject, f"growth of {metric}", f"at most {text_of(limit, form)}", change)

@@ -1,0 +1,144 @@
+"""The command line of `quotaapi verify`."""
+
+import argparse
+import asyncio
+import sys
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import asdict
+from datetime import UTC, datetime
+
+from apis.meta.encoding.codec import encode
+from apis.meta.storage.transaction import Unavailable
+from quotaapi.cli.etcd_flags import add_etcd_flags, check_etcd_flags, etcd_tls
+from quotaapi.cli.parser import CommandParser, non_negative
+from quotaapi.cli.verify.revisions import Span, Unreadable, audit
+from quotaapi.cli.verify.sources import (
+    embedded_endpoint,
+    load_checkpoint,
+    open_backend,
+    save_checkpoint,
+)
+from quotaapi.cli.verify.stored_objects import LedgerViolation
+from quotaapi.cli.verify.verifier import Auditor
+from storage.etcd.store import EtcdStore
+from storage.interface import StorageError
+
+SHOWN_VIOLATIONS = 20
+DESCRIPTION = (
+    "Check at every revision in etcd's history that all quotas and ledgers equal the sum of the charges "
+    "of the stored shoots and claims, and that what they have spent, and its daily history, equal those sums "
+    "over time. The audit can run while servers are running, and only reads, except for the key "
+    "that --continue needs. Exit codes: "
+    "0, all balances are exact; 1, violations were found; 2, the history is empty or cannot be read."
+)
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Returns the exit code."""
+    options = _parse(arguments)
+    return asyncio.run(_run(options))
+
+
+def _parse(arguments: Sequence[str]) -> argparse.Namespace:
+    parser = CommandParser("quotaapi verify", description=DESCRIPTION)
+    add_etcd_flags(parser)
+    add = parser.add_argument
+    add(
+        "--etcd-prefix", metavar="PREFIX", default="/registry",
+        help="the server's --etcd-prefix (default /registry)",
+    )  # fmt: skip
+    start = parser.add_mutually_exclusive_group()
+    start.add_argument(
+        "--from-revision", type=non_negative, metavar="N", default=0,
+        help="first revision to check (default: the oldest that is not compacted)",
+    )  # fmt: skip
+    start.add_argument(
+        "--continue", action="store_true", dest="continued",
+        help="start where the last audit with --continue ended; etcd keeps this revision",
+    )  # fmt: skip
+    add(
+        "--to-revision", type=non_negative, metavar="N", default=0,
+        help="last revision to check (default: the newest)",
+    )  # fmt: skip
+    add(
+        "--growth", action="store_true",
+        help="also report revisions that raised a usage above its limit, except by repricing, "
+        "by what a claim has observed, or by a namespace that joins a quota",
+    )  # fmt: skip
+    add("--json", action="store_true", help="print the result as one JSON object")
+    options = parser.parse_args(arguments)
+    check_etcd_flags(parser, options)
+    return options
+
+
+async def _run(options: argparse.Namespace) -> int:
+    now = datetime.now(UTC)
+    auditor = Auditor(growth=options.growth, now=int(now.timestamp()))
+    violations: list[LedgerViolation] = []
+
+    def report(violation: LedgerViolation) -> None:
+        if len(violations) < SHOWN_VIOLATIONS:
+            violations.append(violation)
+
+    try:
+        async with _open(options) as store:
+            first = await load_checkpoint(store) if options.continued else options.from_revision
+            span = await audit(store, Span(first, options.to_revision), auditor, report)
+            if options.continued:
+                await save_checkpoint(store, span.last)
+    except (Unreadable, StorageError, Unavailable, OSError) as error:
+        where = options.etcd_servers or f"the etcd of {options.data_dir.absolute()}"
+        print(f"quotaapi verify: {options.etcd_prefix} in {where}: {error}", file=sys.stderr)
+        return 2
+    _print(span, auditor, violations, as_json=options.json)
+    return 1 if violations else 0
+
+
+@asynccontextmanager
+async def _open(options: argparse.Namespace) -> AsyncIterator[EtcdStore]:
+    prefix = options.etcd_prefix
+    if options.etcd_servers:
+        endpoints = options.etcd_servers.split(",")
+        async with open_backend(endpoints, prefix=prefix, tls=etcd_tls(options)) as store:
+            yield store
+        return
+    async with (
+        embedded_endpoint(options.data_dir) as endpoint,
+        open_backend([endpoint], prefix=prefix) as store,
+    ):
+        yield store
+
+
+def _print(
+    span: Span, auditor: Auditor, violations: Sequence[LedgerViolation], *, as_json: bool
+) -> None:
+    statistics, state = auditor.statistics, auditor.state
+    if as_json:
+        result = {
+            "firstRevision": span.first,
+            "lastRevision": span.last,
+            **asdict(statistics),
+            "objects": len(auditor.versions),
+            "quotas": len(state.quotas),
+            **state.counts,
+            "firstViolations": [asdict(violation) for violation in violations],
+        }
+        print(encode(result).decode())
+        return
+    for violation in violations:
+        print(violation)
+    if statistics.violations > len(violations):
+        print(f"... and {statistics.violations - len(violations)} more")
+    stored = {"keys": len(auditor.versions), "quotas": len(state.quotas), **state.counts}
+    counts = ", ".join(_counted(count, plural) for plural, count in stored.items())
+    verdict = _counted(statistics.violations, "violations") if violations else "exact"
+    print(
+        f"{verdict}: {_counted(statistics.revisions, 'revisions')} ({span.first} to {span.last}), "
+        f"{_counted(statistics.changes, 'changes')}, {_counted(statistics.checks, 'checks')}; "
+        f"at the end {counts}"
+    )
+
+
+def _counted(count: int, plural: str) -> str:
+    return f"{count} {plural.removesuffix('s') if count == 1 else plural}"

@@ -1,0 +1,272 @@
+"""The stored objects and ledgers, and the balances that the ledgers should have.
+
+The expected balances are computed from charged objects, bindings and selections only:
+
+    of a binding                 the number of its objects, and the sum of their charges
+    of a namespace               the same, for all its objects
+    of a quota                   the sum of the balances of all bindings that refer to it
+    of a quota in a namespace    the same, for the bindings of that namespace
+
+An object and its bindings are always in the same namespace. For a quota with a selector, the namespaces
+whose ledgers list it, with its uid, take the place of the bindings.
+"""
+
+from collections import Counter, defaultdict
+from dataclasses import dataclass, field
+
+from admission.charged_kinds import CHARGED_KINDS
+from apis.garden.storage_keys import (
+    LEDGERS,
+    NAMESPACE_LEDGERS,
+    namespace_of_ledger,
+    parse_object_key,
+    split_object_key,
+)
+from apis.garden.v1beta1.secretbindings import allows_missing
+from apis.meta.storage.record import Record
+from quotaapi.cli.verify.stored_objects import (
+    BINDINGS,
+    GrantedTerms,
+    LedgerBalance,
+    QuotaIdentity,
+    StoredCharge,
+    StoredGrant,
+    StoredQuota,
+    StoredUsage,
+    Sums,
+    read_binding,
+    read_charged,
+    read_grant,
+    read_quota,
+    read_selection,
+    read_usage,
+    sums_of,
+)
+
+QuotaInNamespace = tuple[str, str]
+"""(key of a quota, namespace of the objects that are charged to it)"""
+
+
+@dataclass(slots=True)
+class Affected:
+    """The keys of everything that the changes of one revision affect.
+
+    `quotas` and `quotas_in_namespaces` also have the expected charge before the revision. `exempt` is
+    the part of its change that no limit refuses: repricing (an object's charge changed, but its body did
+    not), the sums of namespaces that have joined a quota, and what claims have observed.
+
+    `namespaces` has the charge of each namespace before the revision, but at the new prices.
+    """
+
+    charged: set[str] = field(default_factory=set)
+    bindings: set[str] = field(default_factory=set)
+    namespaces: dict[str, Sums] = field(default_factory=dict)
+    references: set[str] = field(default_factory=set)
+    ledgers: set[str] = field(default_factory=set)
+    usages: set[str] = field(default_factory=set)
+    quotas: dict[str, Sums] = field(default_factory=dict)
+    quotas_in_namespaces: dict[QuotaInNamespace, Sums] = field(default_factory=dict)
+    exempt: dict[str | QuotaInNamespace, Sums] = field(default_factory=dict)
+
+
+class AuditState:
+    """The stored records by key, and the expected balances: `by_...` and `references`."""
+
+    def __init__(self) -> None:
+        self.counts = dict.fromkeys(CHARGED_KINDS, 0)
+        """The number of charged objects, by plural."""
+        self.charged: dict[str, StoredCharge] = {}
+        self.bindings: dict[str, frozenset[str]] = {}
+        self.quotas: dict[str, StoredQuota] = {}
+        self.usages: dict[str, StoredUsage] = {}
+        self.ledgers: dict[str, LedgerBalance] = {}
+        self.grants: dict[str, StoredGrant] = {}
+        self.grants_of: dict[QuotaInNamespace, dict[str, GrantedTerms]] = defaultdict(dict)
+        """What is granted, by QuotaRequest."""
+        self.usages_of: dict[QuotaInNamespace, set[str]] = defaultdict(set)
+        self.by_binding: dict[str, LedgerBalance] = defaultdict(LedgerBalance)
+        self.by_namespace: dict[str, LedgerBalance] = defaultdict(LedgerBalance)
+        self.selections: dict[str, frozenset[QuotaIdentity]] = {}
+        """The quotas that the ledger of a namespace lists, including deleted ones."""
+        self._selected: dict[QuotaIdentity, set[str]] = defaultdict(set)
+        self.by_quota: dict[str, LedgerBalance] = defaultdict(LedgerBalance)
+        self.by_quota_in_namespace: dict[QuotaInNamespace, LedgerBalance] = defaultdict(
+            LedgerBalance
+        )
+        self.references: Counter[str] = Counter()
+        """The number of bindings that refer to a quota, and of grants on top of it."""
+        self.waiting: dict[str, set[str]] = defaultdict(set)
+        """The bindings that allow a quota to be missing, by quota."""
+        self._affected = Affected()
+
+    def take_affected(self) -> Affected:
+        """Returns what the changes since the last call affect."""
+        affected, self._affected = self._affected, Affected()
+        return affected
+
+    def change(self, key: str, record: Record | None) -> None:
+        """Applies the new value of a key, or None for its deletion."""
+        if key.startswith(LEDGERS):
+            self._change_ledger(key, record)
+            if key.startswith(NAMESPACE_LEDGERS):
+                self._change_selection(namespace_of_ledger(key), record)
+            return
+        parsed = parse_object_key(key)
+        if parsed is None:
+            return
+        resource, namespace, _ = parsed
+        if resource in CHARGED_KINDS:
+            self._change_charged(key, resource, record)
+        elif resource in BINDINGS:
+            self._change_binding(key, namespace, record)
+        elif resource == "quotas":
+            self._change_quota(key, record)
+        elif resource == "quotausages":
+            self._change_usage(key, namespace, record)
+        elif resource == "quotarequests":
+            self._change_grant(key, namespace, record)
+
+    def _change_charged(self, key: str, resource: str, record: Record | None) -> None:
+        self._affected.charged.add(key)
+        _, namespace, _ = split_object_key(key)
+        self._touch_namespace(namespace)
+        old = self.charged.pop(key, None)
+        if old is not None:
+            self._charge(resource, namespace, old, -1)
+        if record is not None:
+            new = self.charged[key] = read_charged(CHARGED_KINDS[resource], record)
+            self._charge(resource, namespace, new, 1)
+            if old is not None and old.body == new.body:
+                repriced = Counter(new.balance.charge)
+                repriced.subtract(old.balance.charge)
+                self._exempt_object(namespace, new, repriced)
+            elif new.observed:
+                before = Counter() if old is None else old.balance.charge
+                self._exempt_object(namespace, new, new.observed - before)
+
+    def _exempt_object(self, namespace: str, new: StoredCharge, change: Sums) -> None:
+        self._affected.namespaces[namespace].update(change)
+        for quota in self._quotas_of(namespace, new):
+            self._exempt(quota, namespace, change)
+
+    def _exempt(self, quota: str, namespace: str, change: Sums) -> None:
+        for account in (quota, (quota, namespace)):
+            self._affected.exempt.setdefault(account, Counter()).update(change)
+
+    def _quotas_of(self, namespace: str, charged: StoredCharge) -> list[str]:
+        bound = [quota for binding in charged.bindings for quota in self.bindings.get(binding, ())]
+        return bound + [q[0] for q in self.selections.get(namespace, ()) if self.exists(q)]
+
+    def exists(self, quota: QuotaIdentity) -> bool:
+        key, uid = quota
+        return key in self.quotas and self.quotas[key].uid == uid
+
+    def _charge(self, resource: str, namespace: str, charged: StoredCharge, sign: int) -> None:
+        self.counts[resource] += sign
+        self.by_namespace[namespace].add(charged.balance, sign)
+        for binding in charged.bindings:
+            self._affected.bindings.add(binding)
+            self.by_binding[binding].add(charged.balance, sign)
+        for quota in self._quotas_of(namespace, charged):
+            self._add(quota, namespace, charged.balance, sign)
+
+    def _add(self, quota: str, namespace: str, balance: LedgerBalance, sign: int) -> None:
+        self._touch_quota(quota)
+        self._touch_quota_in_namespace(quota, namespace)
+        self.by_quota[quota].add(balance, sign)
+        self.by_quota_in_namespace[quota, namespace].add(balance, sign)
+
+    def _change_selection(self, namespace: str, record: Record | None) -> None:
+        self._touch_namespace(namespace)
+        balance, is_first = self.by_namespace[namespace], namespace not in self.selections
+        old, new = self.selections.pop(namespace, frozenset()), frozenset[QuotaIdentity]()
+        if record is not None:
+            new = self.selections[namespace] = read_selection(record)
+        for quota in old - new:
+            self._selected[quota].discard(namespace)
+            self._touch_quota_in_namespace(quota[0], namespace)
+            if self.exists(quota):
+                self._add(quota[0], namespace, balance, -1)
+        # Writes of this revision may have preceded a change of the selection, but not the first one.
+        moved = self._affected.namespaces[namespace] if is_first else balance.charge
+        for quota in new - old:
+            self._selected[quota].add(namespace)
+            if self.exists(quota):
+                self._add(quota[0], namespace, balance, 1)
+                self._exempt(quota[0], namespace, moved)
+
+    def _change_binding(self, key: str, namespace: str, record: Record | None) -> None:
+        self._affected.bindings.add(key)
+        old = self.bindings.pop(key, frozenset())
+        new = read_binding(namespace, record) if record is not None else frozenset()
+        for quotas, sign in ((old - new, -1), (new - old, 1)):
+            for quota in quotas:
+                self._affected.references.add(quota)
+                self.references[quota] += sign
+                self._add(quota, namespace, self.by_binding[key], sign)
+        for quota in old:
+            self._affected.references.add(quota)
+            self.waiting[quota].discard(key)
+        if record is not None:
+            self.bindings[key] = new
+            if allows_missing(record.object()):
+                for quota in new:
+                    self.waiting[quota].add(key)
+
+    def _change_quota(self, key: str, record: Record | None) -> None:
+        self._affected.references.add(key)
+        self._touch_quota(key)
+        old, new = self.quotas.pop(key, None), None
+        if record is not None:
+            new = self.quotas[key] = read_quota(record)
+        if old is None or new is None or old.uid != new.uid:
+            for quota, sign in ((old, -1), (new, 1)):
+                for namespace in self._selected.get((key, quota.uid), ()) if quota else ():
+                    self._add(key, namespace, self.by_namespace[namespace], sign)
+
+    def _change_usage(self, key: str, namespace: str, record: Record | None) -> None:
+        self._affected.usages.add(key)
+        old = self.usages.pop(key, None)
+        if old is not None:
+            self.usages_of[old.quota, namespace].discard(key)
+            self._touch_quota_in_namespace(old.quota, namespace)
+        if record is not None:
+            new = self.usages[key] = read_usage(record)
+            self.usages_of[new.quota, namespace].add(key)
+            self._touch_quota_in_namespace(new.quota, namespace)
+
+    def _change_grant(self, key: str, namespace: str, record: Record | None) -> None:
+        old = self.grants.pop(key, None)
+        new = read_grant(record) if record is not None else None
+        for grant, sign in ((old, -1), (new, 1)):
+            if grant is not None:
+                self._affected.references.add(grant.quota)
+                self.references[grant.quota] += sign
+                self._touch_quota_in_namespace(grant.quota, namespace)
+        if old is not None:
+            del self.grants_of[old.quota, namespace][old.name]
+        if new is not None:
+            self.grants[key] = new
+            self.grants_of[new.quota, namespace][new.name] = new.terms
+
+    def _change_ledger(self, key: str, record: Record | None) -> None:
+        self._affected.ledgers.add(key)
+        self.ledgers.pop(key, None)
+        if record is not None:
+            self.ledgers[key] = LedgerBalance(
+                sums_of(record.header.charge), record.header.count or 0
+            )
+
+    def _touch_namespace(self, namespace: str) -> None:
+        self._affected.namespaces.setdefault(
+            namespace, Counter(self.by_namespace[namespace].charge)
+        )
+
+    def _touch_quota(self, quota: str) -> None:
+        self._affected.quotas.setdefault(quota, Counter(self.by_quota[quota].charge))
+
+    def _touch_quota_in_namespace(self, quota: str, namespace: str) -> None:
+        quota_in_namespace = (quota, namespace)
+        self._affected.quotas_in_namespaces.setdefault(
+            quota_in_namespace, Counter(self.by_quota_in_namespace[quota_in_namespace].charge)
+        )

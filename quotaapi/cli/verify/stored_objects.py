@@ -1,0 +1,241 @@
+"""The parts of stored objects that the auditor needs, and the violations that it reports."""
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from admission.quota.charged_kind import ChargedKind
+from apis.garden.storage_keys import object_key
+from apis.garden.v1beta1.common import NEAR_LIMIT
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_metric, format_of
+from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
+from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
+from apis.garden.v1beta1.quotarequest_conditions import GRANTED
+from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.meta.storage.record import Charge, Record
+from apis.meta.types.quantity import NANOS, nanos_of, text_of
+from apis.meta.values import Object
+
+Sums = Counter[str]
+"""Canonical name of a metric -> amount in billionths. Zeros may be absent."""
+
+_NOTHING: Sums = Counter()
+
+BINDINGS = frozenset(BINDING_PLURALS.values())
+
+QuotaIdentity = tuple[str, str]
+"""The key and the uid of a quota."""
+
+Change = tuple[str, Record | None]
+"""A key and its new value, or None for a deletion."""
+
+
+@dataclass(frozen=True, slots=True)
+class LedgerViolation:
+    """A wrong value: `subject` is a key in etcd, and `what` the part of its value that is wrong."""
+
+    revision: int
+    subject: str
+    what: str
+    expected: str
+    found: str
+
+    def __str__(self) -> str:
+        return (
+            f"revision {self.revision}: {self.subject}: {self.what}: "
+            f"expected {self.expected}, found {self.found}"
+        )
+
+
+@dataclass(slots=True)
+class LedgerBalance:
+    """The sum of charges, and the number of objects that they belong to."""
+
+    charge: Sums = field(default_factory=Counter)
+    count: int = 0
+
+    def add(self, other: "LedgerBalance", sign: int = 1) -> None:
+        for metric, nanos in other.charge.items():
+            self.charge[metric] += sign * nanos
+        self.count += sign * other.count
+
+
+@dataclass(frozen=True, slots=True)
+class StoredCharge:
+    """An object of a charged kind. `body` is a hash of the object, to recognise repricing.
+
+    `observed` is the part of a claim's charge that no limit applies to.
+    """
+
+    bindings: tuple[str, ...]
+    balance: LedgerBalance
+    body: int
+    observed: Sums
+
+
+@dataclass(frozen=True, slots=True)
+class StoredQuota:
+    """A Quota. `hard` is spec.metrics; `used` and `shown_hard` are status.used and status.hard.
+
+    `near_limit` is the reason of the condition NearLimit if that is True, and otherwise empty.
+    `budget_states` are those in status.budget.
+    """
+
+    uid: str
+    has_total: bool
+    selects: bool
+    warn_at: int
+    hard: Mapping[str, str]
+    used: Mapping[str, str]
+    shown_hard: Mapping[str, str]
+    near_limit: str
+    budget_states: frozenset[str]
+    charge: Sums
+
+
+@dataclass(frozen=True, slots=True)
+class GrantedTerms:
+    """The amounts and days that are granted on top of a quota's limits, lifetime and budget."""
+
+    metrics: Sums
+    days: int
+    budget: Sums
+
+    def __str__(self) -> str:
+        budget = f",budget {text_of_sums(self.budget)}" if self.budget else ""
+        return f"{text_of_sums(self.metrics)},+{self.days}d{budget}"
+
+
+@dataclass(frozen=True, slots=True)
+class StoredUsage:
+    """A QuotaUsage, with the key of its `quota`. `granted` is keyed by QuotaRequest.
+
+    `quota_uid` is empty unless the quota has a selector.
+    """
+
+    quota: str
+    quota_uid: str
+    used: Mapping[str, str]
+    shown_hard: Mapping[str, str]
+    near_limit: str
+    budget_states: frozenset[str]
+    charge: Sums
+    granted: Mapping[str, GrantedTerms]
+
+
+@dataclass(frozen=True, slots=True)
+class StoredGrant:
+    """A granted QuotaRequest, with the key of its `quota`."""
+
+    quota: str
+    name: str
+    terms: GrantedTerms
+
+
+def read_charged(kind: ChargedKind, record: Record) -> StoredCharge:
+    balance = LedgerBalance(sums_of(record.header.charge), 1)
+    obj = record.object()
+    observed = _observed(obj) if kind.resource is QUOTA_CLAIM else _NOTHING
+    return StoredCharge(kind.bindings(obj), balance, hash(record.body), observed)
+
+
+def _observed(claim: Object) -> Sums:
+    """Returns status.observed, and the claim itself if it asks for nothing."""
+    observed = sums_of(_status(claim, "observed"))
+    if not sums_of(claim["spec"].get("metrics")).total():
+        observed[CLAIM_COUNT] = NANOS
+    return observed
+
+
+def read_binding(namespace: str, record: Record) -> frozenset[str]:
+    """Returns the keys of the quotas that a binding refers to."""
+    return frozenset(
+        object_key("quotas", ref.get("namespace") or namespace, ref["name"])
+        for ref in record.object().get("quotas") or ()
+    )
+
+
+def read_selection(ledger: Record) -> frozenset[QuotaIdentity]:
+    """Returns the quotas that a namespace's ledger lists."""
+    return frozenset((quota["key"], quota["uid"]) for quota in ledger.object()["quotas"])
+
+
+def read_quota(record: Record) -> StoredQuota:
+    obj = record.object()
+    return StoredQuota(
+        uid=obj["metadata"].get("uid", ""),
+        has_total=Scope(obj["spec"]["scope"]).has_total,
+        selects="namespaceSelector" in obj["spec"],
+        warn_at=obj["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT),
+        hard=obj["spec"].get("metrics") or {},
+        used=_status(obj, "used"),
+        shown_hard=_status(obj, "hard"),
+        near_limit=_near_limit(obj),
+        budget_states=_budget_states(obj),
+        charge=sums_of(record.header.charge),
+    )
+
+
+def read_usage(record: Record) -> StoredUsage:
+    obj = record.object()
+    ref = obj["spec"]["quotaRef"]
+    return StoredUsage(
+        quota=object_key("quotas", ref["namespace"], ref["name"]),
+        quota_uid=obj["spec"].get("quotaUID", ""),
+        used=_status(obj, "used"),
+        shown_hard=_status(obj, "hard"),
+        near_limit=_near_limit(obj),
+        budget_states=_budget_states(obj),
+        charge=sums_of(record.header.charge),
+        granted={
+            name: GrantedTerms(
+                sums_of(grant["metrics"]), grant["days"], sums_of(grant.get("budget"))
+            )
+            for name, grant in (record.header.grants or {}).items()
+        },
+    )
+
+
+def read_grant(record: Record) -> StoredGrant | None:
+    """Returns None for a QuotaRequest that is not granted, or is being deleted."""
+    obj = record.object()
+    if _status(obj, "phase") != GRANTED or "deletionTimestamp" in obj["metadata"]:
+        return None
+    ref, granted = obj["spec"]["quotaRef"], _status(obj, "granted")
+    quota = object_key("quotas", ref["namespace"], ref["name"])
+    terms = GrantedTerms(
+        sums_of(granted.get("metrics")),
+        granted.get("additionalLifetimeDays", 0),
+        sums_of(granted.get("budget", {}).get("metrics")),
+    )
+    return StoredGrant(quota, obj["metadata"]["name"], terms)
+
+
+def _status(obj: Object, name: str) -> Any:
+    return (obj.get("status") or {}).get(name) or {}
+
+
+def _budget_states(obj: Object) -> frozenset[str]:
+    return frozenset(each["state"] for each in _status(obj, "budget").get("metrics", {}).values())
+
+
+def _near_limit(obj: Object) -> str:
+    for condition in (obj.get("status") or {}).get("conditions") or ():
+        if condition["type"] == NEAR_LIMIT and condition["status"] == "True":
+            return str(condition["reason"])
+    return ""
+
+
+def canonical(metric: str) -> str:
+    """Returns the canonical name. An unknown one is kept, and then reported as a difference."""
+    return canonical_metric(metric) or metric
+
+
+def sums_of(charge: Charge | None) -> Sums:
+    return Counter({canonical(m): nanos_of(q) for m, q in (charge or {}).items()})
+
+
+def text_of_sums(sums: Mapping[str, int]) -> str:
+    shown = (f"{m}={text_of(n, format_of(m))}" for m, n in sorted(sums.items()) if n)
+    return ",".join(shown) or "nothing"

@@ -1,0 +1,1 @@
+"""The HTTPS port and its certificates, for the server and the meter."""

@@ -1,0 +1,263 @@
+"""The HTTPS port: aiohttp's low-level server, without its router and middlewares."""
+
+import asyncio
+import logging
+import socket
+import ssl
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from http import HTTPStatus
+from typing import Final
+
+from aiohttp import HttpVersion10, hdrs, web
+
+from apis.meta import errors, metrics
+from quotaapi.https.connection import (
+    HEAD_SECONDS,
+    Request,
+    ServerConnection,
+    closing_response,
+    expects_continue,
+    make_request,
+)
+from quotaapi.https.unauthenticated import UnauthenticatedConnections
+
+_log = logging.getLogger(__name__)
+
+KEEPALIVE_SECONDS: Final = 630.0
+"""Longer than the idle timeouts of Go's clients (90 s) and of load balancers (up to ten minutes). If the server closed
+an idle connection first, a request could be on its way."""
+
+LAST_REQUEST_SECONDS: Final = 1.0
+"""At shutdown, idle connections stay open this long, so that a request that is on its way is still answered."""
+
+MAX_LINE_BYTES: Final = 64 * 1024
+"""The limit of the request line. It has room for two percent-encoded selectors of 8 KiB."""
+
+MAX_HEADER_BYTES: Final = 32 * 1024
+"""The limit of one header. The longest ones are tokens."""
+
+MAX_HEADERS: Final = 512
+"""The front proxy sends a header for each group of a user, and identity providers report up to a few hundred."""
+
+_BACKLOG: Final = 1024
+_ACCEPTED_AT_ONCE: Final = 16
+_UNSENT_BYTES: Final = 128 * 1024
+_QUIET_SECONDS: Final = 60.0
+
+_ACCEPT_RETRY_SECONDS: Final = 0.1
+_POLL_SECONDS: Final = 0.01
+_SHOWN: Final = 100
+
+WebHandler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
+
+_HANDSHAKE_ERRORS = metrics.counter(
+    "apiserver_tls_handshake_errors_total", "TLS handshakes that failed."
+)
+
+
+class Listener:
+    """Serves HTTPS with one handler. `start` opens the port; `stop` closes it and waits for running requests."""
+
+    def __init__(
+        self,
+        handler: WebHandler,
+        context: ssl.SSLContext,
+        unauthenticated: UnauthenticatedConnections | None = None,
+    ) -> None:
+        self._handler = handler
+        self._context = context
+        self._stopping = False
+        self._unauthenticated = unauthenticated or UnauthenticatedConnections()
+        self._port: socket.socket | None = None
+        self._handshakes: set[asyncio.Task[None]] = set()
+        """Each ends within HEAD_SECONDS. They outlast `stop`, so that a late client gets a 503 and no reset."""
+        self._server = web.Server(
+            self._answer,  # type: ignore[arg-type]  # `make_request` makes every request
+            request_factory=make_request,
+            # If a client disconnects, its handler is cancelled, so that its watch ends.
+            handler_cancellation=True,
+        )
+        self._quiet_until: dict[str, float] = {}
+        _report_failed_handshakes(context, self._handshake_failed)
+
+    @property
+    def connections(self) -> int:
+        """The number of open connections that have completed their handshake."""
+        return len(self._server.connections)
+
+    async def start(self, address: str, port: int) -> int:
+        """Opens the port and returns its number; 0 picks a free one. Raises OSError."""
+        self._port = _listen(address, port)
+        self._resume_accepting()
+        return int(self._port.getsockname()[1])
+
+    def _resume_accepting(self) -> None:
+        if self._port is not None:
+            asyncio.get_running_loop().add_reader(self._port, self._accept, self._port)
+
+    def _accept(self, port: socket.socket) -> None:
+        """Accepts waiting connections. The event loop's own server could not close one during its handshake."""
+        loop = asyncio.get_running_loop()
+        for _ in range(_ACCEPTED_AT_ONCE):
+            try:
+                accepted, _address = port.accept()
+            except (BlockingIOError, ConnectionAbortedError):
+                return
+            except OSError as error:  # as a rule, there are no file descriptors left
+                self._warn("connections cannot be accepted: %s", str(error))
+                loop.remove_reader(port)
+                loop.call_later(_ACCEPT_RETRY_SECONDS, self._resume_accepting)
+                return
+            task = loop.create_task(self._shake_hands(accepted), name="handshake")
+            self._handshakes.add(task)
+            task.add_done_callback(self._handshakes.discard)
+
+    async def _shake_hands(self, accepted: socket.socket) -> None:
+        handshake = _Handshake()
+        self._unauthenticated.add(handshake)
+        try:
+            # `_handshake_failed` reports what is worth reporting.
+            with suppress(OSError):
+                await asyncio.get_running_loop().connect_accepted_socket(
+                    self._new_connection,
+                    accepted,
+                    ssl=self._context,
+                    ssl_handshake_timeout=HEAD_SECONDS,
+                )
+        finally:
+            self._unauthenticated.discard(handshake)
+
+    def _new_connection(self) -> ServerConnection:
+        return ServerConnection(
+            self._server,
+            self._unauthenticated,
+            loop=asyncio.get_running_loop(),
+            keepalive_timeout=KEEPALIVE_SECONDS,
+            access_log=None,
+            max_line_size=MAX_LINE_BYTES,
+            max_field_size=MAX_HEADER_BYTES,
+            max_headers=MAX_HEADERS,
+            auto_decompress=False,  # the limit of 3 MiB is for the body as it was sent
+            lingering_time=1.0,
+        )
+
+    def _handshake_failed(self, error: ssl.SSLError) -> None:
+        _HANDSHAKE_ERRORS.inc()
+        if isinstance(error, ssl.SSLCertVerificationError):
+            self._warn("a client's certificate was refused: %s", error.verify_message)
+
+    def _warn(self, message: str, reason: str) -> None:
+        """Logs each reason once a minute at most, since anybody can cause it."""
+        now = time.monotonic()
+        if now >= self._quiet_until.get(reason, now):
+            self._quiet_until[reason] = now + _QUIET_SECONDS
+            _log.warning(message, reason)
+
+    async def stop(self, grace_seconds: float) -> None:
+        """Closes the port, and then all connections. Running requests get `grace_seconds` to finish."""
+        self._stopping = True
+        if self._port is not None:
+            asyncio.get_running_loop().remove_reader(self._port)
+            self._port.close()
+            self._port = None
+        with suppress(TimeoutError):
+            async with asyncio.timeout(LAST_REQUEST_SECONDS):
+                while self.connections:  # noqa: ASYNC110 -- aiohttp has no event for it
+                    await asyncio.sleep(_POLL_SECONDS)
+        # Handlers of requests that have just arrived start first; then idle connections are closed.
+        await asyncio.sleep(0)
+        self._server.pre_shutdown()
+        await self._server.shutdown(grace_seconds)
+
+    async def _answer(self, request: Request) -> web.StreamResponse:
+        refusal = _refusal(request)
+        if refusal is not None:
+            return closing_response(refusal)
+        response = await self._handler(request)
+        # Without a length, only closing ends an HTTP/1.0 response. aiohttp does not close if the client sent keep-alive.
+        ends_by_closing = request.version == HttpVersion10 and response.content_length is None
+        if ends_by_closing or self._stopping:
+            response.force_close()
+        return response
+
+
+class _Handshake:
+    """The handshake that the current task waits for. Cancelling the task closes the connection."""
+
+    def __init__(self) -> None:
+        self._task = asyncio.current_task()
+
+    def abort(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+
+
+def _listen(address: str, port: int) -> socket.socket:
+    bound = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
+    try:
+        bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        # The small events of a watch must not wait for more data.
+        bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        # Otherwise the kernel buffers megabytes for each slow reader, which count towards a container's memory
+        # limit. Not every build of Python has the option.
+        if option := getattr(socket, "TCP_NOTSENT_LOWAT", None):
+            bound.setsockopt(socket.IPPROTO_TCP, option, _UNSENT_BYTES)
+        bound.bind((address, port))
+        bound.listen(_BACKLOG)
+        bound.setblocking(False)
+    except OSError as error:
+        bound.close()
+        raise OSError(error.errno, error.strerror, f"{address}:{port}") from None
+    return bound
+
+
+def _report_failed_handshakes(
+    context: ssl.SSLContext, report: Callable[[ssl.SSLError], None]
+) -> None:
+    """Calls `report` for each failed handshake. The event loop closes such a connection without telling anybody."""
+
+    class Connection(ssl.SSLObject):
+        def do_handshake(self) -> None:
+            try:
+                super().do_handshake()
+            except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
+                raise
+            except ssl.SSLError as error:
+                report(error)
+                raise
+
+    context.sslobject_class = Connection
+
+
+def _refusal(request: Request) -> errors.StatusError | None:
+    """Refuses messages that the parser accepts, but whose meaning is ambiguous, as Go's server does.
+
+    For example, if a transfer coding is not decoded, neither the body nor the start of the next request is known.
+    """
+    version = request.unsupported_version
+    if version is not None:
+        return errors.StatusError(
+            HTTPStatus.HTTP_VERSION_NOT_SUPPORTED,
+            "HTTPVersionNotSupported",
+            f"HTTP/{version.major}.{version.minor} is not served, HTTP/1.1 is",
+        )
+    headers = request.headers
+    coding = headers.get(hdrs.TRANSFER_ENCODING)
+    if coding is not None and request.version == HttpVersion10:
+        return errors.bad_request("HTTP/1.0 has no Transfer-Encoding")
+    if coding is not None and coding.strip().lower() != "chunked":
+        return errors.StatusError(
+            HTTPStatus.NOT_IMPLEMENTED,
+            "NotImplemented",
+            f"the transfer coding {coding[:_SHOWN]!r} is not known, chunked is",
+        )
+    expected = headers.get(hdrs.EXPECT)
+    if expected and not expects_continue(expected):
+        return errors.StatusError(
+            HTTPStatus.EXPECTATION_FAILED,
+            "ExpectationFailed",
+            f"the expectation {expected[:_SHOWN]!r} is not known, 100-continue is",
+        )
+    return None
