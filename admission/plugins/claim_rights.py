@@ -3,10 +3,10 @@
 from admission.attributes import Attributes
 from admission.claims import FOR_OBSERVATION
 from admission.plugins.lookups import NamespaceLookup, NamespacePhase, Rights
-from apis.garden.v1beta1.common import text_at
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, charged_of
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
+from apis.meta.unstructured import text_at
 
 _STATUS = f"{QUOTA_CLAIM.plural}/status"
 

@@ -1,10 +1,10 @@
 """Refuses a Meter whose expressions do not compile. It would otherwise refuse every object in every cluster."""
 
 from admission.attributes import Attributes
-from apis.garden.v1beta1.common import at
 from apis.garden.v1beta1.meter import METER
 from apis.meta import errors
 from apis.meta.resource import Resource
+from apis.meta.unstructured import at
 
 
 class MeterExpressions:

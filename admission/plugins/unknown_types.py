@@ -12,13 +12,13 @@ from admission.attributes import Attributes
 from admission.plugins.lookups import AllProfiles
 from admission.shoots.prices.price_lists import of_record
 from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE
-from apis.garden.v1beta1.common import dict_at, list_at, text_at
 from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.quota import QUOTA
 from apis.garden.v1beta1.shootlimitrange import AMOUNTS, SHOOT_LIMIT_RANGE
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
 from apis.meta.storage.record import Record
+from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object
 
 MAX_WARNINGS: Final = 10

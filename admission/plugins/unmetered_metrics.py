@@ -11,12 +11,12 @@ from typing import Final
 
 from admission.attributes import Attributes, CreateAttributes
 from admission.plugins.lookups import Meters, SelectorQuotas
-from apis.garden.v1beta1.common import at, dict_at, own_namespace
 from apis.garden.v1beta1.meter import METER, PODS, SERVICES, VOLUME_CLAIMS, count_metric
 from apis.garden.v1beta1.meter_status import clusters_of, shoot_of_cluster
 from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.quota import QUOTA, selector_of
 from apis.meta.resource import Resource
+from apis.meta.unstructured import at, dict_at, own_namespace
 from apis.meta.values import Object
 
 _MAX_WARNINGS: Final = 10

@@ -11,8 +11,9 @@ from typing import Final
 from admission.quota.usage import QuotaLimit, Usage
 from apis.garden.v1beta1.amounts import shown_amount
 from apis.garden.v1beta1.budget_use import BudgetUse
-from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT, dict_at
+from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, valueclass
 
 MAX_NAMED_METRICS: Final = 10

@@ -1,6 +1,7 @@
 """API machinery that is independent of any kind: the counterpart of k8s.io/apimachinery.
 
 values.py            the JSON object, GroupVersion, and the decorator for value types
+unstructured.py      nested fields of objects of any shape
 backoff.py           delays between attempts
 encoding/            JSON and YAML
 field_errors.py      field.Error
@@ -12,6 +13,8 @@ errors.py            StatusError and metav1.Status
 structured_merge/    field sets and types of structured-merge-diff
 fieldmanager/        server-side apply and managedFields
 patch/               JSON patch, merge patch, strategic merge patch
+storage/             the records and transactions that storage and admission share
+columns.py           columns that many kinds have
 table.py             Tables for `kubectl get`
 trace.py             timings and audit annotations of the current request
 user.py              the user of a request

@@ -1,14 +1,14 @@
 """Errors about fields: `field.Error` of apimachinery, and its constructors."""
 
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal
 from enum import StrEnum
 from itertools import islice
 from typing import Final
 
 from apis.meta.encoding import codec
-from apis.meta.values import valueclass
+from apis.meta.values import Object, valueclass
 
 MAX_ERRORS: Final = 100
 """The most errors that are reported for one object. A body of a few megabytes can contain a million."""
@@ -181,3 +181,10 @@ def go_float(value: float) -> str:
     digits = Decimal(repr(value)).normalize()
     exponent = digits.adjusted()
     return f"{digits:f}" if -4 <= exponent < 6 else f"{digits.scaleb(-exponent):f}e{exponent:+03}"
+
+
+def bounded(
+    rules: Callable[[Object, Object | None], Iterable[FieldError]],
+) -> Callable[[Object, Object | None], list[FieldError]]:
+    """Turns a generator of errors into a kind's rules, which stop at MAX_ERRORS."""
+    return lambda new, old: list(islice(rules(new, old), MAX_ERRORS))

@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import Final
 
 from admission.shoots.lifetimes import end_of_life
-from apis.garden.v1beta1.common import text_at
 from apis.group import GROUP
 from apis.meta.encoding import codec
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
 from quotaapi.cli.kubectl_quota_flags import LISTS, parse

@@ -15,7 +15,8 @@ from io import StringIO
 from typing import Final
 
 from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.common import dict_at, own_namespace, quota_of
+from apis.garden.v1beta1.common import quota_of
+from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import Object
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
 from quotaapi.cli.kubectl_quota_flags import AMOUNT, COMMANDS, QUOTA, add_common, parsers

@@ -8,11 +8,12 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from apis.garden.v1beta1.common import dict_at, quota_of
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.secretbindings import quotas_of
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.display import UsedLimit, used_limits
 from quotaapi.console.names import quota_name_of

@@ -4,9 +4,9 @@ import re
 from collections.abc import Awaitable, Sequence
 from typing import Any, Final, TypeVar
 
-from apis.garden.v1beta1.common import list_at, text_at
 from apis.group import GROUP, VERSION
 from apis.meta.types.names import dns1123_subdomain
+from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient, KubeUnavailable
 from quotaapi.kube.kube_api import KubeResponse

@@ -9,9 +9,9 @@ from typing import Final
 
 from admission.plugins.created_by import CREATED_BY
 from admission.shoots.lifetimes import expiration_of
-from apis.garden.v1beta1.common import dict_at, text_at
 from apis.garden.v1beta1.register import QUOTA_CLAIM, SHOOT
 from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 
 _METADATA: Final = ("namespace", "name", "uid", "creationTimestamp", "deletionTimestamp")

@@ -9,13 +9,14 @@ from fractions import Fraction
 from typing import Final, Literal
 
 from apis.garden.v1beta1.amounts import PLAIN_BELOW, decimal_text, shown_amount
-from apis.garden.v1beta1.common import dict_at, quota_of
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, format_of
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, ready_condition, selector_of
 from apis.garden.v1beta1.quotarequest import terms_text
 from apis.garden.v1beta1.secretbindings import quotas_of
 from apis.meta.types.quantity import NANOS, Quantity, nanos_of
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.names import full_name
 from quotaapi.console.sentences import worded

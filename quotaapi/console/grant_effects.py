@@ -7,10 +7,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from apis.garden.v1beta1.amounts import parsed_nanos, readable
-from apis.garden.v1beta1.common import dict_at, quota_of
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, format_of
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.meta.types.quantity import NANOS, Quantity
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import (
     AppliedLimit,

@@ -1,6 +1,7 @@
 """Names objects as the page and the plugin show them."""
 
-from apis.garden.v1beta1.common import own_namespace, quota_of
+from apis.garden.v1beta1.common import quota_of
+from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 
 

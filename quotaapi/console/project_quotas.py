@@ -3,8 +3,9 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from apis.garden.v1beta1.common import own_namespace, quota_of
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.secretbindings import quotas_of
+from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.calls import if_allowed, if_readable, path_of
 from quotaapi.console.usage_reports import Get, read_report, usage_path

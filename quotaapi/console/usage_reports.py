@@ -12,11 +12,11 @@ from typing import Final
 from admission.quota.charge_targets import usage_name
 from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.common import dict_at
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, format_of, format_of_limit
 from apis.garden.v1beta1.usagereport import HISTORY, LISTS, SUBRESOURCE
 from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.types.times import month_around
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import canonical
 from quotaapi.console.calls import path_of

@@ -10,10 +10,10 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
-from apis.garden.v1beta1.common import text_at
 from apis.meta import metrics
 from apis.meta.storage.record import Record
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import text_at
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts

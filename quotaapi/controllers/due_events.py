@@ -10,11 +10,12 @@ from typing import Final
 
 from admission.quota.near_limit import reached_budgets
 from admission.shoots.budget_expiration import annotations_of, deadlines_of, expires_by_budget
-from apis.garden.v1beta1.common import NEAR_LIMIT, at
+from apis.garden.v1beta1.common import NEAR_LIMIT
 from apis.garden.v1beta1.quota import QUOTA, Scope
 from apis.garden.v1beta1.quotarequest_conditions import GRANTED, PENDING
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.unstructured import at
 from apis.meta.values import Object
 from quotaapi.kube.events import ClusterEvent, reference_to
 

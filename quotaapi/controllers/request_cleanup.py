@@ -8,9 +8,9 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Final
 
-from apis.garden.v1beta1.common import list_at, text_at
 from apis.garden.v1beta1.quotarequest_conditions import DENIED, EXPIRED
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.registry.rest import Rest

@@ -10,8 +10,8 @@ from base64 import b64encode
 from pathlib import Path
 from typing import Final
 
-from apis.garden.v1beta1.common import dict_at
 from apis.meta.encoding import codec
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.kubeconfig import Context

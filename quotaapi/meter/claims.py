@@ -11,12 +11,12 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from admission.quota.usage import Usage, decode, encode
-from apis.garden.v1beta1.common import dict_at, text_at
 from apis.garden.v1beta1.quotaclaim import METER_FINALIZER, QUOTA_CLAIM
 from apis.garden.v1beta1.shoot import binding_of
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta.encoding import codec
 from apis.meta.types.selectors import escape_field_value
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.kube_api import KubeResponse

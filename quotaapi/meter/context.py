@@ -3,9 +3,9 @@
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
-from apis.garden.v1beta1.common import at, dict_at, text_at
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta.types.selectors import LabelSelector
+from apis.meta.unstructured import at, dict_at, text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.list_watch import list_all

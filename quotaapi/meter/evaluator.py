@@ -8,7 +8,7 @@ from admission.meter_pricing.expression import Unpriceable
 from admission.meter_pricing.keys import ObjectKey, ReferencedResource
 from admission.meter_pricing.references import Lookup
 from admission.quota.usage import Usage
-from apis.garden.v1beta1.common import text_at
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.list_watch import NotServed

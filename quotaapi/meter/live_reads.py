@@ -3,8 +3,8 @@
 from email.utils import parsedate_to_datetime
 from typing import NamedTuple
 
-from apis.garden.v1beta1.common import list_at
 from apis.meta.types.selectors import escape_field_value
+from apis.meta.unstructured import list_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient, KubeUnavailable
 from quotaapi.kube.list_watch import items_of

@@ -6,11 +6,11 @@ from typing import Final
 
 from admission.quota.refusal import QUOTA_EXCEEDED
 from apis.garden.v1beta1.amounts import parsed_nanos
-from apis.garden.v1beta1.common import text_at
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_metric
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote
 from apis.meta.types.quantity import NANOS
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.meter.claims import ClaimRefused
 from quotaapi.meter.inventory import Inventory

@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from apis.garden.v1beta1.common import at, list_at, text_at
 from apis.meta.encoding import codec
+from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient, KubeUnavailable
 from quotaapi.meter.keys import ApiResource, key_of

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from apis.garden.v1beta1.common import at, text_at
 from apis.garden.v1beta1.meter import NODES, PODS
 from apis.garden.v1beta1.meter_status import clusters_of
+from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.meter.context import MeterContext, identity_and_spec

@@ -7,10 +7,10 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 from weakref import WeakValueDictionary
 
-from apis.garden.v1beta1.common import dict_at, text_at
 from apis.garden.v1beta1.meter import DENY, OBSERVE, WARN, meter_name
 from apis.meta import metrics
 from apis.meta.errors import StatusError
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeUnavailable
 from quotaapi.meter import refusals, rule

@@ -18,13 +18,14 @@ from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.protection import GRANTS
 from apis.garden.storage_keys import object_key, split_object_key
 from apis.garden.v1beta1.budget import Period
-from apis.garden.v1beta1.common import quota_of, text_at
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quotarequest import unlimited_errors
 from apis.meta import field_errors
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import format_rfc3339, next_month, parse_rfc3339
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 
 QUOTA_REF = "spec.quotaRef"

@@ -3,22 +3,20 @@
 from apis.garden.v1beta1.budget import BUDGET, budget_status
 from apis.garden.v1beta1.budget_use import BUDGET_COLUMN
 from apis.garden.v1beta1.common import (
-    AGE,
     QUOTA_COLUMN,
     amounts_text,
-    dict_at,
     metric_quantities,
     quota_reference,
-    text_at,
-    text_cell,
     usage_text,
 )
 from apis.garden.v1beta1.quota import MAX_LIFETIME_DAYS, SCOPES
 from apis.group import GARDEN_V1BETA1
+from apis.meta.columns import AGE, text_cell
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct
 from apis.meta.storage.record import Header
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 
 MAX_PERCENT = 2**31 - 1

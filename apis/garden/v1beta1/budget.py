@@ -14,8 +14,6 @@ from apis.garden.v1beta1.common import (
     EXHAUSTED,
     MAX_METRICS,
     NEAR_LIMIT,
-    at,
-    dict_at,
     metric_name_errors,
 )
 from apis.garden.v1beta1.metric_names import COST, format_of
@@ -23,6 +21,7 @@ from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.structural import Format, MapOf, QuantityText, String, Struct
 from apis.meta.types.quantity import coerce
+from apis.meta.unstructured import at, dict_at
 
 
 class Period(StrEnum):

@@ -10,11 +10,12 @@ from typing import Any, Final
 
 from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.budget import unit_of
-from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT, dict_at, text_at
+from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.resource import Column
 from apis.meta.types.quantity import NANOS, nanos_of, text_of
 from apis.meta.types.times import format_rfc3339, next_month, parse_rfc3339
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, valueclass
 
 BUDGET_INDEX: Final = "budget"

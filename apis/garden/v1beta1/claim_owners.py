@@ -3,8 +3,8 @@
 from typing import Final, NamedTuple
 
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.common import at, list_at, own_namespace, text_at
 from apis.group import GROUP
+from apis.meta.unstructured import at, list_at, own_namespace, text_at
 from apis.meta.values import Object
 
 METER_FINALIZER: Final = f"quota.{GROUP}/metered"

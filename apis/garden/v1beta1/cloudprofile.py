@@ -5,11 +5,11 @@ from itertools import islice
 from typing import Any
 
 from apis.garden.v1beta1.amounts import size_errors, size_warnings
-from apis.garden.v1beta1.common import AGE, at, bounded, dict_at, list_at, text_at
 from apis.garden.v1beta1.metric_names import CLASS_PATTERN
 from apis.garden.v1beta1.workers import PROVIDERS, providers_in
 from apis.group import GARDEN_V1BETA1
-from apis.meta.field_errors import MAX_ERRORS, FieldError
+from apis.meta.columns import AGE
+from apis.meta.field_errors import MAX_ERRORS, FieldError, bounded
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import (
@@ -23,6 +23,7 @@ from apis.meta.schema.structural import (
 )
 from apis.meta.storage.record import Header
 from apis.meta.types.quantity import coerce
+from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 
 MACHINE_PRICE = "pricePerHour"

@@ -1,78 +1,28 @@
-"""Helpers that several kinds share: accessors, references, metrics, conditions, columns.
+"""What several kinds of this group share: references, metrics, conditions, columns and the finalizer."""
 
-A kind's defaults and rules see objects that schema validation has not accepted yet. They read them through
-`at`, `text_at`, `dict_at` and `list_at`, which return an empty value if the type is wrong. Schema
-validation reports the wrong type.
-"""
-
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from itertools import islice
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from apis.garden.v1beta1.amounts import readable
 from apis.garden.v1beta1.metric_names import MAX_NAME_LENGTH, SUPPORTED, canonical_metric
 from apis.group import GROUP
 from apis.meta import field_errors
-from apis.meta.field_errors import MAX_ERRORS, FieldError
+from apis.meta.field_errors import FieldError
 from apis.meta.resource import Column
+from apis.meta.schema.common_fields import namespace_name, object_name
 from apis.meta.schema.structural import (
-    Format,
-    Integer,
-    ListOf,
-    ListType,
     MapOf,
     QuantityText,
-    String,
     Struct,
 )
-from apis.meta.storage.record import Header
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 
 MAX_METRICS = 256
 """The most metrics that one quota or limit may name: enough for all volume classes, and few enough to sum quickly."""
 
 
-def at(obj: object, *path: str) -> Any:
-    """Returns the value at `path`, or None if there is none or the path crosses a non-object."""
-    for step in path:
-        if type(obj) is not dict:
-            return None
-        obj = obj.get(step)
-    return obj
-
-
-def text_at(obj: object, *path: str) -> str:
-    found = at(obj, *path)
-    return found if type(found) is str else ""
-
-
-def dict_at(obj: object, *path: str) -> Mapping[str, Any]:
-    found = at(obj, *path)
-    return found if type(found) is dict else {}
-
-
-def list_at(obj: object, *path: str) -> list[Any]:
-    found = at(obj, *path)
-    return found if type(found) is list else []
-
-
-def bounded(
-    rules: Callable[[Object, Object | None], Iterable[FieldError]],
-) -> Callable[[Object, Object | None], list[FieldError]]:
-    """Turns a generator of errors into a kind's rules, which stop at MAX_ERRORS."""
-    return lambda new, old: list(islice(rules(new, old), MAX_ERRORS))
-
-
 # References
-
-
-def object_name(doc: str, *, immutable: bool = False) -> String:
-    """Returns the schema of another object's name. It becomes part of a storage key, so it must be valid."""
-    return String(doc=doc, format=Format.DNS_SUBDOMAIN, immutable=immutable)
-
-
-def namespace_name(doc: str) -> String:
-    return String(doc=doc, format=Format.DNS_LABEL)
 
 
 def quota_reference(doc: str) -> Struct:
@@ -98,10 +48,6 @@ def reference_namespace(reference: object, namespace: str) -> None:
     """Defaults a reference's empty namespace to `namespace`, in place."""
     if type(reference) is dict and namespace and reference.get("namespace") in (None, ""):
         reference["namespace"] = namespace
-
-
-def own_namespace(obj: Object) -> str:
-    return text_at(obj, "metadata", "namespace")
 
 
 # Metrics
@@ -156,55 +102,7 @@ BELOW_THRESHOLD = "BelowThreshold"
 EXHAUSTED = "Exhausted"
 
 
-def conditions(doc: str) -> ListOf:
-    """Returns the schema of a list of metav1.Conditions, which may also have a `lastUpdateTime`."""
-    condition = Struct(
-        doc="One aspect of the state, as reported by a controller.",
-        fields={
-            "type": String(
-                doc="The type of the condition, in CamelCase or as example.com/CamelCase.",
-                pattern=r"^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?"
-                r"(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$",
-                max_length=316,
-            ),
-            "status": String(
-                doc="The status of the condition: `True`, `False` or `Unknown`.",
-                enum=("True", "False", "Unknown"),
-            ),
-            "observedGeneration": Integer(
-                doc="The metadata.generation that the condition is based on.", minimum=0
-            ),
-            "lastTransitionTime": String(
-                doc="The time at which the status last changed.", format=Format.DATE_TIME
-            ),
-            "lastUpdateTime": String(
-                doc="The time at which the status or the reason last changed. Not every controller sets it.",
-                format=Format.DATE_TIME,
-            ),
-            "reason": String(
-                doc="The reason for the last change, as one word in CamelCase.",
-                pattern=r"^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$",
-                min_length=1,
-                max_length=1024,
-            ),
-            "message": String(doc="A human-readable explanation.", max_length=32768),
-        },
-        required=("type", "status", "lastTransitionTime", "reason", "message"),
-    )
-    return ListOf(doc=doc, items=condition, semantics=ListType.MAP, keys=("type",))
-
-
 # Columns
-
-
-def text_cell(*path: str) -> Callable[[Object, Header], object]:
-    """Returns a cell that shows the text or number at `path`, if there is one."""
-
-    def cell(obj: Object, _header: Header) -> object:
-        found = at(obj, *path)
-        return found if type(found) in (str, int) else None
-
-    return cell
 
 
 QUOTA_COLUMN = Column(
@@ -217,13 +115,6 @@ STATUS = Column(
     "Status",
     lambda obj, _header: "Terminating" if "deletionTimestamp" in obj["metadata"] else "Active",
     description="Active, or Terminating if the object was deleted and waits for its last user.",
-)
-
-AGE = Column(
-    "Age",
-    text_cell("metadata", "creationTimestamp"),
-    type="date",
-    description="Time since the object was created.",
 )
 
 

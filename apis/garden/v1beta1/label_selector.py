@@ -3,12 +3,12 @@
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from apis.garden.v1beta1.common import dict_at, list_at, text_at
 from apis.meta import field_errors
 from apis.meta.encoding import codec
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.structural import ListOf, MapOf, String, Struct
 from apis.meta.types import names
+from apis.meta.unstructured import dict_at, list_at, text_at
 
 MAX_SELECTOR_BYTES: Final = 8 * 1024
 

@@ -6,7 +6,6 @@ from typing import Final
 
 from apis.garden.v1beta1.claim_owners import OWNER_INDEX
 from apis.garden.v1beta1.claim_owners import meter_name as meter_name
-from apis.garden.v1beta1.common import AGE, at, bounded, text_at, text_cell
 from apis.garden.v1beta1.label_selector import label_selector, selector_errors
 from apis.garden.v1beta1.meter_charges import CHARGES, REFERENCES, VARIABLES, charge_errors
 from apis.garden.v1beta1.meter_status import (
@@ -20,11 +19,13 @@ from apis.garden.v1beta1.meter_status import (
 from apis.garden.v1beta1.metered_resources import name_errors, name_warnings
 from apis.group import GARDEN_V1BETA1
 from apis.meta import field_errors
-from apis.meta.field_errors import FieldError
+from apis.meta.columns import AGE, text_cell
+from apis.meta.field_errors import FieldError, bounded
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import String, Struct
 from apis.meta.storage.record import Header
+from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
 
 # These Meters know what their objects cost, and need no `charges`.

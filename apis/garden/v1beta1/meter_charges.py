@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from typing import Final
 
-from apis.garden.v1beta1.common import list_at, text_at
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.structural import Boolean, Format, ListOf, String, Struct
+from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
 
 _IDENTIFIER: Final = r"^[_a-zA-Z][_a-zA-Z0-9]*$"

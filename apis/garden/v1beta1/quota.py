@@ -14,32 +14,27 @@ from apis.garden.v1beta1.budget import (
 )
 from apis.garden.v1beta1.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
 from apis.garden.v1beta1.common import (
-    AGE,
     NEAR_LIMIT,
     PROTECTED,
     STATUS,
-    at,
-    bounded,
-    conditions,
-    dict_at,
-    list_at,
     metric_name_errors,
     metric_quantities,
     protection_index,
-    text_at,
-    text_cell,
     usage_text,
 )
 from apis.garden.v1beta1.label_selector import label_selector, selector_errors
 from apis.garden.v1beta1.metric_names import canonical_metric, describe_metrics
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta import field_errors
-from apis.meta.field_errors import MAX_ERRORS, FieldError
+from apis.meta.columns import AGE, text_cell
+from apis.meta.field_errors import MAX_ERRORS, FieldError, bounded
 from apis.meta.resource import Column, Resource
+from apis.meta.schema.common_fields import conditions
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.types.selectors import LabelSelector
+from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 
 _METRICS = "spec.metrics"

@@ -6,31 +6,22 @@ from typing import Any, Final
 from apis.garden.v1beta1.amounts import amount_errors, amount_warnings, parsed_nanos
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER as METER_FINALIZER
 from apis.garden.v1beta1.claim_owners import OWNER_INDEX, is_metered, owner_index, resource_of
-from apis.garden.v1beta1.common import (
-    AGE,
-    amounts_text,
-    at,
-    bounded,
-    dict_at,
-    metric_name_errors,
-    metric_quantities,
-    object_name,
-    own_namespace,
-    text_at,
-    text_cell,
-)
+from apis.garden.v1beta1.common import amounts_text, metric_name_errors, metric_quantities
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_metric, describe_metrics
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND
 from apis.group import GARDEN_V1BETA1
 from apis.meta import field_errors
-from apis.meta.field_errors import FieldError
+from apis.meta.columns import AGE, text_cell
+from apis.meta.field_errors import FieldError, bounded
 from apis.meta.resource import Column, Resource
+from apis.meta.schema.common_fields import object_name
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Format, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.types import names
 from apis.meta.types.quantity import NANOS
+from apis.meta.unstructured import at, dict_at, own_namespace, text_at
 from apis.meta.values import Object
 
 MAX_CLAIMED_METRICS: Final = 32

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from apis.garden.v1beta1.amounts import amount_errors
 from apis.garden.v1beta1.budget import additional_budget, budget_errors, budget_metrics
-from apis.garden.v1beta1.common import dict_at, metric_name_errors, metric_quantities
+from apis.garden.v1beta1.common import metric_name_errors, metric_quantities
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quota import MAX_LIFETIME_DAYS
 from apis.garden.v1beta1.quotarequest import terms_text
@@ -17,6 +17,7 @@ from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Format, Integer, String, Struct
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 
 KIND: Final = "QuotaDecision"

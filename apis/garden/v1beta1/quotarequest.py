@@ -12,19 +12,12 @@ from apis.garden.v1beta1.budget import (
     unit_of,
 )
 from apis.garden.v1beta1.common import (
-    AGE,
     QUOTA_COLUMN,
     amounts_text,
-    at,
-    bounded,
-    conditions,
-    dict_at,
     metric_name_errors,
     metric_quantities,
     quota_of,
     quota_reference,
-    text_at,
-    text_cell,
 )
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quota import MAX_LIFETIME_DAYS
@@ -37,12 +30,15 @@ from apis.garden.v1beta1.quotarequest_conditions import (
 )
 from apis.group import GARDEN_V1BETA1
 from apis.meta import field_errors
-from apis.meta.field_errors import FieldError
+from apis.meta.columns import AGE, text_cell
+from apis.meta.field_errors import FieldError, bounded
 from apis.meta.resource import Column, Resource
+from apis.meta.schema.common_fields import conditions
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Format, Integer, SchemaNode, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import at, dict_at, text_at
 from apis.meta.values import Object
 
 

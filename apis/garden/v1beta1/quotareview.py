@@ -1,19 +1,13 @@
 """QuotaReview: asks whether a Shoot would be admitted, and how it would affect its quotas. Nothing is stored."""
 
 from apis.garden.v1beta1.budget import budget_status
-from apis.garden.v1beta1.common import (
-    MAX_METRICS,
-    at,
-    list_at,
-    namespace_name,
-    object_name,
-    text_at,
-    text_cell,
-)
+from apis.garden.v1beta1.common import MAX_METRICS
 from apis.garden.v1beta1.quota import SCOPES
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.group import GARDEN_V1BETA1
+from apis.meta.columns import text_cell
 from apis.meta.resource import Column, Resource
+from apis.meta.schema.common_fields import namespace_name, object_name
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import (
     Boolean,
@@ -26,6 +20,7 @@ from apis.meta.schema.structural import (
     Struct,
 )
 from apis.meta.storage.record import Header
+from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object
 
 _METRIC = Struct(

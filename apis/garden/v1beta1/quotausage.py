@@ -3,23 +3,22 @@
 from apis.garden.v1beta1.budget import budget_status
 from apis.garden.v1beta1.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
 from apis.garden.v1beta1.common import (
-    AGE,
     QUOTA_COLUMN,
     amounts_text,
-    conditions,
-    dict_at,
     metric_quantities,
     quota_of,
     quota_reference,
-    text_cell,
     usage_text,
 )
 from apis.garden.v1beta1.quota import NEAR_LIMIT_DOC, SCOPES
 from apis.group import GARDEN_V1BETA1
+from apis.meta.columns import AGE, text_cell
 from apis.meta.resource import Column, Resource
+from apis.meta.schema.common_fields import conditions
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import String, Struct
 from apis.meta.storage.record import Header
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 
 

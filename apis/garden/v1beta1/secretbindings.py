@@ -7,26 +7,17 @@ a secret in another namespace may only name quotas of that namespace.
 
 from collections.abc import Callable, Iterator, Mapping
 
-from apis.garden.v1beta1.common import (
-    AGE,
-    PROTECTED,
-    STATUS,
-    bounded,
-    list_at,
-    namespace_name,
-    object_name,
-    own_namespace,
-    protection_index,
-    reference_namespace,
-    text_at,
-)
+from apis.garden.v1beta1.common import PROTECTED, STATUS, protection_index, reference_namespace
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta import field_errors
-from apis.meta.field_errors import FieldError
+from apis.meta.columns import AGE
+from apis.meta.field_errors import FieldError, bounded
 from apis.meta.resource import Column, Resource, Writers
+from apis.meta.schema.common_fields import namespace_name, object_name
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import ListOf, Struct
 from apis.meta.storage.record import Header
+from apis.meta.unstructured import list_at, own_namespace, text_at
 from apis.meta.values import Object
 
 MAX_QUOTAS = 16

@@ -3,16 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from apis.garden.v1beta1.common import (
-    AGE,
-    amounts_text,
-    at,
-    bounded,
-    object_name,
-    own_namespace,
-    text_at,
-    text_cell,
-)
+from apis.garden.v1beta1.common import amounts_text
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.workers import (
     PROVIDERS,
@@ -23,8 +14,10 @@ from apis.garden.v1beta1.workers import (
 )
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta import field_errors
-from apis.meta.field_errors import FieldError
+from apis.meta.columns import AGE, text_cell
+from apis.meta.field_errors import FieldError, bounded
 from apis.meta.resource import Column, Resource
+from apis.meta.schema.common_fields import object_name
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import (
     Boolean,
@@ -32,6 +25,7 @@ from apis.meta.schema.structural import (
     Struct,
 )
 from apis.meta.storage.record import Header
+from apis.meta.unstructured import at, own_namespace, text_at
 from apis.meta.values import Object
 
 EXPIRATION = f"shoot.{GROUP}/expirationTimestamp"

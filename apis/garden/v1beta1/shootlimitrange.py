@@ -5,26 +5,19 @@ from itertools import islice
 from typing import Any
 
 from apis.garden.v1beta1.amounts import amount_errors, amount_warnings, parsed_nanos, readable
-from apis.garden.v1beta1.common import (
-    AGE,
-    bounded,
-    dict_at,
-    is_known,
-    list_at,
-    metric_name_errors,
-    metric_quantities,
-    text_at,
-)
+from apis.garden.v1beta1.common import is_known, metric_name_errors, metric_quantities
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.group import GARDEN_V1BETA1
 from apis.meta import field_errors
-from apis.meta.field_errors import MAX_ERRORS, FieldError
+from apis.meta.columns import AGE
+from apis.meta.field_errors import MAX_ERRORS, FieldError, bounded
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import ListOf, ListType, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.types.quantity import NANOS
+from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object
 
 TYPES = ("Machine", "Shoot", "Worker")

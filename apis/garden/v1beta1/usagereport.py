@@ -7,12 +7,13 @@ from typing import Final
 
 from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA
 from apis.garden.v1beta1.budget import UNITS_DOC
-from apis.garden.v1beta1.common import namespace_name, object_name, quota_reference
+from apis.garden.v1beta1.common import quota_reference
 from apis.garden.v1beta1.quota import SCOPES
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, CROSS_SECRET_BINDING
 from apis.meta.resource import Resource
+from apis.meta.schema.common_fields import namespace_name, object_name
 from apis.meta.schema.structural import (
     Boolean,
     Format,

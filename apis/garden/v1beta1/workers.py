@@ -2,7 +2,6 @@
 
 from typing import Any
 
-from apis.garden.v1beta1.common import dict_at, list_at
 from apis.meta.schema.structural import (
     Format,
     Integer,
@@ -13,6 +12,7 @@ from apis.meta.schema.structural import (
     String,
     Struct,
 )
+from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import Object
 
 PROVIDERS: tuple[str, ...] = (

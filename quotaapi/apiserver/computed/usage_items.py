@@ -11,11 +11,11 @@ from admission.plugins.created_by import CREATED_BY
 from admission.quota.spending import HOUR, Span, Spent
 from admission.shoots.lifetimes import expiration_of
 from apis.garden.v1beta1.amounts import decimal_text
-from apis.garden.v1beta1.common import at, text_at
 from apis.garden.v1beta1.register import SHOOT
 from apis.garden.v1beta1.usagereport import METADATA_FIELDS
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
 
 

@@ -25,13 +25,13 @@ from apis.garden.storage_keys import (
     resource_prefix,
     split_object_key,
 )
-from apis.garden.v1beta1.common import text_at
 from apis.garden.v1beta1.register import APPLIED_QUOTA, BY_PLURAL, QUOTA, QUOTA_REQUEST
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.usagereport import HISTORY, KIND, LISTS, OBJECT_FIELDS
 from apis.meta import errors
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.computed import usage_items
 from quotaapi.apiserver.computed.history_reader import CachedLedger, HistoryReader

@@ -12,10 +12,10 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
-from apis.garden.v1beta1.common import at
 from apis.garden.v1beta1.meter_status import ready_condition
 from apis.group import GARDEN_V1BETA1
 from apis.meta.encoding import codec
+from apis.meta.unstructured import at
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.apiserver.composition import lifecycle
 from quotaapi.apiserver.composition.registry import utc_now

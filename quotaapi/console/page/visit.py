@@ -10,10 +10,10 @@ from typing import Any, Final
 from aiohttp import web
 from cachetools import TTLCache
 
-from apis.garden.v1beta1.common import at, text_at
 from apis.garden.v1beta1.register import BY_PLURAL
 from apis.group import GROUP
 from apis.meta.encoding import codec
+from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import RequestFailed, call, if_readable
 from quotaapi.console.csv_export import csv_text

@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.common import dict_at
 from apis.garden.v1beta1.register import BY_PLURAL
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.page.reads import CORE, Listing, ListRead, Read, ReportsRead
 from quotaapi.console.page.visitors import Visitor

@@ -6,9 +6,9 @@ from datetime import datetime
 from typing import Final
 
 from apis.garden.v1beta1.claim_owners import resource_of
-from apis.garden.v1beta1.common import dict_at, text_at
 from apis.garden.v1beta1.register import QUOTA_CLAIM, SHOOT
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.charged_items import claim_item, shoot_item, table_rows

@@ -6,11 +6,11 @@ from datetime import datetime
 from typing import Final
 
 from admission.shoots.lifetimes import end_of_life, expiration_of
-from apis.garden.v1beta1.common import text_at
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.register import QUOTA_CLAIM, SHOOT
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import RequestFailed, if_allowed
 from quotaapi.console.display import time_words

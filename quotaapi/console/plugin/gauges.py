@@ -7,9 +7,9 @@ from typing import Final
 from rich.text import Text
 
 from apis.garden.v1beta1.budget_use import BudgetUse, uses_at
-from apis.garden.v1beta1.common import dict_at, text_at
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.display import UsedLimit, time_words
 from quotaapi.console.names import quota_name_of

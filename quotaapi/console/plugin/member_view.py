@@ -3,8 +3,9 @@
 from collections.abc import Sequence
 from typing import Final
 
-from apis.garden.v1beta1.common import own_namespace, quota_of
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quota import Scope
+from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.allowances import Allowance, AppliedLimit, allowances, grants_of
 from quotaapi.console.display import missing_quotas, terms_words

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable, Sequence
 
-from apis.garden.v1beta1.common import own_namespace
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.calls import RequestFailed, if_allowed
 from quotaapi.console.display import why_not_ready

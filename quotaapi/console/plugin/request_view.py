@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from apis.garden.v1beta1.common import text_at
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.display import terms_words
 from quotaapi.console.names import full_name, quota_name_of

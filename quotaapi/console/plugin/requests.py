@@ -6,12 +6,12 @@ from datetime import datetime
 
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.common import dict_at
 from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.quotadecision import DENY, GRANT
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import canonical
 from quotaapi.console.calls import RequestFailed, if_allowed, new_object

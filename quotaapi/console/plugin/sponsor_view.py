@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from apis.garden.v1beta1.budget_use import BudgetUse
-from apis.garden.v1beta1.common import dict_at, own_namespace
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
+from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import Object
 from quotaapi.console.allowances import AppliedLimit, applied_limits
 from quotaapi.console.display import terms_words

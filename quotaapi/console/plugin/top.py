@@ -4,9 +4,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from apis.garden.v1beta1.common import dict_at
 from apis.garden.v1beta1.metric_names import COST, SUPPORTED, canonical_metric, is_fixed_name
 from apis.meta.types.quantity import Quantity, nanos_of
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import canonical
 from quotaapi.console.calls import RequestFailed

@@ -5,9 +5,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from apis.garden.v1beta1.common import AGE
 from apis.garden.v1beta1.register import QUOTA, RESOURCES
 from apis.meta import table
+from apis.meta.columns import AGE
 from apis.meta.storage.record import NO_HEADER, Header
 from apis.meta.values import Object
 from tests.builders import a_quota, an_object

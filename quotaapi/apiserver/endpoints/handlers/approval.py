@@ -10,10 +10,10 @@ from aiohttp import web
 
 from apis.garden.v1beta1 import quotadecision
 from apis.garden.v1beta1.budget import quote_numbers
-from apis.garden.v1beta1.common import text_at
 from apis.meta import errors, field_errors
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.endpoints.handlers.patch import PARSERS
 from quotaapi.apiserver.endpoints.handlers.verbs import Api

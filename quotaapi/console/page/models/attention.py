@@ -8,11 +8,11 @@ from itertools import chain
 from typing import Final
 
 from apis.garden.v1beta1.budget_use import uses_at
-from apis.garden.v1beta1.common import dict_at, own_namespace
 from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.secretbindings import quotas_of, secret_of
 from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import Object
 from quotaapi.console.display import used_limits, why_not_ready
 from quotaapi.console.names import full_name, quota_name_of

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from typing import Final
 
 from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.common import dict_at, text_at
 from apis.garden.v1beta1.metric_names import COST, format_of
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import canonical
 from quotaapi.console.calls import RequestFailed

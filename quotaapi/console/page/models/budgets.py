@@ -7,11 +7,11 @@ from typing import Final, Literal
 
 from apis.garden.v1beta1.budget import Period, WhenSpent, budget_metrics
 from apis.garden.v1beta1.budget_use import BudgetUse, uses_at
-from apis.garden.v1beta1.common import dict_at, text_at
 from apis.garden.v1beta1.metric_names import COST, format_of_limit
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
 from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.types.times import next_month, parse_rfc3339
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import canonical
 from quotaapi.console.usage_reports import GIBI

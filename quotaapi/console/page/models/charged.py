@@ -9,8 +9,8 @@ from typing import Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.claim_owners import meter_name
-from apis.garden.v1beta1.common import dict_at, text_at
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 
 CLUSTER: Final = "cluster"

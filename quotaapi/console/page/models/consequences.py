@@ -5,10 +5,10 @@ from dataclasses import replace
 from datetime import datetime
 
 from apis.garden.v1beta1.budget import Period, WhenSpent
-from apis.garden.v1beta1.common import dict_at, own_namespace
 from apis.garden.v1beta1.metric_names import format_of
 from apis.garden.v1beta1.quota import Scope
 from apis.meta.types.quantity import Quantity, nanos_of
+from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import Object
 from quotaapi.console.allowances import canonical
 from quotaapi.console.display import in_one_unit

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
-from apis.garden.v1beta1.common import dict_at, own_namespace
 from apis.garden.v1beta1.quota import Scope
+from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import Object
 from quotaapi.console.display import UsedLimit, used_limits
 from quotaapi.console.names import full_name

@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from typing import Final
 
-from apis.garden.v1beta1.common import own_namespace, text_at
 from apis.garden.v1beta1.secretbindings import secret_of
+from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.display import terms_words
 from quotaapi.console.names import full_name, quota_name_of

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from apis.garden.v1beta1.budget_use import uses_at
-from apis.garden.v1beta1.common import dict_at, list_at
 from apis.garden.v1beta1.quota import SCOPES, Scope
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import Object
 from quotaapi.console.display import used_limits
 from quotaapi.console.names import reported_quota

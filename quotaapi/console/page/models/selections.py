@@ -5,8 +5,8 @@ from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Final
 
-from apis.garden.v1beta1.common import dict_at
 from apis.meta.types.selectors import LabelSelector
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 
 Namespaces = Mapping[str, Mapping[str, str]]

@@ -10,11 +10,12 @@ from datetime import date
 from typing import Final
 
 from apis.garden.v1beta1.budget import Period, budget_metrics
-from apis.garden.v1beta1.common import dict_at, quota_of, text_at
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.usagereport import HISTORY
 from apis.meta.types.quantity import nanos_of
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import canonical
 from quotaapi.console.calls import RequestFailed

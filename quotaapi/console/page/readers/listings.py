@@ -2,10 +2,10 @@
 
 from collections.abc import Container, Sequence
 
-from apis.garden.v1beta1.common import own_namespace
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of
 from apis.garden.v1beta1.usagereport import MAX_LIMIT
+from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.page.models.object_columns import REQUEST_COLUMNS
 from quotaapi.console.page.models.tables import Table, table

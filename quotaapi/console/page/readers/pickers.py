@@ -1,8 +1,8 @@
 """The choices that forms offer. If the visitor may not list something, the form has a plain text field for it."""
 
-from apis.garden.v1beta1.common import dict_at
 from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric
 from apis.garden.v1beta1.workers import providers_in
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.calls import RequestFailed, if_allowed
 from quotaapi.console.page.models.selections import NAME_LABEL, Namespaces

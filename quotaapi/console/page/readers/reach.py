@@ -9,11 +9,12 @@ from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import Final
 
-from apis.garden.v1beta1.common import own_namespace, quota_of
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.usagereport import MAX_LIMIT
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.selectors import escape_field_value
+from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.calls import RequestFailed, if_allowed
 from quotaapi.console.charged_items import claim_item, shoot_item

@@ -6,10 +6,10 @@ from dataclasses import dataclass
 
 from aiohttp import web
 
-from apis.garden.v1beta1.common import own_namespace
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of, secret_of
 from apis.meta.types.names import dns1123_subdomain
+from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.calls import RequestFailed, if_allowed, new_object, path_of
 from quotaapi.console.names import full_name, key_of

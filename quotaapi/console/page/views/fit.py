@@ -4,11 +4,11 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final
 
-from apis.garden.v1beta1.common import text_at
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT
 from apis.garden.v1beta1.workers import OWN_VOLUMES, provider_of, workers_of
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import NANOS
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import (
     Allowance,

@@ -7,9 +7,9 @@ from decimal import Decimal
 from typing import TypeVar
 from urllib.parse import urlencode
 
-from apis.garden.v1beta1.common import own_namespace, text_at
 from apis.garden.v1beta1.quota import Scope
 from apis.meta.types.names import dns1123_label
+from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import RequestFailed, if_allowed
 from quotaapi.console.page.models.attention import WEEK

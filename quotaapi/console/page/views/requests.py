@@ -6,10 +6,11 @@ from typing import Final
 from aiohttp import web
 
 from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.common import dict_at, quota_of
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quotadecision import GRANT
 from apis.garden.v1beta1.quotarequest import is_granted, terms_text
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import applied_limits
 from quotaapi.console.calls import RequestFailed, new_object, path_of

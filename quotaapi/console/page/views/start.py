@@ -6,10 +6,11 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
-from apis.garden.v1beta1.common import quota_of, text_at
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.names import key_of

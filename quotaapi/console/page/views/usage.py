@@ -2,9 +2,10 @@
 
 from collections.abc import Sequence
 
-from apis.garden.v1beta1.common import own_namespace, quota_of
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quota import selector_of
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of
+from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.allowances import allowances, grants_of
 from quotaapi.console.calls import if_allowed

@@ -1,8 +1,8 @@
 """Finds out whether a QuotaClaim fits, by writing it as a dry run."""
 
 from admission.quota.refusal import QUOTA_EXCEEDED
-from apis.garden.v1beta1.common import text_at
 from apis.garden.v1beta1.quotaclaim import binding_of
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import allowance_of
 from quotaapi.console.calls import RequestFailed

@@ -14,9 +14,10 @@ from urllib.parse import quote
 
 from admission.quota.refusal import QUOTA_EXCEEDED, ExceededQuota, exceeded
 from admission.quota.usage import Usage, limits_of
-from apis.garden.v1beta1.common import quota_of, text_at
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.meter import METER, PODS, meter_name
 from apis.meta.types.quantity import nanos_of
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import EXCEEDED_QUOTA, RequestFailed, path_of
 from quotaapi.console.plugin.session import Session

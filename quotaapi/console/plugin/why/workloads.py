@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from admission.meter_pricing.pod_resources import pod_resources, with_default_requests
 from admission.meter_pricing.volume_claims import volume_claim_usage
 from admission.quota.usage import Usage
-from apis.garden.v1beta1.common import at, dict_at, list_at
 from apis.garden.v1beta1.meter import PODS, VOLUME_CLAIMS, count_metric
 from apis.meta.types.quantity import NANOS
+from apis.meta.unstructured import at, dict_at, list_at
 from apis.meta.values import Object
 
 

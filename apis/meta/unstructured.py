@@ -1,0 +1,38 @@
+"""Reads nested fields of objects that may have any shape, like the helpers of apimachinery's `unstructured`.
+
+A kind's defaults and rules see objects that schema validation has not accepted yet. These functions return an
+empty value if a type is wrong, and leave it to schema validation to report that.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+
+from apis.meta.values import Object
+
+
+def at(obj: object, *path: str) -> Any:
+    """Returns the value at `path`, or None if there is none or the path crosses a non-object."""
+    for step in path:
+        if type(obj) is not dict:
+            return None
+        obj = obj.get(step)
+    return obj
+
+
+def text_at(obj: object, *path: str) -> str:
+    found = at(obj, *path)
+    return found if type(found) is str else ""
+
+
+def dict_at(obj: object, *path: str) -> Mapping[str, Any]:
+    found = at(obj, *path)
+    return found if type(found) is dict else {}
+
+
+def list_at(obj: object, *path: str) -> list[Any]:
+    found = at(obj, *path)
+    return found if type(found) is list else []
+
+
+def own_namespace(obj: Object) -> str:
+    return text_at(obj, "metadata", "namespace")
