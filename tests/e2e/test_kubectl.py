@@ -9,7 +9,7 @@ from tests.builders import a_shoot
 from tests.clients.kubectl import minor_version
 from tests.clients.test_kubectl_writing import OPENAPI_V3_MINOR
 from tests.e2e.people import a_core, refusal
-from tests.unit.garden.names_in_other_apis import BUILT_IN
+from tests.unit.apis.garden.names_in_other_apis import BUILT_IN
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

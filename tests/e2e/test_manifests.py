@@ -1,4 +1,4 @@
-"""kube-apiserver accepts every object of hack/deploy. The Helm chart renders the same ones (tests/unit/test_chart.py)."""
+"""kube-apiserver accepts every object of hack/deploy. The Helm chart renders the same ones (tests/repository/test_chart.py)."""
 
 import pytest
 

@@ -17,7 +17,7 @@ from tests import builders
 from tests.fakes.memory_backend import MemoryBackend
 from tests.fakes.namespaces import FakeNamespaces
 from tests.fakes.registry_rig import Rig
-from tests.unit.quota.replica import Replica, replica
+from tests.unit.admission.quota.replica import Replica, replica
 
 T = TypeVar("T")
 

@@ -18,7 +18,7 @@ from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_
 from tests.fakes.leader_replica import QUOTA, leader_replica
 from tests.fakes.memory_backend import MemoryBackend
 from tests.harness.api import Api, Object
-from tests.unit.quota.replica import Replica, replica
+from tests.unit.admission.quota.replica import Replica, replica
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
 

@@ -12,7 +12,7 @@ from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
 from apis.meta.encoding.codec import encode_yaml
 from tests.builders import a_binding, a_quota, a_request, a_shoot, a_worker
 from tests.harness.api import Object, path_of
-from tests.integration.review_cases import NAMESPACE, WORLD, Cases
+from tests.integration.quotas.review_cases import NAMESPACE, WORLD, Cases
 from tests.ui.hostile import HOSTILE
 from tests.ui.installation import SPONSOR, Installation, fetch
 from tests.ui.reader import Reader

@@ -1,0 +1,136 @@
+"""The command of the chart's backup CronJob against real etcds, and the guide's ways to get the data back."""
+
+import os
+import shutil
+import subprocess
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from quotaapi.__main__ import main
+from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot
+from tests.documented import example
+from tests.etcd_process import BINARIES, EtcdProcess
+from tests.harness.api import Api
+from tests.harness.ports import reserved_port
+from tests.harness.server import ServerProcess
+from tests.integration.etcd.certificates import make_certificates
+from tests.integration.etcd.test_client import TlsEtcd
+from tests.repository.test_chart import rendered
+
+pytestmark = pytest.mark.integration
+
+GUIDE = "docs/etcd.md"
+
+
+def job_arguments(values: dict[str, Any], volumes: dict[str, Path]) -> list[str]:
+    """Returns the CronJob's arguments, with local directories for the volumes that it mounts."""
+    job = rendered({"backup": {"claim": "c", "keep": 2}, **values})["CronJob", "quotaapi-backup"]
+    (container,) = job["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"]
+    assert "command" not in container  # the image's entry point is quotaapi
+    arguments: list[str] = container["args"]
+    for mount in container["volumeMounts"]:
+        local = str(volumes[mount["name"]])
+        arguments = [each.replace(mount["mountPath"], local) for each in arguments]
+    return arguments
+
+
+def shell(command: str, directory: Path, **environment: str) -> "subprocess.CompletedProcess[str]":
+    return subprocess.run(
+        ["bash", "-ec", command],
+        cwd=directory,
+        env={**os.environ, **environment},
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=False,
+    )
+
+
+@pytest.mark.parametrize("release", BINARIES)
+def test_the_job_saves_the_trial_etcd_and_the_guide_restores_it(release, tmp_path) -> None:
+    old, new = (EtcdProcess(tmp_path / name, binary=BINARIES[release]) for name in ("old", "new"))
+    restore = example(GUIDE, "restore-3.4" if release.startswith("etcd-3.4.") else "restore")
+    tools = f"{Path(old.binary).resolve().parent}:/usr/bin:/bin"
+    if shell(f"{restore.split()[0]} version", tmp_path, PATH=tools).returncode:
+        pytest.skip(f"the tools of {release} do not run")
+    trial = job_arguments({}, {"backup": tmp_path})
+    with ExitStack() as at_exit:
+        at_exit.callback(old.stop)
+        at_exit.callback(new.stop)
+        old.start()
+        with ServerProcess(tmp_path / "before", etcd_servers=old.endpoint) as server:
+            assert server.request("POST", "cloudprofiles", a_profile()).ok
+
+        assert main([a.replace("http://quotaapi-etcd:2379", old.endpoint) for a in trial]) == 0
+
+        (saved,) = tmp_path.glob("quotaapi-*.db")
+        saved.rename(tmp_path / "quotaapi.db")
+        restored = shell(restore, tmp_path, PATH=tools)
+        assert restored.returncode == 0, restored.stderr
+        shutil.move(tmp_path / "etcd-restored", new.data_directory)
+        new.start()
+        with ServerProcess(tmp_path / "after", etcd_servers=new.endpoint) as server:
+            assert len(server.request("GET", "cloudprofiles").json()["items"]) == 1
+
+
+def test_the_job_saves_an_external_etcd_and_only_then_deletes_old_backups(tmp_path) -> None:
+    backups, secret = tmp_path / "backups", tmp_path / "secret"
+    backups.mkdir()
+    names = ["notes.txt", "quotaapi-20000101T000000Z.db", "quotaapi-20000102T000000Z.db.1.partial"]
+    names += ["quotaapi-20000103T000000Z.db"]
+    for name in names:
+        (backups / name).touch()
+    make_certificates(secret)
+    for suffix in ("crt", "key"):
+        shutil.copy(secret / f"client.{suffix}", secret / f"tls.{suffix}")
+    etcd = TlsEtcd(tmp_path / "etcd", secret, ask_clients=True)
+    servers = [f"https://127.0.0.1:{reserved_port(etcd)}", etcd.url]  # the first member is down
+    arguments = job_arguments(
+        {"etcd": {"servers": servers, "tlsSecret": "client"}},
+        {"backup": backups, "etcd-tls": secret},
+    )
+
+    assert main(arguments) == 1
+    assert sorted(os.listdir(backups)) == names
+
+    tls = [each for each in arguments if each.startswith("--etcd-")]
+    try:
+        etcd.launch()
+        with ServerProcess(tmp_path / "data", arguments=tls):
+            assert main(arguments) == 0
+    finally:
+        etcd.stop()
+    *kept, saved = sorted(backups.iterdir())
+    assert [file.name for file in kept] == [names[0], names[-1]]
+    assert main(["restore", str(saved), "--data-dir", str(tmp_path / "restored")]) == 0
+
+
+@pytest.mark.skipif(shutil.which("kubectl") is None, reason="there is no kubectl")
+async def test_exported_objects_can_be_moved_if_their_grants_are_given_again(tmp_path) -> None:
+    def kubectl(server: ServerProcess, command: str) -> "subprocess.CompletedProcess[str]":
+        config = str(server.data_dir / "admin.kubeconfig")
+        return shell(command, tmp_path, KUBECONFIG=config, HOME=str(tmp_path))
+
+    async def grant(server: ServerProcess) -> None:
+        async with server.client() as session:
+            path = "namespaces/garden-dev/quotarequests/request/approval"
+            assert (await Api(session).request("PATCH", path, {"decision": "Grant"})).status == 200
+
+    with ServerProcess(tmp_path / "old") as old:
+        async with old.client() as session:
+            quota = a_quota(scope="project", metrics={"cpu": "1"})
+            request = a_request(metrics={"cpu": "1"})
+            await Api(session).have(a_profile(), quota, a_binding(quotas=["quota"]), request)
+            await grant(old)
+            await Api(session).have(a_shoot())
+        assert kubectl(old, example(GUIDE, "export")).stderr == ""
+
+    with ServerProcess(tmp_path / "new") as new:
+        first = kubectl(new, "kubectl create -f first.yaml")
+        assert first.returncode == 0, first.stderr
+        assert "exceeded quota" in kubectl(new, "kubectl create -f shoots.yaml").stderr
+        await grant(new)
+        assert kubectl(new, "kubectl create -f shoots.yaml").returncode == 0

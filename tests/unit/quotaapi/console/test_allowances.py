@@ -1,0 +1,94 @@
+"""One answer to "what is left", in one unit."""
+
+import pytest
+
+from apis.meta.types.quantity import Quantity, nanos_of
+from quotaapi.console.allowances import Allowance, allowances, grants_of
+from quotaapi.console.display import in_one_unit
+from tests.builders import a_binding, a_request
+from tests.unit.quotaapi.console.applied import applied, decided
+
+SHARE = applied("share", gpu="0/4", cpu="8/20", days=28)
+TOTAL = applied("total", scope="secret", gpus="7/8", cpu="8/100", days=14)
+TEAM = applied("team", (), scope="shared", gpu="7/10", pods="1/10")
+
+
+def left(allowance: Allowance) -> dict[str, tuple[str, str]]:
+    return {
+        each.metric: (each.limit.left, each.quota["spec"]["quotaRef"]["name"])
+        for each in allowance.limits
+    }
+
+
+def test_the_quota_with_the_least_room_sets_each_metric_and_the_lifetime() -> None:
+    (only,) = allowances([SHARE, TOTAL, TEAM])
+
+    assert left(only) == {"cpu": ("12", "share"), "gpu": ("1", "total"), "pods": ("9", "team")}
+    assert only.lifetime == (14, "garden-trial/total")
+
+
+def test_of_two_limits_with_equal_room_the_shared_one_is_named() -> None:
+    (only,) = allowances([applied("share", gpu="0/1"), TOTAL])
+
+    assert left(only)["gpu"] == ("1", "total")
+
+
+def test_bindings_with_other_quotas_get_their_own_answer() -> None:
+    quotas = [applied("share", ["a", "b"], gpu="3/4"), applied("big", ["c"], gpu="0/50"), TEAM]
+
+    found = allowances(quotas, [a_binding(name="without-quotas")])
+
+    assert [(each.bindings, left(each)) for each in found] == [
+        (["a", "b"], {"gpu": ("1", "share")}),
+        (["c"], {"gpu": ("3", "team")}),
+        (["without-quotas"], {"gpu": ("3", "team")}),
+        ([], {"pods": ("9", "team")}),
+    ]
+
+
+def test_a_team_without_bindings_has_one_answer() -> None:
+    (only,) = allowances([TEAM, applied("each", (), pods="1/3")])
+
+    assert (only.bindings, left(only)) == ([], {"gpu": ("3", "team"), "pods": ("2", "each")})
+
+
+def test_a_binding_that_admits_nothing_does_not_hide_what_is_left_without_it() -> None:
+    waiting = a_binding(name="trial", quotas=["share", "later"])
+
+    closed, rest = allowances([SHARE, TEAM], [waiting])
+
+    assert (closed.closed, rest.closed) == (True, False)
+    assert left(rest)["gpu"] == ("3", "team")
+
+
+def test_only_grants_in_force_are_listed_and_the_first_to_end_comes_first() -> None:
+    more = {"metrics": {"gpu": "1"}}
+    requests = [
+        decided(a_request(name="forever", quota="share"), more),
+        decided(a_request(name="soon", quota="share"), more | {"until": "2030-01-01T00:00:00Z"}),
+        decided(a_request(name="pending", quota="share")),
+        decided(a_request(name="elsewhere", quota="other"), more),
+    ]
+
+    found = grants_of(allowances([SHARE])[0], requests)
+
+    assert [each["metadata"]["name"] for each in found] == ["soon", "forever"]
+
+
+@pytest.mark.parametrize(
+    ("metric", "given", "shown"),
+    [
+        ("memory", "1Ti 80Gi 944Gi", "1024Gi 80Gi 944Gi"),
+        ("memory", "2Ti 1Ti 0", "2Ti 1Ti 0"),
+        ("memory", "1Ti 1Mi", "1024Gi ~0Gi"),
+        ("memory", "200G 8Gi", "200G ~8.59G"),
+        ("memory", "0 8Gi", "0 8Gi"),
+        ("requests.cpu", "10 500m 9500m", "10 0.5 9.5"),
+        ("cpu", "3k 1500", "3000 1500"),
+        ("cost", "2 96m", "2.00 0.096"),
+    ],
+)
+def test_a_line_has_one_unit(metric, given, shown) -> None:
+    limit, *amounts = given.split()
+
+    assert in_one_unit(metric, Quantity.parse(limit), *map(nanos_of, amounts)) == shown.split()

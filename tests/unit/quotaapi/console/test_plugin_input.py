@@ -1,0 +1,136 @@
+"""What the plugin makes of its arguments."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from quotaapi.cli.kubectl_quota_completion import main as complete
+from quotaapi.cli.kubectl_quota_flags import parse
+from quotaapi.console.calls import RequestFailed
+from quotaapi.console.display import time_words
+from quotaapi.console.extension import Bound
+from quotaapi.console.plugin.expiry import extended
+from quotaapi.console.plugin.requests import Terms, check_names
+from quotaapi.console.plugin.words import parse_time
+from tests.unit.quotaapi.console.applied import applied
+
+EXPIRES = datetime(2026, 11, 9, 8, tzinfo=UTC)
+LIFETIME = Bound(("lab", "trial"), datetime(2026, 11, 16, 8, tzinfo=UTC), 14)
+
+
+@pytest.mark.parametrize("command", ["approve", "deny", "extend"])
+def test_the_namespace_before_a_name_replaces_that_of_the_flags(command: str) -> None:
+    options = parse(["-n", "lab", command, "blue/gpus"])
+
+    assert (options.namespace, options.name) == ("blue", "gpus")
+
+
+@pytest.mark.parametrize("text", ["2027-03-31", "2027-03-31 08:30 UTC"])
+def test_a_time_is_read_as_it_is_printed(text: str) -> None:
+    assert time_words(parse_time(text)) == text
+
+
+@pytest.mark.parametrize("flag", ["--until=2027-02-30", "--until=soon", "--metric=gpu=two"])
+def test_a_bad_value_is_refused_with_an_example(flag: str, capsys) -> None:
+    with pytest.raises(SystemExit):
+        parse(["approve", "gpus", flag])
+
+    assert "such as" in capsys.readouterr().err
+
+
+def test_metrics_that_a_sponsor_leaves_out_are_granted_as_requested() -> None:
+    spec = {
+        "metrics": {"gpus": "4", "cpu": "8", "memory": "8Gi"},
+        "budget": {"metrics": {"gpu": "100", "cost": "50"}},
+    }
+
+    assert Terms({"gpu": "2", "memory": "0"}, {"cost": "20"}).granted(spec) == {
+        "metrics": {"gpus": "2", "cpu": "8"},
+        "budget": {"metrics": {"gpu": "100", "cost": "20"}},
+    }
+
+
+def test_the_requested_last_day_can_be_granted_although_it_ends_at_noon() -> None:
+    spec = {"until": "2027-03-31T12:00:00Z"}
+
+    assert Terms(until=parse_time("2027-03-31")).granted(spec) == spec
+
+
+@pytest.mark.parametrize(
+    ("quota", "metric", "said"),
+    [
+        ("share", "gpuu", "does not limit gpuu. Did you mean gpu?"),
+        ("share", "licenses", "Did you mean example.com/licenses?"),
+        ("share", "pods", "Choose from example.com/licenses, gpu."),
+        ("shre", "gpu", "Did you mean garden-trial/share?"),
+        ("total", "gpu", "no request can raise it"),
+    ],
+)
+def test_a_request_that_cannot_work_says_what_would(quota: str, metric: str, said: str) -> None:
+    share = applied("share")
+    share["spec"]["metrics"] = {"gpu": "1", "example.com/licenses": "1"}
+    quotas = [share, applied("total", scope="secret")]
+
+    with pytest.raises(RequestFailed) as raised:
+        check_names(("garden-trial", quota), Terms({metric: "1"}), quotas)
+
+    assert said in str(raised.value)
+
+
+def test_a_member_who_asks_for_a_limit_learns_of_the_budget(capsys) -> None:
+    share, quota = applied("share"), ("garden-trial", "share")
+    share["spec"] |= {"metrics": {"cost": "10"}, "budget": {"metrics": {"cost": "9", "gpus": "5"}}}
+
+    check_names(quota, Terms({"cost": "1"}, {"cost": "1"}), [share])
+    assert capsys.readouterr().err == ""
+    check_names(quota, Terms({"cost": "100"}), [share])
+    assert "use --budget cost=100" in capsys.readouterr().err
+    with pytest.raises(RequestFailed, match=r"only a budget for gpu\. .* --budget gpu=2"):
+        check_names(quota, Terms({"gpu": "2"}), [share])
+
+
+@pytest.mark.parametrize(
+    ("wish", "expected"),
+    [
+        (None, "2026-11-16 08:00 UTC"),
+        (2, "2026-11-11 08:00 UTC"),
+        (parse_time("2026-11-12"), "2026-11-12"),
+        (parse_time("2026-11-16"), "2026-11-16 08:00 UTC"),
+        (parse_time("2026-11-17"), "2026-11-17"),
+    ],
+)
+def test_how_far_a_cluster_is_extended(wish: int | datetime | None, expected: str) -> None:
+    assert time_words(extended("blue/a", EXPIRES, LIFETIME, wish)) == expected
+
+
+@pytest.mark.parametrize("wish", [None, parse_time("2026-11-20")])
+def test_extending_never_shortens_what_a_sponsor_has_extended(wish: datetime | None) -> None:
+    with pytest.raises(RequestFailed):
+        extended("blue/a", datetime(2026, 12, 1, tzinfo=UTC), LIFETIME, wish)
+
+
+def test_a_spent_budget_is_named_as_the_reason_why_a_cluster_cannot_be_extended() -> None:
+    with pytest.raises(RequestFailed, match=r"the budget of lab/trial is spent.* --budget "):
+        extended("blue/a", EXPIRES, Bound(("lab", "trial"), EXPIRES), None)
+
+
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("ex", "expiring extend :4"),
+        ("-n top re", "report request requests :4"),
+        ("top --so", "--sort-by :4"),
+        ("deny --so", ":4"),
+        ("approve a --y", "--yes :4"),
+        ("top -o j", "json :4"),
+        ("top --output=y", "yaml :4"),
+        ("why -f ", ":0"),
+        ("--kubeconfig=/nonexistent approve ", ":4"),
+    ],
+)
+def test_completion_offers_what_may_follow_and_never_complains(words, expected, capsys) -> None:
+    assert complete(words.split(" ")) == 0
+
+    printed = capsys.readouterr()
+    assert [line.partition("\t")[0] for line in printed.out.splitlines()] == expected.split()
+    assert not printed.err

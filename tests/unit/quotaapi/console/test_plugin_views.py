@@ -1,0 +1,220 @@
+"""What the plugin prints, on a terminal of 80 columns."""
+
+import io
+import re
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from rich.console import Console
+
+from apis.meta.values import Object
+from quotaapi.console.calls import RequestFailed
+from quotaapi.console.charged_items import claim_item
+from quotaapi.console.plugin import top
+from quotaapi.console.plugin.charges import Charged
+from quotaapi.console.plugin.errors import error_text
+from quotaapi.console.plugin.expiry import endings, print_endings
+from quotaapi.console.plugin.member_view import binding_warnings, print_left
+from quotaapi.console.plugin.sponsor_view import Sponsored, print_quotas
+from quotaapi.console.plugin.view import View
+from tests.builders import a_claim, a_quota, a_request
+from tests.unit.quotaapi.console.applied import applied, decided
+
+NOW = datetime(2026, 11, 2, tzinfo=UTC)
+LONG = "a-name-with-hyphens-that-is-as-long-as-the-name-of-a-pod-can-get"
+
+
+def shown(draw: Callable[[View], object], width: int = 80) -> list[str]:
+    """Returns the printed lines without their bars and with single spaces, after checking that they fit."""
+    output = io.StringIO()
+    draw(View(Console(file=output, force_terminal=True, width=width, height=25)))
+    lines = re.sub(r"\x1b\[[0-9;]*m", "", output.getvalue()).splitlines()
+    assert max(map(len, lines)) <= width
+    return [" ".join(re.sub("[█░]", "", line).split()) for line in lines]
+
+
+def cluster(name: str, expires: str = "", **charged: str) -> Charged:
+    metadata = {"namespace": "blue", "name": name}
+    return Charged({"kind": "Shoot", "metadata": metadata, "charged": charged, "expires": expires})
+
+
+def test_a_pipe_is_told_to_which_binding_a_lifetime_and_machine_types_belong() -> None:
+    quotas = [applied("trial", days=3, cpu="0/4"), applied("paid", ["company"], cpu="0/40")]
+    quotas[0]["spec"]["machineTypes"] = ["small"]
+    output = io.StringIO()
+
+    print_left(View(Console(file=output, force_terminal=False)), quotas)
+
+    assert output.getvalue().splitlines()[-2:] == [
+        "Clusters with the binding trial live at most 3 days, under garden-trial/trial.",
+        "Machine types with the binding trial: small.",
+    ]
+
+
+def test_a_member_reads_each_metric_once_with_one_lifetime_and_the_end_of_a_grant() -> None:
+    quotas = [
+        applied("share", days=30, cpu="22/20", gpu="0/4", shoots="1/5"),
+        applied("total", scope="secret", days=14, cpu="22/30", gpu="3/4", memory="80Gi/1Ti"),
+    ]
+    terms = {"metrics": {"gpu": "2"}, "until": "2027-03-31T23:59:59Z"}
+    grant = decided(a_request(name="gpus", quota="share"), terms)
+
+    assert shown(lambda view: print_left(view, quotas, (), [grant])) == [
+        "garden-trial/share for this project",
+        "cpu 22 of 20 2 over",
+        "clusters 1 of 5 4 left",
+        "garden-trial/total for all projects together",
+        "gpu 3 of 4 1 left",
+        "memory 80Gi of 1024Gi 944Gi left",
+        "Clusters live at most 14 days, under garden-trial/total.",
+        "The request garden-dev/gpus adds gpu: 2, until 2027-03-31.",
+    ]
+
+
+def test_each_binding_has_its_own_answer_and_one_that_is_being_deleted_has_nothing_left() -> None:
+    ending = applied("old", ["a"], cpu="0/9")
+    ending["metadata"] = {"namespace": "blue"}
+    ending["status"]["terminatingBindings"] = ["a"]
+    quotas = [ending, applied("new", ["b"], cpu="1/2")]
+
+    assert shown(lambda view: print_left(view, quotas)) == [
+        "Nothing can be added with the binding a.",
+        "",
+        "With the binding b:",
+        "garden-trial/new for this project",
+        "cpu 1 of 2 1 left",
+    ]
+    assert binding_warnings([ending, ending], ()) == [
+        "the binding blue/a is being deleted, and admits no growth."
+    ]
+
+
+def test_nothing_is_said_to_be_left_of_a_metric_whose_budget_is_spent() -> None:
+    quota = applied("share", gpu="1/4")
+    spent = {"gpu": {"hard": "50", "spent": "60", "rate": "1"}}
+    quota["status"]["budget"] = {"asOf": "2026-11-02T00:00:00Z", "metrics": spent}
+
+    assert shown(lambda view: print_left(view, [quota]))[1:] == [
+        "gpu 1 of 4 budget spent",
+        "spent of the budget, which never renews",
+        "gpu 60 of 50 hours overdrawn",
+    ]
+
+
+@pytest.mark.parametrize("width", [60, 80])
+def test_the_long_name_of_a_metric_stays_whole(width: int) -> None:
+    metric = "gold.storageclass.storage.k8s.io/requests.storage"
+    quota = applied("share", ("trial",), scope="project", days=None, **{metric: "50Gi/100Gi"})
+
+    assert metric in shown(lambda view: print_left(view, [quota]), width)
+
+
+def test_a_sponsor_reads_a_quota_once_with_the_fullest_project_of_each_metric() -> None:
+    quota = a_quota(name="share", scope="project", metrics={"cpu": "20", "gpu": "2"})
+    usage = {"blue": ("24/20", "0/2"), "green": ("21/20", "0/2"), "red": ("30/40", "1/2")}
+    projects = [
+        {"name": name, "applied": applied("share", cpu=cpu, gpu=gpu)["status"]}
+        for name, (cpu, gpu) in usage.items()
+    ]
+    report = {"projects": projects, "requests": [decided(a_request(name="more"))]}
+
+    assert shown(lambda view: print_quotas(view, [Sponsored(quota, report)])) == [
+        "garden-trial/share fullest of 3 projects",
+        "cpu 24 of 20 4 over (blue)",
+        "gpu 1 of 2 1 left (red)",
+        "Over a limit: blue, green",
+        "Requests to decide: garden-dev/more",
+    ]
+
+
+def test_usage_that_may_not_be_read_is_not_shown_as_zero() -> None:
+    quota = Sponsored(a_quota(scope="project"), None)
+
+    assert shown(lambda view: print_quotas(view, [quota]))[1:] == ["limits cpu: 20"]
+
+
+def test_top_sorts_by_amount_and_keeps_names_whole_and_a_column_in_one_unit() -> None:
+    objects = [
+        cluster("a", cpu="9", memory="512Gi"),
+        cluster(LONG, cpu="10", memory="1Ti", machines="3"),
+    ]
+    rankings = [top.ordered(each, "memory") for each in top.of_objects(objects, "blue")]
+
+    assert shown(lambda view: top.print_rankings(view, rankings, "memory")) == [
+        "CLUSTER MEMORY CPU",
+        f"{LONG} 1024Gi 10",
+        "a 512Gi 9",
+    ]
+
+
+def test_a_metered_object_is_shown_under_its_own_name_and_with_its_cluster_if_there_are_several() -> (
+    None
+):
+    def pod(where: str, namespace: str) -> Object:
+        ref = {"cluster": where, "resource": "pods", "namespace": namespace, "name": "web-0"}
+        return a_claim(f"pods-{where}", objectRef=ref) | {"status": {"charged": {"pods": "1"}}}
+
+    pods = [Charged(claim_item(pod(*it))) for it in (("east", "garden-dev"), ("west", "shop"))]
+
+    assert shown(lambda view: top.print_rankings(view, top.of_objects(pods, "garden-dev"))) == [
+        "OBJECT IN CLUSTER PODS",
+        "pods/web-0 east 1",
+        "pods/shop/web-0 west 1",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("word", "meant"),
+    [("memroy", "memory"), ("gpuu", "gpu"), ("storage.standrd", "storage.standard")],
+)
+def test_a_misspelt_metric_to_sort_by_gets_the_nearest_name(word: str, meant: str) -> None:
+    rankings = top.of_objects(
+        [cluster("a", "", memory="1Gi", **{"storage.standard": "1Gi"})], "blue"
+    )
+
+    with pytest.raises(RequestFailed, match=f"Did you mean {meant}\\?"):
+        top.sort_metric(word, rankings)
+
+
+def test_what_expires_is_listed_in_order_and_hours_do_not_look_like_days() -> None:
+    objects = [
+        cluster("later", "2026-11-07T00:00:00Z"),
+        cluster("soon", "2026-11-02T05:00:00Z"),
+        cluster("next-week", "2026-11-10T00:00:00Z"),
+        cluster("never"),
+    ]
+    grant = decided(a_request(name="gpus"), {"until": "2026-11-04T23:59:59Z"})
+    found = endings(objects, [grant], NOW + timedelta(days=7))
+
+    assert shown(lambda view: print_endings(view, found, NOW))[1:] == [
+        "blue/soon cluster in 5 hours 2026-11-02 05:00 UTC <unknown>",
+        "garden-dev/gpus grant in 3 days 2026-11-04 <unknown>",
+        "blue/later cluster in 5 days 2026-11-07 00:00 UTC <unknown>",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("message", "status", "expected"),
+    [
+        ("HTTP 404: ", 404, "The API server does not serve quotas."),
+        (
+            "https://a:1: ClientConnectorError: Cannot connect to host a:1 ssl:default [Connect call failed]",
+            503,
+            "https://a:1: cannot connect to a:1",
+        ),
+        (
+            "https://a:1: ClientConnectorCertificateError: Cannot connect to host a:1 ssl:True "
+            "[SSLCertVerificationError: (1, '[SSL: X] certificate verify failed: self-signed certificate (_ssl.c:9)')]",
+            503,
+            "https://a:1: its certificate is not trusted: self-signed certificate",
+        ),
+        (
+            "https://a:1: ServerDisconnectedError: Server disconnected",
+            503,
+            "https://a:1: Server disconnected",
+        ),
+    ],
+)
+def test_no_exception_class_or_bare_404_is_shown(message: str, status: int, expected: str) -> None:
+    assert error_text(RequestFailed(message, status)) == expected
