@@ -1,7 +1,7 @@
 /* Quotas that select namespaces: the namespace's ledger, its first write, and the move of its sum.
  *
  *   Writer    creates and deletes objects: admission/quota/write_rules/charged_change.py. A first write resolves the
- *             selection: quotaapi/apiserver/admission_sources/namespace_resolver.py
+ *             selection: quotaapi/quotaserver/namespace_resolver.py
  *   Leader    quotaapi/controllers/namespace_selection.py, admission/quota/write_rules/namespace_change.py, readiness.py
  *   Operator  changes the selector of the quota, and the label of namespace 1
  *

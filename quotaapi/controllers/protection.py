@@ -19,10 +19,10 @@ from apis.meta.errors import StatusError
 from apis.meta.storage.record import Record
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from quotaapi.apiserver.admission_sources.lookups import CacheReferenceIndex
 from quotaapi.apiserver.registry.request_options import WriteOptions
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.controllers.controller import UNREADABLE, WriteRunner, job_group, repeat
+from quotaapi.quotaserver.lookups import CacheReferenceIndex
 from storage.interface import Reader
 
 _log = logging.getLogger(__name__)

@@ -21,7 +21,6 @@ from quotaapi.apiserver.auth.stand_alone import AllowAuthenticated
 from quotaapi.apiserver.auth.token_file import TokenFileAuthenticator, _digest
 from quotaapi.apiserver.certificates.authorities import Authorities
 from quotaapi.apiserver.certificates.data_dir import CertificateFiles, ensure_certificates
-from quotaapi.apiserver.computed.usage_reporter import UsageReporter
 from quotaapi.apiserver.endpoints import metrics
 from quotaapi.apiserver.endpoints.builtin_apis import core
 from quotaapi.apiserver.endpoints.documents import discovery
@@ -38,6 +37,7 @@ from quotaapi.apiserver.serving.dynamic_certificates import server_context
 from quotaapi.https.connection import mark_authenticated
 from quotaapi.https.listener import Listener
 from quotaapi.https.unauthenticated import UnauthenticatedConnections
+from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
 from tests.fakes.quota_simulator import QuotaSimulator
 from tests.fakes.registry_rig import Rig
 

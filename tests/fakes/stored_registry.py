@@ -13,8 +13,6 @@ from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.view_cache import ViewCache
 from apis.garden.v1beta1.register import RESOURCES, SHOOT
-from quotaapi.apiserver.admission_sources.lookups import CacheReferenceIndex, NewestRecords
-from quotaapi.apiserver.admission_sources.namespace_resolver import SelectionResolver
 from quotaapi.apiserver.composition.registry import computed_kinds
 from quotaapi.apiserver.offload import ThreadOffload
 from quotaapi.apiserver.registry.metadata import new_uid, random_suffix
@@ -22,6 +20,8 @@ from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.apiserver.registry.store_options import StoreOptions, Validate
+from quotaapi.quotaserver.lookups import CacheReferenceIndex, NewestRecords
+from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from storage.interface import Reader
 from storage.stack import build
 from tests.fakes.memory_backend import MemoryBackend

@@ -8,10 +8,10 @@ from prometheus_client.registry import Collector
 
 from admission.policy.registration.configuration_source import ConfigurationSource
 from quotaapi.apiserver.admission_sources.manifest_folder import ManifestFolder, ManifestSource
-from quotaapi.apiserver.admission_sources.namespace_resolver import NamespaceSource
 from quotaapi.apiserver.admission_sources.stored_params import WithStoredParams
 from quotaapi.apiserver.composition.secure_serving import ClusterTasks
 from quotaapi.apiserver.options.config import Config
+from quotaapi.quotaserver.namespace_resolver import NamespaceSource
 from storage.interface import Reader
 
 if TYPE_CHECKING:

@@ -14,19 +14,9 @@ from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.view_cache import ViewCache
 from admission.shoots.reviewer import ShootReviewer
 from apis.garden.v1beta1.register import APPLIED_QUOTA, QUOTA_REVIEW, RESOURCES, SHOOT
-from quotaapi.apiserver.admission_sources.lookups import (
-    CacheReferenceIndex,
-    LimitRangeTracker,
-    NewestRecords,
-)
-from quotaapi.apiserver.admission_sources.namespace_resolver import SelectionResolver
 from quotaapi.apiserver.auth.interface import AccessControl
-from quotaapi.apiserver.composition.admission_plugins import build_plugins
 from quotaapi.apiserver.composition.configuration_sources import Sources
 from quotaapi.apiserver.composition.storage_backend import Storage
-from quotaapi.apiserver.computed.applied_quota_rest import AppliedQuotaRest
-from quotaapi.apiserver.computed.quota_review_rest import QuotaReviewRest
-from quotaapi.apiserver.computed.usage_reporter import UsageReporter
 from quotaapi.apiserver.offload import ThreadOffload
 from quotaapi.apiserver.options.config import Config
 from quotaapi.apiserver.registry.metadata import new_uid, random_suffix
@@ -35,6 +25,16 @@ from quotaapi.apiserver.registry.store import Store
 from quotaapi.apiserver.registry.store_options import StoreOptions
 from quotaapi.apiserver.webhooks.caller import WebhookCaller
 from quotaapi.apiserver.webhooks.https_client import WebhookClient
+from quotaapi.quotaserver.admission_plugins import build_plugins
+from quotaapi.quotaserver.computed.applied_quota_rest import AppliedQuotaRest
+from quotaapi.quotaserver.computed.quota_review_rest import QuotaReviewRest
+from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
+from quotaapi.quotaserver.lookups import (
+    CacheReferenceIndex,
+    LimitRangeTracker,
+    NewestRecords,
+)
+from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from storage.stack import Stack
 
 _VIEWS_PER_QUOTA = 10

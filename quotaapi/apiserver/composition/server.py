@@ -51,11 +51,11 @@ from quotaapi.apiserver.filters.handler_chain import Filters, build_handler_chai
 from quotaapi.apiserver.filters.max_in_flight import InFlightLimit
 from quotaapi.apiserver.filters.request_metrics import RequestMetrics
 from quotaapi.apiserver.observability.event_loop import EventLoopMonitor
-from quotaapi.apiserver.observability.quota_metrics import quota_metrics
 from quotaapi.apiserver.options.config import Config
 from quotaapi.apiserver.registry.metadata import new_uid
 from quotaapi.https.connection import mark_authenticated
 from quotaapi.https.listener import WebHandler
+from quotaapi.quotaserver.quota_metrics import quota_metrics
 
 _log = logging.getLogger(__name__)
 

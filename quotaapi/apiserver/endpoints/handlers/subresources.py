@@ -19,14 +19,14 @@ from apis.meta.resource import Resource
 from apis.meta.storage.record import Record
 from apis.meta.types.selectors import FieldSelector, LabelSelector
 from apis.meta.values import Object
-from quotaapi.apiserver.endpoints.handlers.approval import approval
-from quotaapi.apiserver.endpoints.handlers.usage import own_usage, quota_usage
 from quotaapi.apiserver.endpoints.handlers.verbs import Api, Verb
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.exchange import Exchange
 from quotaapi.apiserver.endpoints.request.negotiation import Representation, accepted
 from quotaapi.apiserver.endpoints.response import respond
 from quotaapi.apiserver.registry.rest import ListQuery, Rest
+from quotaapi.quotaserver.subresources.approval import approval
+from quotaapi.quotaserver.subresources.usage import own_usage, quota_usage
 
 _ATTEMPTS: Final = 3
 """How often the quotas are read. Between two reads the binding may change, and its old quotas may be deleted."""

@@ -19,7 +19,7 @@ from quotaapi.apiserver.endpoints.watch.handler import serve_watch
 from quotaapi.apiserver.endpoints.watch.open_watches import OpenWatches
 from quotaapi.apiserver.registry.request_options import DeleteOptions
 from quotaapi.apiserver.registry.rest import Rest
-from quotaapi.apiserver.registry.usage_reports import UsageReports
+from quotaapi.quotaserver.computed.usage_query import UsageReports
 
 
 @dataclass(frozen=True, slots=True)

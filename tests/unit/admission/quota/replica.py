@@ -17,9 +17,9 @@ from apis.garden.v1beta1.register import BY_KIND, RESOURCES
 from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import Committed, Conflict
 from apis.meta.values import Object
-from quotaapi.apiserver.admission_sources.lookups import CacheReferenceIndex
-from quotaapi.apiserver.admission_sources.namespace_resolver import SelectionResolver
 from quotaapi.apiserver.registry.selection import extracts
+from quotaapi.quotaserver.lookups import CacheReferenceIndex
+from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from storage.cached_transactor import Commit
 from storage.stack import Stack, build
 from tests.fakes.memory_backend import MemoryBackend

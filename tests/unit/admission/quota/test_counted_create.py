@@ -10,7 +10,7 @@ from admission.quota.write_rules.object_counts import hard_counts
 from apis.garden.v1beta1.register import SHOOT
 from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import Committed
-from quotaapi.apiserver.admission_sources.lookups import NewestRecords
+from quotaapi.quotaserver.lookups import NewestRecords
 from tests.admission_configurations import SHOOT_COUNT, a_resource_quota
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.fakes.memory_backend import MemoryBackend

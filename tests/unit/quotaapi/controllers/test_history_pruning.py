@@ -12,8 +12,8 @@ from admission.quota.spending import HOUR, millis_of
 from apis.garden.storage_keys import HISTORY, IDLE_SPENDING
 from apis.meta.storage.transaction import Conflict
 from apis.meta.types.quantity import NANOS
-from quotaapi.apiserver.computed.history_reader import HistoryReader
 from quotaapi.controllers.history_pruning import RECORDS_PER_ROUND, HistoryPruningController
+from quotaapi.quotaserver.computed.history_reader import HistoryReader
 from tests.builders import a_claim
 from tests.fakes.leader_replica import LeaderReplica, directly, leader_replica
 from tests.unit.admission.quota.replica import replica

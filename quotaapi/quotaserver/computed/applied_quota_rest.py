@@ -25,9 +25,9 @@ from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import errors
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.values import Object, valueclass
-from quotaapi.apiserver.computed.computed_rest import ComputedRest
 from quotaapi.apiserver.registry import interpret, selection
 from quotaapi.apiserver.registry.rest import ListQuery
+from quotaapi.quotaserver.computed.computed_rest import ComputedRest
 from storage.cache.continuation import read_token, token_after
 from storage.interface import ListOptions, Page, Reader
 from storage.versioner import position_of, revision_of

@@ -33,11 +33,11 @@ from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass
-from quotaapi.apiserver.computed import usage_items
-from quotaapi.apiserver.computed.history_reader import CachedLedger, HistoryReader
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.registry import interpret
-from quotaapi.apiserver.registry.usage_reports import Position, UsageQuery
+from quotaapi.quotaserver.computed import usage_items
+from quotaapi.quotaserver.computed.history_reader import CachedLedger, HistoryReader
+from quotaapi.quotaserver.computed.usage_query import Position, UsageQuery
 from storage.interface import Backend, Facts, ListOptions, Reader
 
 MAX_AMOUNTS: Final = 50_000

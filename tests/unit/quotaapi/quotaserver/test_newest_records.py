@@ -2,7 +2,7 @@
 
 from apis.meta.storage.record import Header, encode_body
 from apis.meta.storage.transaction import Put, Transaction
-from quotaapi.apiserver.admission_sources.lookups import NewestRecords
+from quotaapi.quotaserver.lookups import NewestRecords
 from tests.builders import a_binding, a_profile, a_quota, a_shoot, an_object
 from tests.fakes.memory_storage import MemoryStorage, key_of
 

@@ -13,11 +13,11 @@ from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
-from quotaapi.apiserver.computed.usage_reporter import MAX_AMOUNTS, UsageReporter
-from quotaapi.apiserver.endpoints.handlers.usage import usage_query
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
 from quotaapi.console.usage_reports import daily_spending, read_report
+from quotaapi.quotaserver.computed.usage_reporter import MAX_AMOUNTS, UsageReporter
+from quotaapi.quotaserver.subresources.usage import usage_query
 from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_request, a_shoot
 from tests.fakes.registry_rig import USER
 from tests.fakes.stored_registry import StoredRegistry, a_stored_registry

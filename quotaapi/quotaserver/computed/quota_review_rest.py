@@ -8,13 +8,13 @@ from apis.garden.v1beta1.register import QUOTA_REVIEW
 from apis.meta.encoding.codec import Decoded
 from apis.meta.storage.record import NO_HEADER, encode_body
 from apis.meta.user import UserInfo
-from quotaapi.apiserver.computed.computed_rest import ComputedRest
-from quotaapi.apiserver.computed.shoot_review import Bounds, Question, ShootReview
 from quotaapi.apiserver.offload import LARGE_BYTES
 from quotaapi.apiserver.registry import create, interpret, object_validation
 from quotaapi.apiserver.registry.create import NewObject
 from quotaapi.apiserver.registry.request_options import WriteOptions, Written
 from quotaapi.apiserver.registry.store_options import StoreOptions
+from quotaapi.quotaserver.computed.computed_rest import ComputedRest
+from quotaapi.quotaserver.computed.shoot_review import Bounds, Question, ShootReview
 
 _DEFAULT_NAME: Final = "review"
 """The name of a review without one. Nothing is stored, but kubectl prints it."""

@@ -6,8 +6,8 @@ from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.register import BY_KIND, RESOURCES
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.values import Object
-from quotaapi.apiserver.admission_sources.lookups import CacheReferenceIndex
 from quotaapi.apiserver.registry.selection import extracts
+from quotaapi.quotaserver.lookups import CacheReferenceIndex
 from storage.cache.watch_cache import WatchCache
 from tests.builders import a_binding, a_shoot, an_object
 

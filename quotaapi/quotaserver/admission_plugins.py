@@ -39,13 +39,13 @@ from admission.policy.registration.configuration_source import (
 )
 from apis.meta import metrics
 from apis.meta.errors import StatusError
-from quotaapi.apiserver.admission_sources.lookups import NewestRecords
 from quotaapi.apiserver.auth.interface import AccessControl
 from quotaapi.apiserver.composition.configuration_sources import Sources
 from quotaapi.apiserver.options.config import Config
 from quotaapi.apiserver.webhooks.caller import WebhookCaller
 from quotaapi.apiserver.webhooks.configured import ConfiguredWebhooks
 from quotaapi.apiserver.webhooks.plugins import MutatingAdmissionWebhook, ValidatingAdmissionWebhook
+from quotaapi.quotaserver.lookups import NewestRecords
 
 _log = logging.getLogger(__name__)
 

@@ -32,7 +32,7 @@ from quotaapi.apiserver.endpoints.request.negotiation import Representation, acc
 from quotaapi.apiserver.endpoints.request.query import Query
 from quotaapi.apiserver.endpoints.response import respond
 from quotaapi.apiserver.registry.rest import Rest
-from quotaapi.apiserver.registry.usage_reports import UsageQuery
+from quotaapi.quotaserver.computed.usage_query import UsageQuery
 
 _DAY: Final = re.compile(r"2[0-9]{3}-[0-9]{2}-[0-9]{2}")
 _MAX_SELECTOR: Final = 1024

@@ -9,7 +9,7 @@ from admission.quota.charge_targets import usage_name
 from apis.garden.storage_keys import object_key
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.values import Object
-from quotaapi.apiserver.observability.quota_metrics import quota_metrics
+from quotaapi.quotaserver.quota_metrics import quota_metrics
 from tests.builders import a_binding, a_quota, an_object
 
 
