@@ -1,4 +1,4 @@
-"""The table of the chart's values in hack/deploy/README.md, made from the comments in its values.yaml.
+"""The table of the chart's values in docs/install.md, made from the comments in its values.yaml.
 
 `python -m hack.chart_values` updates it.
 """
@@ -12,8 +12,8 @@ import yaml
 
 from apis.meta.encoding.codec import encode
 
-DEPLOY = Path(__file__).parent / "deploy"
-README = DEPLOY / "README.md"
+CHART = Path(__file__).parent / "helm-chart"
+GUIDE = CHART.parents[1] / "docs" / "install.md"
 HEADING = "| value | default | meaning |\n| --- | --- | --- |\n"
 
 _KEY = re.compile(r"( *)(\w+):")
@@ -24,15 +24,15 @@ def table() -> str:
     return "".join(f"| `{path}` | `{default}` | {about} |\n" for path, default, about in _rows())
 
 
-def updated(readme: str) -> str:
+def updated(guide: str) -> str:
     """The page with the current rows."""
-    before, heading, after = readme.partition(HEADING)
+    before, heading, after = guide.partition(HEADING)
     _old, _, rest = after.partition("\n\n")
     return f"{before}{heading}{table()}\n{rest}"
 
 
 def _rows() -> Iterator[tuple[str, str, str]]:
-    text = (DEPLOY / "chart" / "values.yaml").read_text()
+    text = (CHART / "values.yaml").read_text()
     values = yaml.safe_load(text)
     path: list[str] = []
     comment: list[str] = []
@@ -55,4 +55,4 @@ def _at(values: Any, path: list[str]) -> Any:
 
 
 if __name__ == "__main__":
-    README.write_text(updated(README.read_text()))
+    GUIDE.write_text(updated(GUIDE.read_text()))

@@ -86,7 +86,7 @@ def test_the_package_the_chart_and_the_help_sum_it_up_as_the_readme_does(capsys)
     package = ConfigParser()
     package.read(ROOT / "setup.cfg")
     summary = package["metadata"]["description"]
-    chart = decode_yaml((ROOT / "hack/deploy/chart/Chart.yaml").read_bytes()).value
+    chart = decode_yaml((ROOT / "hack/helm-chart/Chart.yaml").read_bytes()).value
     main([])
 
     assert chart["description"] == summary

@@ -1,4 +1,4 @@
-"""hack/deploy/certificate-renewal.yaml: its rights suffice, and clients notice nothing."""
+"""The chart's CronJob that renews certificates: its rights suffice, and clients notice nothing."""
 
 import subprocess
 import sys
@@ -7,14 +7,13 @@ from base64 import b64decode
 from pathlib import Path
 
 import pytest
-import yaml
 
 from tests.e2e.cluster import RealCluster
+from tests.harness.chart import rendered
 from tests.harness.server import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
-MANIFEST = ROOT / "hack" / "deploy" / "certificate-renewal.yaml"
 ROTATIONS = 4
 
 EXPIRES_SOON = """
@@ -56,7 +55,7 @@ class Requests:
 def test_the_certificate_is_renewed_with_these_rights_and_no_request_fails(
     cluster: RealCluster, server, tmp_path: Path
 ) -> None:
-    cluster.apply(*yaml.safe_load_all(MANIFEST.read_text()))
+    cluster.apply(*rendered({}, only="certificate-renewal.yaml").values())
     account = ("quotaapi-certificate-renewal", "-n", "quotaapi")
     token = cluster.kubectl("create", "token", *account).stdout.decode().strip()
     config = cluster.kubeconfig("renewal", token=token)

@@ -13,7 +13,7 @@ from tests.harness.server import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
-RELEASE = "quotaapi hack/deploy/chart -n quotaapi"
+RELEASE = "quotaapi hack/helm-chart -n quotaapi"
 UPGRADE = f"helm upgrade {RELEASE} --reset-then-reuse-values"
 INSTALLED = ["--etcd-servers=https://a:2379,https://b:2379", "--etcd-prefix=/mine"]
 

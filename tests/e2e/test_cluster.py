@@ -11,7 +11,6 @@ from tests.builders import a_quota, a_shoot
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import quotaapi
 from tests.e2e.people import a_core, refusal, wait_allowed
-from tests.harness.server import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -42,10 +41,6 @@ def test_the_clusters_openapi_has_our_kinds_and_its_own(cluster) -> None:
         return b"/apis/garden.sapcloud.io/v1beta1/" in text and b"/apis/apps/v1/" in text
 
     cluster.wait(merged)
-
-
-def test_the_manifests_are_accepted(cluster) -> None:
-    cluster.kubectl("apply", "--dry-run=server", "-k", str(ROOT / "hack" / "deploy"))
 
 
 def test_a_quota_is_charged_and_refuses_shoots_that_exceed_it(cluster, namespace) -> None:

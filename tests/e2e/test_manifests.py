@@ -1,17 +1,21 @@
-"""kube-apiserver accepts every object of hack/deploy. The Helm chart renders the same ones (tests/repository/test_chart.py)."""
+"""kube-apiserver accepts the objects of the Helm chart."""
 
 import pytest
+import yaml
 
 from tests.e2e.cluster import RealCluster
-from tests.harness.server import ROOT
+from tests.harness.chart import EVERYTHING, rendered
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 
-def test_kube_apiserver_accepts_the_objects_of_the_kustomization(cluster: RealCluster) -> None:
-    deploy = str(ROOT / "hack" / "deploy")
+def test_kube_apiserver_accepts_the_objects_of_the_chart(cluster: RealCluster) -> None:
+    objects = rendered(EVERYTHING).values()
+    built_in = yaml.safe_dump_all(obj for obj in objects if "coreos" not in obj["apiVersion"])
 
-    created = cluster.kubectl("apply", "-k", deploy, "--dry-run=server", "--validate=strict")
+    created = cluster.kubectl(
+        "apply", "-f", "-", "--dry-run=server", "--validate=strict", stdin=built_in.encode()
+    )
 
     kinds = {line.split("/")[0] for line in created.stdout.decode().splitlines()}
     assert {"deployment.apps", "flowschema.flowcontrol.apiserver.k8s.io"} <= kinds

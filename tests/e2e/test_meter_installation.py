@@ -1,4 +1,4 @@
-"""The meter with the arguments and exactly the rights that hack/deploy gives it. A process stands in for its pod."""
+"""The meter with the arguments and exactly the rights that the chart gives it. A process stands in for its pod."""
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -20,11 +20,6 @@ HELM = (
     f"{UPGRADE} --set meter.enabled=false",
     "helm uninstall quotaapi -n quotaapi",
 )
-KUSTOMIZE = (
-    "sh -c 'kubectl apply -f hack/deploy/meter-account.yaml && kubectl apply -k hack/deploy/meter'",
-    "kubectl delete -k hack/deploy/meter",
-    "kubectl delete -f hack/deploy/meter-account.yaml",
-)
 
 
 def a_reader(name: str, resources: list[str], **labels: str) -> dict[str, object]:
@@ -37,12 +32,10 @@ def a_reader(name: str, resources: list[str], **labels: str) -> dict[str, object
     }
 
 
-@pytest.fixture(
-    params=[KUSTOMIZE, pytest.param(HELM, marks=pytest.mark.slow)], ids=["kustomize", "helm"]
-)
-def turn_off(request, cluster: RealCluster) -> Iterator[Callable[[], str]]:
+@pytest.fixture
+def turn_off(cluster: RealCluster) -> Iterator[Callable[[], str]]:
     """Installs the meter, and yields a function that removes only it."""
-    install, remove, clean_up = request.param
+    install, remove, clean_up = HELM
     assert run(cluster, install) == ""
     label = {"quota.garden.sapcloud.io/aggregate-to-meter": "true"}
     cluster.apply(a_reader("meter-pods", ["pods"], **label))

@@ -1,18 +1,15 @@
-"""hack/deploy/monitoring lets Prometheus read /metrics, with a token that gives no other right."""
+"""The chart lets Prometheus read /metrics, with a token that gives no other right."""
 
 from base64 import b64decode
 from pathlib import Path
 
 import pytest
 import requests
-import yaml
 
 from tests.e2e.cluster import RealCluster
-from tests.harness.server import ROOT
+from tests.harness.chart import rendered
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
-
-MANIFEST = ROOT / "hack" / "deploy" / "monitoring" / "scraping.yaml"
 
 
 def secret(cluster: RealCluster, name: str) -> dict[str, bytes]:
@@ -23,10 +20,9 @@ def secret(cluster: RealCluster, name: str) -> dict[str, bytes]:
 def test_prometheus_may_read_the_metrics_and_nothing_else(
     cluster: RealCluster, server, tmp_path: Path
 ) -> None:
-    objects = list(yaml.safe_load_all(MANIFEST.read_text()))
-    monitor = objects.pop()
-    cluster.apply(*objects)
-    scraping = monitor["spec"]["endpoints"][0]
+    objects = rendered({"monitoring": {"enabled": True}}, only="monitoring.yaml")
+    cluster.apply(*(obj for (_, name), obj in objects.items() if name.endswith("metrics")))
+    scraping = objects["ServiceMonitor", "quotaapi"]["spec"]["endpoints"][0]
     ca, credentials = (
         scraping["tlsConfig"]["ca"]["secret"],
         scraping["authorization"]["credentials"],

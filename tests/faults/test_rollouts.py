@@ -1,4 +1,4 @@
-"""A rollout and a rollback of two replicas, in the order in which the Deployment of hack/deploy replaces its pods.
+"""A rollout and a rollback of two replicas, in the order in which the chart's Deployment replaces its pods.
 
 A new pod is started and gets connections when it is ready. Then an old pod gets no more new connections; preStop gives
 the Service the time for this. Only then it gets SIGTERM. Meanwhile the next new pod starts.

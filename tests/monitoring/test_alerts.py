@@ -27,7 +27,7 @@ from tests.harness.api import Api
 from tests.harness.server import ROOT, ServerProcess
 from tests.monitoring.prometheus import BINARY, PROMTOOL, Object, Prometheus
 
-RULES = ROOT / "hack" / "deploy" / "monitoring" / "alerts.yaml"
+RULES = ROOT / "hack" / "helm-chart" / "monitoring" / "alerts.yaml"
 ETCD_BYTES = 8 << 20
 QUOTA_KEY = base64.b64encode(b"/registry/garden.sapcloud.io/quotas/garden-trial/quota").decode()
 

@@ -21,7 +21,7 @@ pytestmark = [
     pytest.mark.asyncio(loop_scope="module"),
 ]
 
-DASHBOARDS = ROOT / "hack" / "deploy" / "monitoring"
+DASHBOARDS = ROOT / "hack" / "helm-chart" / "monitoring"
 SCRAPES = 15
 
 READS = 'verb=~"LIST|GET"'

@@ -1,94 +1,38 @@
-"""The Helm chart renders what hack/deploy has for Kustomize, and its values do what they say."""
+"""The Helm chart fits the registration, and its values do what they say."""
 
-import os
 import re
-import shutil
-import subprocess
-import sys
-from collections.abc import Mapping
-from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
 
-from hack.chart_values import README, updated
+from hack.chart_values import CHART, GUIDE, updated
+from quotaapi.cli.register.objects import ServiceLocation, registration
+from tests.harness.chart import EVERYTHING, TRIAL, Object, helm, rendered
 
-DEPLOY = README.parent
-Object = dict[str, Any]
-Objects = Mapping[tuple[str, str], Object]
-TRIAL = {"etcd": {"trial": True}}
 OWN_ETCD = {"etcd": {"servers": ["https://a:2379", "https://b:2380"], "tlsSecret": "client"}}
+REGISTERED = {(o["kind"], o["metadata"]["name"]): o for o in registration(ServiceLocation(), b"")}
 
 
-def run(program: str, *arguments: str, stdin: str = "") -> "subprocess.CompletedProcess[str]":
-    binary = shutil.which(program, path=f"{Path(sys.executable).parent}:{os.environ['PATH']}")
-    if binary is None:
-        assert not os.environ.get("CI"), f"{program} is not there"
-        pytest.skip(f"{program} is not there")
-    return subprocess.run(
-        [binary, *arguments], input=stdin, capture_output=True, text=True, timeout=60, check=False
-    )
+def test_monitoring_has_the_alerts_and_the_dashboards() -> None:
+    objects = rendered(EVERYTHING)
 
-
-def helm(values: Object, *, namespace: str = "quotaapi") -> "subprocess.CompletedProcess[str]":
-    chart = str(DEPLOY / "chart")
-    return run(
-        *("helm", "template", "quotaapi", chart, "--namespace", namespace, "--values", "-"),
-        stdin=yaml.safe_dump(values),
-    )
-
-
-def by_name(text: str) -> Objects:
-    objects = [found for found in yaml.safe_load_all(text) if found]
-    return {(obj["kind"], obj["metadata"]["name"]): obj for obj in objects}
-
-
-def rendered(values: Object, *, namespace: str = "quotaapi") -> Objects:
-    """Renders the chart, with the trial etcd unless the values name another."""
-    done = helm({**TRIAL, **values}, namespace=namespace)
-    assert done.returncode == 0, done.stderr
-    return by_name(done.stdout)
-
-
-def kustomized(folder: Path) -> Objects:
-    done = run("kubectl", "kustomize", str(folder))
-    assert done.returncode == 0, done.stderr
-    return by_name(done.stdout)
-
-
-def test_the_default_values_with_the_trial_etcd_render_the_objects_of_kustomize() -> None:
-    assert rendered({}) == kustomized(DEPLOY)
-
-
-def test_monitoring_renders_the_objects_of_kustomize_and_the_alerts() -> None:
-    base, monitored = rendered({}), rendered({"monitoring": {"enabled": True}})
-    added = {name: obj for name, obj in monitored.items() if name not in base}
-
-    rules = added.pop(("PrometheusRule", "quotaapi"))
-
-    assert rules["spec"] == yaml.safe_load((DEPLOY / "monitoring" / "alerts.yaml").read_text())
-    assert added == kustomized(DEPLOY / "monitoring")
-
-
-def test_a_backup_claim_renders_the_objects_of_kustomize() -> None:
-    added = kustomized(DEPLOY / "backup")
-
-    assert rendered({"backup": {"claim": "quotaapi-backup"}}) == {**rendered({}), **added}
-
-
-def test_the_meter_renders_the_objects_of_kustomize() -> None:
-    added = kustomized(DEPLOY / "meter")
-
-    assert rendered({"meter": {"enabled": True}}) == {**rendered({}), **added}
+    alerts = yaml.safe_load((CHART / "monitoring" / "alerts.yaml").read_text())
+    assert objects["PrometheusRule", "quotaapi"]["spec"] == alerts
+    assert len(objects["ConfigMap", "quotaapi-dashboards"]["data"]) == 2
 
 
 def test_the_chart_replaces_no_object_of_the_registration() -> None:
-    registered = by_name((DEPLOY / "registration.yaml").read_text())
+    assert rendered(EVERYTHING).keys() & REGISTERED.keys() == set()
 
-    everything = rendered({"meter": {"enabled": True}, "monitoring": {"enabled": True}})
 
-    assert everything.keys() & registered.keys() == set()
+def test_the_registered_service_leads_to_the_servers() -> None:
+    service = REGISTERED["Service", "quotaapi"]["spec"]
+    pod = rendered({})["Deployment", "quotaapi"]["spec"]["template"]
+    (container,) = pod["spec"]["containers"]
+
+    assert service["selector"].items() <= pod["metadata"]["labels"].items()
+    assert service["ports"][0]["targetPort"] == container["ports"][0]["containerPort"]
+    assert pod["spec"]["volumes"][0]["secret"]["secretName"] == "quotaapi-serving"
 
 
 def test_only_the_given_clients_reach_the_meter() -> None:
@@ -117,10 +61,7 @@ def test_the_trial_etcd_admits_every_pod_that_connects_to_it() -> None:
 
 
 def test_all_objects_are_in_the_namespace_of_the_release() -> None:
-    everything = {"monitoring": {"enabled": True}, "register": True, "backup": {"claim": "c"}}
-    everything["meter"] = {"enabled": True}
-
-    moved = yaml.safe_dump(list(rendered(everything, namespace="other").values()))
+    moved = yaml.safe_dump(list(rendered(EVERYTHING, namespace="other").values()))
 
     assert "namespace: quotaapi" not in moved
     assert "quotaapi.quotaapi.svc" not in moved
@@ -168,8 +109,8 @@ def test_unknown_and_unsuitable_values_are_refused(values: Object, told: str) ->
 
 
 def test_the_documentation_has_every_value() -> None:
-    text = README.read_text()
-    values = yaml.safe_load((DEPLOY / "chart" / "values.yaml").read_text())
+    text = GUIDE.read_text()
+    values = yaml.safe_load((CHART / "values.yaml").read_text())
     groups = ("image", "etcd", "backup", "meter", "monitoring")
     paths = [name for name in values if name not in groups]
     paths += [f"{group}.{name}" for group in groups for name in values[group]]

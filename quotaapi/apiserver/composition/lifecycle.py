@@ -7,7 +7,7 @@ Shutdown has this order, so that no write that was accepted is lost:
 1. /readyz fails; the controllers stop, and another replica may become leader; watches end with a last bookmark;
    no more connections are accepted, and open ones may send one more request for a second.
 2. Running requests get `--shutdown-grace`, then their connections are closed. Writes that are still running get the
-   same time again. hack/deploy relies on these two grace periods.
+   same time again. The Helm chart relies on these two grace periods.
 3. Admission finishes its batches. Then the tasks that read and write etcd are cancelled.
 4. The connections to etcd are closed, and the embedded etcd ends.
 """

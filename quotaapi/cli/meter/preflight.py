@@ -126,7 +126,7 @@ async def _check_server(server: KubeClient, *, is_registered: bool) -> None:
         return
     if response.status == 404 and not is_registered:
         raise Refused(
-            f"{server.server} does not serve Meters: install quotaapi there (hack/deploy/README.md), "
+            f"{server.server} does not serve Meters: install quotaapi there (docs/install.md), "
             "or name the server that has the quotas with --quota-kubeconfig"
         )
     if response.status == 403:

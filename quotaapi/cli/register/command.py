@@ -115,7 +115,7 @@ def _add_register_flags(parser: argparse.ArgumentParser) -> None:
         "--renew",
         action="store_true",
         help="only renew the generated certificate, if it expires soon. Needs rights on two objects only "
-        "(hack/deploy/certificate-renewal.yaml)",
+        "(the Helm chart runs this every day)",
     )
 
 

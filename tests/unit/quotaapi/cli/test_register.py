@@ -1,10 +1,9 @@
-"""The objects that register the server at a cluster are the same as in hack/deploy."""
+"""The objects that register the server at a cluster, and its serving certificate."""
 
 from base64 import b64decode
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -21,21 +20,12 @@ from quotaapi.https.service_certificate import (
 )
 from tests.frontproxy.pki import Authority
 
-DEPLOY = Path(__file__).resolve().parents[4] / "hack" / "deploy"
 NOW = datetime(2024, 1, 2, tzinfo=UTC)
 WRITES = {"create", "update", "patch", "delete", "deletecollection", "*"}
 
 
-def manifests(name: str) -> Sequence[dict[str, Any]]:
-    return list(yaml.safe_load_all((DEPLOY / name).read_text()))
-
-
 def named(objects: Sequence[dict[str, Any]], kind: str, name: str) -> dict[str, Any]:
     return next(o for o in objects if (o["kind"], o["metadata"]["name"]) == (kind, name))
-
-
-def test_the_manifests_are_what_is_registered() -> None:
-    assert manifests("registration.yaml") == list(registration(ServiceLocation(), b""))
 
 
 def test_a_dry_run_prints_what_is_registered(capsys, tmp_path) -> None:
@@ -153,24 +143,6 @@ def test_paths_are_kube_apiservers() -> None:
     assert path_of(serving_secret(ServiceLocation(), ServiceCertificate())) == (
         "/api/v1/namespaces/quotaapi/secrets/quotaapi-serving"
     )
-
-
-def test_the_deployment_is_what_the_service_selects() -> None:
-    service = named(manifests("registration.yaml"), "Service", "quotaapi")["spec"]
-    pod = named(manifests("deployment.yaml"), "Deployment", "quotaapi")["spec"]["template"]
-    container = pod["spec"]["containers"][0]
-
-    assert service["selector"].items() <= pod["metadata"]["labels"].items()
-    assert service["ports"][0]["targetPort"] == container["ports"][0]["containerPort"]
-    assert pod["spec"]["volumes"][0]["secret"]["secretName"] == "quotaapi-serving"
-    assert container["securityContext"]["readOnlyRootFilesystem"] is True
-
-
-def test_etcd_is_not_selected_by_the_service() -> None:
-    service = named(manifests("registration.yaml"), "Service", "quotaapi")["spec"]
-    etcd = named(manifests("etcd.yaml"), "StatefulSet", "quotaapi-etcd")["spec"]["template"]
-
-    assert not service["selector"].items() <= etcd["metadata"]["labels"].items()
 
 
 def test_a_serving_certificate_is_usable_until_it_is_about_to_expire() -> None:

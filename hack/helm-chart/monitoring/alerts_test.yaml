@@ -1,4 +1,4 @@
-# promtool test rules hack/deploy/monitoring/alerts_test.yaml
+# promtool test rules hack/helm-chart/monitoring/alerts_test.yaml
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 

@@ -151,7 +151,7 @@ spec:
       app.kubernetes.io/name: quotaapi-meter
   policyTypes: ["Ingress", "Egress"]
   ingress:
-  # README.md, "The meter", says why to add `from` with the addresses of kube-apiserver.
+  # docs/install.md, "The meter", says why to add `from` with the addresses of kube-apiserver.
   - ports:
     - port: 8443
       protocol: TCP

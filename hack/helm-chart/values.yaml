@@ -1,5 +1,4 @@
-# With `etcd.trial`, the default values render the same objects as `kubectl kustomize hack/deploy`.
-# `python -m hack.chart_values` copies these comments to hack/deploy/README.md.
+# `python -m hack.chart_values` copies these comments to docs/install.md.
 
 image:
   # The image's name, with your registry.

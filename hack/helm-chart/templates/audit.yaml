@@ -1,9 +1,10 @@
+{{- if .Values.audit }}
 # Checks all balances at every revision (docs/operations.md, "Auditing the balances"). There is an alert for failed jobs.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: quotaapi-audit
-  namespace: quotaapi
+  namespace: {{ .Release.Namespace }}
 spec:
   # The servers compact revisions that are older than five minutes.
   schedule: "*/4 * * * *"
@@ -40,11 +41,11 @@ spec:
               type: RuntimeDefault
           containers:
           - name: audit
-            image: quotaapi
+            image: {{ include "quotaapi.image" . }}
             args:
-            - audit
+            - verify
             - --continue
-            - --etcd-servers=http://quotaapi-etcd:2379
+            {{- include "quotaapi.etcdArgs" . | nindent 12 }}
             resources:
               requests:
                 cpu: 100m
@@ -56,3 +57,13 @@ spec:
               readOnlyRootFilesystem: true
               capabilities:
                 drop: ["ALL"]
+            {{- with include "quotaapi.etcdMount" . }}
+            volumeMounts:
+            {{- . | nindent 12 }}
+            {{- end }}
+          {{- with include "quotaapi.etcdVolume" . }}
+          volumes:
+          {{- . | nindent 10 }}
+          {{- end }}
+          {{- include "quotaapi.pod" . | nindent 10 }}
+{{- end }}

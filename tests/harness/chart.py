@@ -1,0 +1,58 @@
+"""Renders the Helm chart, for tests that need the objects that it ships."""
+
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from hack.chart_values import CHART
+
+Object = dict[str, Any]
+Objects = Mapping[tuple[str, str], Object]
+"""Objects by kind and name."""
+
+TRIAL = {"etcd": {"trial": True}}
+EVERYTHING = {
+    "backup": {"claim": "snapshots"},
+    "meter": {"enabled": True},
+    "monitoring": {"enabled": True},
+    "register": True,
+}
+
+
+def run(program: str, *arguments: str, stdin: str = "") -> "subprocess.CompletedProcess[str]":
+    """Runs a program. If it is not installed, skips the test, or fails it in CI."""
+    binary = shutil.which(program, path=f"{Path(sys.executable).parent}:{os.environ['PATH']}")
+    if binary is None:
+        assert not os.environ.get("CI"), f"{program} is not there"
+        pytest.skip(f"{program} is not there")
+    return subprocess.run(
+        [binary, *arguments], input=stdin, capture_output=True, text=True, timeout=60, check=False
+    )
+
+
+def helm(
+    values: Object, *options: str, namespace: str = "quotaapi"
+) -> "subprocess.CompletedProcess[str]":
+    """Runs `helm template` with exactly these values."""
+    release = ("quotaapi", str(CHART), "--namespace", namespace)
+    return run("helm", "template", *release, "--values=-", *options, stdin=yaml.safe_dump(values))
+
+
+def by_name(text: str) -> Objects:
+    objects = [found for found in yaml.safe_load_all(text) if found]
+    return {(obj["kind"], obj["metadata"]["name"]): obj for obj in objects}
+
+
+def rendered(values: Object, *, namespace: str = "quotaapi", only: str = "") -> Objects:
+    """Renders the chart, or `only` one template, with the trial etcd unless the values name another."""
+    options = [f"--show-only=templates/{only}"] if only else []
+    done = helm({**TRIAL, **values}, *options, namespace=namespace)
+    assert done.returncode == 0, done.stderr
+    return by_name(done.stdout)
