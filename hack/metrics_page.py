@@ -47,7 +47,7 @@ METER_PREFIX = "quotaapi_meter_"
 
 def declarations() -> list[Declaration]:
     """Imports all modules of the server and the meter, and returns the metrics that they declare."""
-    packages = ("apiserver", "component", "controllers", "meter")
+    packages = ("apiserver", "https", "controllers", "meter")
     for name in ("admission", "storage", *(f"quotaapi.{each}" for each in packages)):
         for module in walk_packages(import_module(name).__path__, f"{name}."):
             import_module(module.name)

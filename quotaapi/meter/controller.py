@@ -1,6 +1,5 @@
 """Makes the claims of one Meter follow what exists. `quotaapi.meter.rule` explains why this is safe."""
 
-import logging
 import time
 from typing import Final
 
@@ -9,15 +8,13 @@ from apis.meta import metrics
 from apis.meta.backoff import Backoff
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeUnavailable
+from quotaapi.kube.controller_loop import Again, ControllerLoop
 from quotaapi.kube.list_watch import NotServed
 from quotaapi.meter import rule
 from quotaapi.meter.claims import Claim, ClaimRefused, Outdated
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import Key
 from quotaapi.meter.live_reads import Reading, discover, read
-from quotaapi.meter.work_queue import WorkQueue
-
-_log = logging.getLogger(__name__)
 
 WORKERS: Final = 8
 
@@ -42,72 +39,64 @@ class Controller:
 
     def __init__(self, inventory: Inventory) -> None:
         self._inventory, self._context = inventory, inventory.context
-        self._queue: WorkQueue[Key] = WorkQueue()
+        self._loop: ControllerLoop[Key] = ControllerLoop(
+            f"meter/{inventory.name}",
+            self._reconcile,
+            expected=(ClaimRefused, KubeUnavailable),
+            workers=WORKERS,
+            longest_retry_seconds=LONGEST_PAUSE_SECONDS,
+        )
         self._holds: dict[Key, rule.Holds] = {}
         self._retries: dict[Key, Backoff] = {}
-        self._last_failure = ""
+        """The pauses of the keys that were compared with the cluster, and on which the watches still disagree."""
         self.refused: dict[Key, str] = {}
-        inventory.enqueue = lambda key: self._queue.add(key, SETTLE_SECONDS)
+        inventory.enqueue = lambda key: self._loop.add(key, SETTLE_SECONDS)
 
     async def run(self) -> None:
         await self._inventory.objects.synced.wait()
-        await self._queue.run(self._process, WORKERS)
+        await self._loop.run()
 
-    async def _process(self, key: Key) -> None:
+    async def _reconcile(self, key: Key) -> Again:
         inventory = self._inventory
         differs, is_waiting = inventory.differs(key), inventory.is_waiting(key)
         if not differs and not is_waiting:
-            self._forget(key)
-            return
+            return self._forget(key)
         holds = self._follow(key, inventory.claims.values.get(key))
         wait_seconds = (holds.next_read or 0) - time.monotonic()
         if not differs and wait_seconds > 0:
             self._retries.pop(key, None)
-            self._queue.add(key, wait_seconds)
-            return
-        _SYNCS.labels(inventory.name, await self._try_sync(key)).inc()
+            return wait_seconds
+        result = "error"
+        try:
+            result = await self._sync(key)
+            self.refused.pop(key, None)
+        except Outdated:
+            result = "conflict"
+        except ClaimRefused as error:
+            result, self.refused[key] = "refused", str(error)
+            raise
+        finally:
+            _SYNCS.labels(inventory.name, result).inc()
+            self._retries.setdefault(key, Backoff(SETTLE_SECONDS, LONGEST_PAUSE_SECONDS))
         # Also after a success: the key is unsettled until the watches agree.
-        retry = self._retries.setdefault(key, Backoff(SETTLE_SECONDS, LONGEST_PAUSE_SECONDS))
-        self._queue.add(key, retry.next())
+        return self._retries[key].next()
 
-    def _forget(self, key: Key) -> None:
+    def _forget(self, key: Key) -> Again:
+        """Drops the state of a settled key. Returns the seconds until time alone changes its price, if it will."""
         self._inventory.settled(key)
         for state in (self._holds, self._retries, self.refused):
             state.pop(key, None)
         found = self._inventory.objects.values.get(key)
         if found and found.changes_at is not None and self._inventory.is_selected(key):
             left = found.changes_at - self._context.settings.clock()
-            self._queue.add(key, max(left, 0) + SETTLE_SECONDS)
+            return max(left, 0) + SETTLE_SECONDS
+        return None
 
     def _follow(self, key: Key, claim: Claim | None) -> rule.Holds:
         holds = self._holds.setdefault(key, rule.Holds(self._context.settings.hold_seconds))
         writes = claim.holding.writes if claim else ()
         holds.follow((write.id for write in writes), time.monotonic())
         return holds
-
-    async def _try_sync(self, key: Key) -> str:
-        try:
-            result = await self._sync(key)
-        except Outdated:
-            return "conflict"
-        except ClaimRefused as error:
-            self.refused[key] = str(error)
-            self._report(key, error)
-            return "refused"
-        except KubeUnavailable as error:
-            self._report(key, error)
-            return "error"
-        # One odd object or response must not stop the charging of all others.
-        except Exception:  # noqa: BLE001
-            _log.exception("cannot charge %s %s", self._inventory.name, key)
-            return "error"
-        self.refused.pop(key, None)
-        return result
-
-    def _report(self, key: Key, error: Exception) -> None:
-        if str(error) != self._last_failure:
-            _log.warning("cannot charge %s %s, retrying: %s", self._inventory.name, key, error)
-        self._last_failure = str(error)
 
     async def _sync(self, key: Key) -> str:
         """Reads the claim, then the object, and writes the claim if it is unchanged. The order matters."""

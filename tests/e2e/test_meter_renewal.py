@@ -24,13 +24,13 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 async def test_certificate_and_token_are_renewed_without_a_failed_write(cluster, metering) -> None:
     team = metering.team({"pods": "1"})
-    age, changed, port = LEAF.lifetime - timedelta(days=1), asyncio.Event(), reserved_port(cluster)
+    age, port = LEAF.lifetime - timedelta(days=1), reserved_port(cluster)
     url, exempt = f"https://127.0.0.1:{port}", frozenset({"kube-system"})
     installation = Installation(NAME, "kube-system", "east", url, exempt=exempt)
     client = await KubeClient.connect(cluster.admin, time.monotonic)
-    service = MeterService(client, client, MeterSettings("east"), changed.set)
+    service = MeterService(client, client, MeterSettings("east"), lambda: reconciler.enqueue())
     certificate = ServingCertificate(issue_service_certificate(["other"], datetime.now(UTC)))
-    reconciler = WebhookReconciler(
+    reconciler: WebhookReconciler = WebhookReconciler(
         client, installation, service, certificate, lambda: datetime.now(UTC) - age
     )
     endpoints = Endpoints(service.review, reconciler.accepts, lambda: "")
@@ -49,14 +49,14 @@ async def test_certificate_and_token_are_renewed_without_a_failed_write(cluster,
     async with AsyncExitStack() as stack:
         stack.push_async_callback(client.close)
         tasks = await stack.enter_async_context(asyncio.TaskGroup())
-        for work in (service.run(), reconciler.run(changed)):
+        for work in (service.run(), reconciler.run()):
             stack.callback(tasks.create_task(work).cancel)
         await stack.enter_async_context(listening(endpoints, ("127.0.0.1", port), certificate))
         await asyncio.to_thread(metering.enforce, team.meter())
         old_certificate, old_token = certificate.served, token_in(await webhooks())
 
         age = timedelta()
-        changed.set()
+        reconciler.enqueue()
 
         while certificate.served == old_certificate:
             await create_pod()

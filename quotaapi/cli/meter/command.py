@@ -70,7 +70,6 @@ async def _serve(
     server: KubeClient,
     stop: asyncio.Event,
 ) -> None:
-    changed = asyncio.Event()
     settings = MeterSettings(
         installation.cluster,
         options.shoot,
@@ -78,10 +77,12 @@ async def _serve(
         installation.exempt,
         options.hold,
     )
-    service = MeterService(cluster, server, settings, changed.set)
+    service = MeterService(cluster, server, settings, lambda: reconciler.enqueue())
     # Health checks need a certificate before the shared one is known, and --observe has no other.
     certificate = ServingCertificate(issue_service_certificate(["localhost"], _now()))
-    reconciler = WebhookReconciler(cluster, installation, service, certificate, _now)
+    reconciler: WebhookReconciler = WebhookReconciler(
+        cluster, installation, service, certificate, _now
+    )
 
     def unready() -> str:
         if not (options.observe or reconciler.has_credentials):
@@ -91,7 +92,7 @@ async def _serve(
     async with asyncio.TaskGroup() as tasks, AsyncExitStack() as stack:
         stack.callback(tasks.create_task(service.run()).cancel)
         if not options.observe:
-            stack.callback(tasks.create_task(reconciler.run(changed)).cancel)
+            stack.callback(tasks.create_task(reconciler.run()).cancel)
         if options.listen:
             endpoints = Endpoints(service.review, reconciler.accepts, unready)
             await stack.enter_async_context(

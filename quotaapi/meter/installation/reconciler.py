@@ -9,13 +9,12 @@ import math
 import re
 import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from datetime import datetime
 from typing import Final
 
-from apis.meta.backoff import Backoff
 from apis.meta.values import Object
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient, KubeUnavailable
+from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS, Again, ControllerLoop
 from quotaapi.kube.informer import Informer
 from quotaapi.meter.installation import configuration
 from quotaapi.meter.installation.cluster_objects import (
@@ -57,13 +56,13 @@ class WebhookReconciler:
         installation: Installation,
         service: MeterService,
         certificate: ServingCertificate,
-        now: Callable[[], datetime],
+        clock: Callable[[], datetime],
     ) -> None:
         self._client = client
         self._installation = installation
         self._service = service
         self._certificate = certificate
-        self._now = now
+        self._clock = clock
         self._credentials = Credentials()
         self._installed_token = ""
         self._replaced_token, self._replaced_until = "", 0.0
@@ -72,6 +71,10 @@ class WebhookReconciler:
         self._proven: Mapping[str, Object] = {}
         """The webhooks that kube-apiserver was seen to have."""
         self._fault = ""
+        self._failures = 0
+        self._loop: ControllerLoop[str] = ControllerLoop(
+            "meter-webhook", self._reconcile, expected=(Refused,), longest_retry_seconds=5
+        )
 
     @property
     def has_credentials(self) -> bool:
@@ -79,40 +82,42 @@ class WebhookReconciler:
 
     def accepts(self, token: str) -> bool:
         """Returns whether a caller has a token of kube-apiserver. The one that it still uses does not expire."""
-        is_token, now = self._credentials.is_token, self._now()
+        is_token, now = self._credentials.is_token, self._clock()
         if not is_token(token, now, math.inf):
             return False
         is_just_replaced = token == self._replaced_token and time.monotonic() < self._replaced_until
         return token == self._installed_token or is_just_replaced or is_token(token, now)
 
-    async def run(self, changed: asyncio.Event) -> None:
-        """Runs until cancelled. The caller sets `changed` when the Meters change."""
-        installation, retry = self._installation, Backoff(0.5, 5)
+    def enqueue(self) -> None:
+        """Asks for a check of the Secret and the configuration. Call it when the Meters have changed."""
+        self._loop.add(self._installation.name, _PAUSE_SECONDS)
+
+    async def run(self) -> None:
+        """Runs until cancelled."""
+        installation = self._installation
         async with asyncio.TaskGroup() as tasks:
             for collection in (installation.secrets, configuration.CONFIGURATIONS):
                 own = f"metadata.name={installation.name}"
                 tasks.create_task(
-                    Informer(self._client, collection, changed.set, field_selector=own).run()
+                    Informer(self._client, collection, self.enqueue, field_selector=own).run()
                 )
-            while True:
-                changed.clear()
-                seconds = await self._attempt(retry)
-                await asyncio.sleep(_PAUSE_SECONDS)
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(seconds - _PAUSE_SECONDS):
-                        await changed.wait()
+            self._loop.add(installation.name)
+            await self._loop.run()
 
-    async def _attempt(self, retry: Backoff) -> float:
-        """Returns the seconds until the next attempt."""
+    async def _reconcile(self, _name: str) -> Again:
         try:
             seconds = await self._sync()
         except Conflict:
-            return 0
+            return _PAUSE_SECONDS
         except (Refused, KubeUnavailable) as error:
-            if retry.failures >= _TOLERATED_FAILURES:
-                self._fail(error)
-            return retry.next()
-        retry.reset()
+            self._failures += 1
+            if self._failures <= _TOLERATED_FAILURES:
+                return FIRST_RETRY_SECONDS
+            # A refusal of the configuration may quote the token, which must reach neither log nor status.
+            self._fault = re.sub(r"/(review|probe)/[\w-]+", "", str(error))[:_FAULT_LENGTH]
+            self._report({})
+            raise Refused(f"the webhook is not in force: {self._fault}") from None
+        self._failures = 0
         return seconds
 
     async def _sync(self) -> float:
@@ -146,7 +151,7 @@ class WebhookReconciler:
         found = Credentials.of_secret(stored.get("data") or {})
         # A Secret that was deleted gets its content back, so that no review fails.
         known = found if found.key else self._credentials
-        wanted = known.renewed(self._installation.host, self._now())
+        wanted = known.renewed(self._installation.host, self._clock())
         desired = self._marked(stored, owners) | {"data": wanted.secret_data()}
         if desired != stored:
             await update(self._client, path, desired)
@@ -165,8 +170,8 @@ class WebhookReconciler:
             return
         token = self._installed_token
         self._forget_damaged((stored or {}).get("webhooks") or [], token)
-        if not self._credentials.is_token(token, self._now(), TOKEN_RENEWAL_SECONDS):
-            token = self._credentials.token(self._now())
+        if not self._credentials.is_token(token, self._clock(), TOKEN_RENEWAL_SECONDS):
+            token = self._credentials.token(self._clock())
         kind = "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration"
         stored = stored or await self._create(path, *kind, owners)
         content = (
@@ -202,14 +207,6 @@ class WebhookReconciler:
         body_of(response)
         if self._fingerprint not in response.warnings:
             raise Refused("kube-apiserver does not call the webhooks of the present configuration")
-
-    def _fail(self, error: Exception) -> None:
-        # A refusal of the configuration may quote the token, which must not reach the status of a Meter.
-        fault = re.sub(r"/(review|probe)/[\w-]+", "", str(error))[:_FAULT_LENGTH]
-        if fault != self._fault:
-            _log.warning("the webhook is not in force: %s", fault)
-        self._fault = fault
-        self._report({})
 
     def _report(self, proven: Mapping[str, Object]) -> None:
         self._proven = proven
