@@ -183,3 +183,13 @@ def a_metered_claim(
 def a_meter(name: str = "pods", **spec: object) -> Object:
     """Returns a Meter that selects all namespaces."""
     return an_object("Meter", name=name, spec={"version": "v1", "namespaceSelector": {}, **spec})
+
+
+def a_core(kind: str, name: str, namespace: str = "", **fields: object) -> Object:
+    return {**an_object(kind, name=name, namespace=namespace, **fields), "apiVersion": "v1"}
+
+
+def a_pod(name: str, namespace: str, requests: Mapping[str, str] | None = None) -> Object:
+    """Returns a pod. No scheduler runs, so it stays Pending and is deleted at once."""
+    container = {"name": "main", "image": "none", "resources": {"requests": dict(requests or {})}}
+    return a_core("Pod", name, namespace, spec={"containers": [container]})

@@ -20,10 +20,9 @@ from uuid import uuid4
 import pytest
 
 from apis.group import GROUP
-from tests.builders import a_binding, a_profile, a_quota
+from tests.builders import a_binding, a_core, a_profile, a_quota
 from tests.e2e.cluster import RealCluster
 from tests.e2e.metering import Metering
-from tests.e2e.people import a_core
 from tests.frontproxy.pki import Pair
 from tests.harness.api import Api
 from tests.harness.etcd import running_etcd

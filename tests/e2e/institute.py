@@ -15,10 +15,10 @@ from quotaapi.cli.demo import writes
 from quotaapi.cli.demo.server import play
 from quotaapi.cli.demo.writes import Write
 from quotaapi.kube.api_client import KubeClient
-from tests.builders import a_profile, a_quota, an_object
+from tests.builders import a_core, a_profile, a_quota, an_object
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import served
-from tests.e2e.people import RBAC, a_core, person, wait_allowed
+from tests.e2e.people import RBAC, person, wait_allowed
 from tests.harness.etcd import running_etcd
 from tests.harness.set_clock import SetClock
 

@@ -15,21 +15,14 @@ from uuid import uuid4
 from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
 from apis.garden.v1beta1.quotaclaim import METER_FINALIZER
 from quotaapi.meter.installation.configuration import NAME, SHOOT_NAME
-from tests.builders import a_meter, a_quota
+from tests.builders import a_core, a_meter, a_quota
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import a_core
 from tests.harness.api import Answer, Api
 from tests.harness.balancer import Balancer
 from tests.harness.meter import MeterProcess
 from tests.waiting import until
 
 WEBHOOKS = "validatingwebhookconfigurations"
-
-
-def a_pod(name: str, namespace: str, requests: Mapping[str, str] | None = None) -> Object:
-    """Returns a pod. No scheduler runs, so it stays Pending and is deleted at once."""
-    container = {"name": "main", "image": "none", "resources": {"requests": dict(requests or {})}}
-    return a_core("Pod", name, namespace, spec={"containers": [container]})
 
 
 def a_definition(plural: str, **version: object) -> Object:

@@ -4,14 +4,10 @@ import subprocess
 from pathlib import Path
 
 from tests.builders import an_object
-from tests.e2e.cluster import Object, RealCluster
+from tests.e2e.cluster import RealCluster
 
 RBAC = "rbac.authorization.k8s.io"
 DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
-
-
-def a_core(kind: str, name: str, namespace: str = "", **fields: object) -> Object:
-    return {**an_object(kind, name=name, namespace=namespace, **fields), "apiVersion": "v1"}
 
 
 def person(cluster: RealCluster, name: str, *groups: str) -> Path:

@@ -8,8 +8,7 @@ import pytest
 from apis.meta.encoding.codec import encode_yaml
 from apis.meta.values import Object
 from tests.admission_configurations import a_config_map, a_policy, a_policy_binding
-from tests.builders import a_shoot
-from tests.e2e.people import a_core
+from tests.builders import a_core, a_shoot
 from tests.harness.webhooks import WebhookServer, configuration, deny, mutate
 
 pytestmark = pytest.mark.e2e

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.builders import a_claim, a_meter, a_metered_claim
+from tests.builders import a_claim, a_core, a_meter, a_metered_claim
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import a_core, member, person, refusal, wait_allowed
+from tests.e2e.people import member, person, refusal, wait_allowed
 from tests.e2e.test_roles import Hands, hands
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]

@@ -9,10 +9,10 @@ import yaml
 
 from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
 from apis.group import GROUP
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.builders import a_binding, a_core, a_profile, a_quota, a_shoot
 from tests.clients.kubectl import minor_version
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import DEFINITIONS, a_core, allow_everywhere, member, wait_allowed
+from tests.e2e.people import DEFINITIONS, allow_everywhere, member, wait_allowed
 from tests.e2e.workplace import Workplace, require
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]

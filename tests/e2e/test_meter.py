@@ -7,9 +7,9 @@ import pytest
 
 from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
 from apis.meta.encoding.codec import encode
+from tests.builders import a_core, a_pod
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import Team, a_definition, a_pod
-from tests.e2e.people import a_core
+from tests.e2e.metering import Team, a_definition
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

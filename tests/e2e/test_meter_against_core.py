@@ -8,9 +8,9 @@ from itertools import count
 import pytest
 
 from apis.meta.types.quantity import nanos_of
+from tests.builders import a_core
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.metering import Metering
-from tests.e2e.people import a_core
 from tests.harness.api import Api
 from tests.waiting import until
 

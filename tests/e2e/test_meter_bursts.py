@@ -10,16 +10,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.builders import a_pod
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import (
-    Metering,
-    Team,
-    a_definition,
-    a_pod,
-    create_namespaces,
-    create_pod,
-    pods_in,
-)
+from tests.e2e.metering import Metering, Team, a_definition, create_namespaces, create_pod, pods_in
 from tests.harness.api import Answer, Api
 from tests.harness.etcd import current_revision, most_keys, running_etcd
 from tests.harness.meter import MeterProcess

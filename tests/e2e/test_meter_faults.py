@@ -13,9 +13,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.builders import a_pod
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import Served, served
-from tests.e2e.metering import Metering, Team, a_pod, pods_in
+from tests.e2e.metering import Metering, Team, pods_in
 from tests.etcd_process import EtcdProcess
 from tests.harness.api import Api
 from tests.harness.etcd import assert_exact, most_keys, running_etcd

@@ -9,9 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.builders import a_pod
 from tests.documented import example
 from tests.e2e.cluster import RealCluster
-from tests.e2e.metering import Team, a_pod, create_namespaces
+from tests.e2e.metering import Team, create_namespaces
 from tests.harness.server import ROOT, ServerProcess
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]

@@ -17,9 +17,9 @@ from quotaapi.kube.api_client import KubeClient, KubeUnavailable
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.service import MeterService
 from quotaapi.meter.settings import MeterSettings
-from tests.builders import a_quota
+from tests.builders import a_pod, a_quota
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import Team, a_pod
+from tests.e2e.metering import Team
 from tests.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]

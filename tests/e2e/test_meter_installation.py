@@ -6,9 +6,10 @@ from pathlib import Path
 import pytest
 
 from quotaapi.meter.installation.configuration import NAME
+from tests.builders import a_core, a_pod
 from tests.e2e.cluster import RealCluster
-from tests.e2e.metering import WEBHOOKS, Metering, a_pod
-from tests.e2e.people import RBAC, a_core, person, refusal, wait_allowed
+from tests.e2e.metering import WEBHOOKS, Metering
+from tests.e2e.people import RBAC, person, refusal, wait_allowed
 from tests.e2e.test_chart_upgrade import RELEASE, UPGRADE, run
 from tests.e2e.test_meter_process import create
 from tests.harness.meter import MeterProcess

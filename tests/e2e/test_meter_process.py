@@ -10,10 +10,10 @@ import pytest
 
 from apis.meta.encoding.codec import encode
 from quotaapi.meter.installation.configuration import NAME
-from tests.builders import a_meter
+from tests.builders import a_core, a_meter, a_pod
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import WEBHOOKS, a_pod
-from tests.e2e.people import a_core, refusal
+from tests.e2e.metering import WEBHOOKS
+from tests.e2e.people import refusal
 from tests.harness.meter import run_meter
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]

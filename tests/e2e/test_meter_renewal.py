@@ -16,7 +16,7 @@ from quotaapi.meter.installation.endpoints import Endpoints, ServingCertificate,
 from quotaapi.meter.installation.reconciler import WebhookReconciler
 from quotaapi.meter.service import MeterService
 from quotaapi.meter.settings import MeterSettings
-from tests.e2e.metering import a_pod
+from tests.builders import a_pod
 from tests.harness.ports import reserved_port
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]

@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from quotaapi.meter.installation.configuration import NAME
+from tests.builders import a_pod
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import WEBHOOKS, Metering, a_pod, create_pod, pods_in
+from tests.e2e.metering import WEBHOOKS, Metering, create_pod, pods_in
 from tests.harness.api import Api
 from tests.harness.webhooks import WebhookServer, configuration, deny, rule
 from tests.waiting import until

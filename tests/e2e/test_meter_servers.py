@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from apis.meta.encoding.codec import encode
-from tests.builders import a_meter, a_quota
+from tests.builders import a_core, a_meter, a_quota
 from tests.e2e.cluster import Object
-from tests.e2e.people import a_core, refusal
+from tests.e2e.people import refusal
 from tests.harness.server import ServerProcess
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]

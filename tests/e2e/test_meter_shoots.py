@@ -9,10 +9,10 @@ import pytest
 import yaml
 
 from apis.meta.encoding.codec import encode
-from tests.builders import a_binding, a_quota, a_shoot
+from tests.builders import a_binding, a_core, a_quota, a_shoot
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.metering import Metering
-from tests.e2e.people import a_core, member, wait_allowed
+from tests.e2e.people import member, wait_allowed
 from tests.harness.etcd import running_etcd
 from tests.harness.server import ROOT
 

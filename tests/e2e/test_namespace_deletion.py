@@ -2,10 +2,9 @@
 
 import pytest
 
-from tests.builders import a_quota
+from tests.builders import a_core, a_quota
 from tests.e2e.cluster import RealCluster
 from tests.e2e.conftest import Served
-from tests.e2e.people import a_core
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -10,9 +10,9 @@ from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GROUP
 from apis.meta.encoding.codec import decode_yaml, encode, encode_yaml
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
-from tests.builders import a_binding, a_quota, a_request, a_shoot, a_worker, an_object
+from tests.builders import a_binding, a_core, a_quota, a_request, a_shoot, a_worker, an_object
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import a_core, member, person, refusal, wait_allowed
+from tests.e2e.people import member, person, refusal, wait_allowed
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 import requests
 
+from tests.builders import a_pod
 from tests.documented import example
-from tests.e2e.metering import a_pod
 from tests.harness.demo import lay_out_clone
 from tests.harness.server import ServerProcess
 

@@ -13,10 +13,10 @@ import pytest
 import pytest_asyncio
 
 from apis.meta.encoding.codec import encode
-from tests.builders import a_binding, a_quota, a_shoot
+from tests.builders import a_binding, a_core, a_quota, a_shoot
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import Environment
-from tests.e2e.people import a_core, member, refusal, wait_allowed
+from tests.e2e.people import member, refusal, wait_allowed
 from tests.harness.api import Api
 from tests.harness.etcd import assert_exact
 from tests.waiting import until

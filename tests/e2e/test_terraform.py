@@ -11,10 +11,19 @@ import yaml
 
 from apis.garden.v1beta1.register import RESOURCES
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of
-from tests.builders import a_binding, a_claim, a_meter, a_quota, a_shoot, a_worker, an_object
+from tests.builders import (
+    a_binding,
+    a_claim,
+    a_core,
+    a_meter,
+    a_quota,
+    a_shoot,
+    a_worker,
+    an_object,
+)
 from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import DEFINITIONS, a_core, allow_everywhere, member
+from tests.e2e.people import DEFINITIONS, allow_everywhere, member
 from tests.e2e.workplace import PAGE, Workplace, missing, require
 from tests.harness.server import ROOT
 

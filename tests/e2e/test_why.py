@@ -7,11 +7,11 @@ import pytest
 
 from apis.meta.encoding.codec import encode_yaml
 from quotaapi.cli.kubectl_quota import main
-from tests.builders import a_meter
+from tests.builders import a_core, a_meter, a_pod
 from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import Metering, Team, a_pod
-from tests.e2e.people import a_core, member
+from tests.e2e.metering import Metering, Team
+from tests.e2e.people import member
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -6,13 +6,13 @@ import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 import aiohttp
 import requests
 
 from apis.meta.encoding.codec import encode_yaml
-from tests.frontproxy.cluster import TOKEN, Cluster
+from tests.frontproxy.cluster import TOKEN
 from tests.frontproxy.pki import Authority, Pair
 from tests.harness.ports import reserved_port
 from tests.harness.server import GROUP_PATH, ROOT, ServerProcess
@@ -44,7 +44,12 @@ class Authorities:
         }
 
 
-def kubeconfig(directory: Path, cluster: Cluster, authority: Authority) -> Path:
+class Reachable(Protocol):
+    @property
+    def url(self) -> str: ...
+
+
+def kubeconfig(directory: Path, cluster: Reachable, authority: Authority) -> Path:
     path = directory / "kubeconfig"
     path.write_bytes(
         encode_yaml(

@@ -1,11 +1,15 @@
-"""A client of the API that uses plain HTTP and JSON and shares no code with the server."""
+"""A client of the API that uses plain HTTP and JSON."""
 
+from collections.abc import AsyncIterator
+from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
 import aiohttp
 
+from apis.meta.encoding.codec import decode_json
 from tests.harness.server import GROUP_PATH
+from tests.waiting import until
 
 Object = dict[str, Any]
 
@@ -48,6 +52,15 @@ def path_of(obj: Object) -> str:
     return f"namespaces/{namespace}/{plural}" if namespace else plural
 
 
+def has_selector(obj: Object) -> bool:
+    return obj["kind"] == "Quota" and "namespaceSelector" in obj["spec"]
+
+
+def is_ready(obj: Object) -> bool:
+    conditions = obj["status"].get("conditions", ())
+    return any((each["type"], each["status"]) == ("Ready", "True") for each in conditions)
+
+
 class Api:
     """Requests below the path of the group version. Nothing is retried, and no status raises an exception."""
 
@@ -67,10 +80,32 @@ class Api:
         return await self.request("POST", path_of(obj), obj, params=params)
 
     async def have(self, *objects: Object) -> None:
-        """Create an object that a test depends on."""
+        """Creates objects that a test depends on, and waits until the selectors of quotas apply."""
         for obj in objects:
             answer = await self.create(obj)
             assert answer.status == 201, (obj["kind"], obj["metadata"]["name"], answer)
+        for obj in filter(has_selector, objects):
+            await self.until_ready(obj["metadata"]["namespace"], obj["metadata"]["name"])
+
+    async def until_ready(self, namespace: str, quota: str) -> None:
+        """Waits for a quota's new selector. Until then, the quota may not limit its namespaces."""
+
+        async def applies() -> bool:
+            return is_ready((await self.get("Quota", namespace, quota)).body)
+
+        await until(applies)
+
+    @asynccontextmanager
+    async def watch(self, kind: str, namespace: str) -> AsyncIterator[AsyncIterator[Object]]:
+        """Yields the events from now on."""
+        path = f"{GROUP_PATH}/namespaces/{namespace}/{PLURALS[kind]}"
+        version = (await self.request("GET", path)).body["metadata"]["resourceVersion"]
+        query = {"watch": "true", "resourceVersion": version}
+        async with (
+            self._session.get(path, params=query) as response,
+            aclosing(decode_json(line).value async for line in response.content) as events,
+        ):
+            yield events
 
     async def get(self, kind: str, namespace: str, name: str) -> Answer:
         return await self.request("GET", f"namespaces/{namespace}/{PLURALS[kind]}/{name}")

@@ -1,0 +1,130 @@
+"""A cluster, real or fake, with `quotaapi meter` processes and a server. It needs no kubectl.
+
+namespace = await metered.namespace({"pods": "5"})
+await metered.start_meter()
+await metered.enforce()
+await metered.create_pod("web", namespace)
+await metered.until_used(namespace, {"pods": "1"})
+"""
+
+import asyncio
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from uuid import uuid4
+
+from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
+from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
+from tests.builders import a_core, a_meter, a_pod, a_quota
+from tests.harness.api import Answer, Api, Object
+from tests.harness.meter import MeterProcess
+from tests.waiting import until
+
+
+class MeteredCluster:
+    """`kube` is a client of the cluster, and `api` of the server. `arguments` lead a meter to both.
+
+    On exit it kills the meters, and leaves no webhook, Meter or claim.
+    """
+
+    def __init__(self, kube: Api, api: Api, directory: Path, *arguments: str) -> None:
+        self.kube, self.api = kube, api
+        self._directory, self._arguments = directory, arguments
+        self._labels = {"metered": uuid4().hex[:8]}
+        self._meters: list[MeterProcess] = []
+        self._namespaces: list[str] = []
+
+    async def __aenter__(self) -> "MeteredCluster":
+        return self
+
+    async def __aexit__(self, *_fault: object) -> None:
+        for meter in self._meters:
+            meter.kill9()
+            print(meter.log())  # noqa: T201 -- pytest shows it if the test has failed
+        await self.kube.request("DELETE", f"{CONFIGURATIONS}/{NAME}")
+        await self.kube.request("DELETE", f"/api/v1/namespaces/kube-system/secrets/{NAME}")
+        for obj in await self.api.items("Meter"):
+            await self.api.delete_object(obj)
+        for namespace in self._namespaces:
+            await self.until_no_claims(namespace)
+            await self.kube.request("DELETE", f"/api/v1/namespaces/{namespace}")
+
+    async def namespace(self, limits: Mapping[str, str]) -> str:
+        """Returns a new namespace that the Meters select. It has a quota named `quota` with these limits."""
+        name = f"team-{uuid4().hex[:8]}"
+        self._namespaces.append(name)
+        namespace = a_core("Namespace", name)
+        namespace["metadata"]["labels"] = self._labels
+        assert (await self.kube.request("POST", "/api/v1/namespaces", namespace)).status == 201
+        # Pods need this account. A real cluster would create it a moment later.
+        accounts = f"/api/v1/namespaces/{name}/serviceaccounts"
+        await self.kube.request("POST", accounts, a_core("ServiceAccount", "default", name))
+        # A stand-alone server knows no other label of the cluster's namespaces.
+        by_name = {"kubernetes.io/metadata.name": name}
+        await self.api.have(
+            a_quota(namespace=name, scope="shared", metrics=limits, selects=by_name)
+        )
+        return name
+
+    async def start_meter(self, *arguments: str) -> MeterProcess:
+        """Starts a meter, and returns it when it is ready."""
+        log = self._directory / f"meter-{len(self._meters)}.log"
+        meter = MeterProcess(log, [*self._arguments, *arguments])
+        self._meters.append(meter)
+        await asyncio.to_thread(meter.start)
+        return meter
+
+    async def enforce(self, resource: str = "pods", **spec: object) -> None:
+        """Creates a Meter, and returns when its webhook is in force. It is Ready only a hold later."""
+        selector = {"matchLabels": self._labels}
+        await self.api.have(a_meter(resource, namespaceSelector=selector, **spec))
+        await self.until_reason("EarlierWrites", "Charged", resource=resource)
+
+    async def entry(self, resource: str = "pods") -> Object:
+        """Returns the cluster's entry in the status of a Meter, which is empty before the first report."""
+        meter = await self.api.request("GET", f"meters/{resource}")
+        return next(iter(clusters_of(meter.body)), {})
+
+    async def until_reason(self, *reasons: str, resource: str = "pods") -> None:
+        """Waits until the cluster's condition Ready has one of these reasons."""
+
+        async def has_reason() -> bool:
+            return ready_condition(await self.entry(resource)).get("reason") in reasons
+
+        with suppress(TimeoutError):
+            return await until(has_reason)
+        raise AssertionError(f"none of {reasons} is reported: {await self.entry(resource)}")
+
+    async def used(self, namespace: str) -> dict[str, str]:
+        return await self.api.used(namespace, "quota")
+
+    async def until_used(self, namespace: str, used: Mapping[str, str]) -> None:
+        async def is_used() -> bool:
+            return await self.used(namespace) == used
+
+        with suppress(TimeoutError):
+            return await until(is_used)
+        raise AssertionError(f"used is {await self.used(namespace)}, and not {used}")
+
+    async def until_no_claims(self, namespace: str) -> None:
+        async def are_gone() -> bool:
+            return not await self.api.items("QuotaClaim", namespace)
+
+        await until(are_gone)
+
+    async def create_pod(
+        self, name: str, namespace: str, cpu: str = "1", *, dry_run: bool = False
+    ) -> Answer:
+        pod, params = a_pod(name, namespace, {"cpu": cpu}), {"dryRun": "All"} if dry_run else {}
+        path = f"/api/v1/namespaces/{namespace}/pods"
+        return await self.kube.request("POST", path, pod, params=params)
+
+    async def patch_pod(self, path: str, namespace: str, patch: Object) -> Answer:
+        """Sends a merge patch. `path` is the pod's name, or NAME/SUBRESOURCE."""
+        headers = {"Content-Type": "application/merge-patch+json"}
+        where = f"/api/v1/namespaces/{namespace}/pods/{path}"
+        return await self.kube.request("PATCH", where, patch, headers=headers)
+
+    async def delete_pod(self, name: str, namespace: str) -> None:
+        answer = await self.kube.request("DELETE", f"/api/v1/namespaces/{namespace}/pods/{name}")
+        assert answer.status == 200, answer

@@ -1,0 +1,110 @@
+"""`quotaapi meter` as a process, between a cluster and a server.
+
+The cluster is a fake. `tests/e2e/test_metering.py` runs the same class against kube-apiserver, so the tests use nothing
+but the two APIs.
+"""
+
+import asyncio
+from collections import Counter
+
+from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
+from tests.harness.metered_cluster import MeteredCluster
+from tests.harness.ports import reserved_port
+from tests.waiting import until
+
+
+class TestMetering:
+    async def test_the_webhook_admits_exactly_what_fits(self, metered: MeteredCluster) -> None:
+        team = await metered.namespace({"pods": "3", "requests.cpu": "10"})
+        await metered.start_meter()
+        await metered.enforce()
+
+        large = await metered.create_pod("large", team, "11", dry_run=True)
+        assert large.status == 403
+        assert "is forbidden: exceeded quota: quota, requested: requests.cpu=11," in large.message
+        assert (await metered.create_pod("small", team, dry_run=True)).status == 201
+        assert await metered.api.items("QuotaClaim", team) == []
+
+        answers = await asyncio.gather(*(metered.create_pod(f"p{n}", team) for n in range(12)))
+
+        assert Counter(answer.status for answer in answers) == {201: 3, 403: 9}
+        assert await metered.used(team) == {"pods": "3", "requests.cpu": "3"}
+
+    async def test_the_controller_keeps_usage_equal_to_what_exists(
+        self, metered: MeteredCluster
+    ) -> None:
+        team = await metered.namespace({"pods": "2", "requests.cpu": "10"})
+        for name in ("done", "deleted", "missed"):
+            assert (await metered.create_pod(name, team)).status == 201
+        meter = await metered.start_meter("--hold=1s")
+        await metered.enforce()
+
+        # What exists is charged, even beyond the limit.
+        await metered.until_reason("Charged")
+        await metered.until_used(team, {"pods": "3", "requests.cpu": "3"})
+        assert (await metered.entry())["objects"] == 3
+
+        await metered.patch_pod("done/status", team, {"status": {"phase": "Succeeded"}})
+        await metered.until_used(team, {"pods": "2", "requests.cpu": "2"})
+        await metered.delete_pod("deleted", team)
+        await metered.until_used(team, {"pods": "1", "requests.cpu": "1"})
+
+        meter.kill9()
+        for name in ("done", "missed"):
+            await metered.delete_pod(name, team)
+        assert "failed calling webhook" in (await metered.create_pod("unchecked", team)).message
+        await asyncio.to_thread(meter.start)
+        await metered.until_no_claims(team)
+
+    async def test_a_write_that_does_not_land_holds_room_until_the_hold_ends(
+        self, metered: MeteredCluster
+    ) -> None:
+        team = await metered.namespace({"pods": "1"})
+        await metered.start_meter("--hold=1s")
+        await metered.enforce()
+        path = f"{CONFIGURATIONS}/{NAME}"
+        unreachable = (await metered.kube.request("GET", path)).body["webhooks"][0] | {
+            "name": "veto.example.com",
+            "clientConfig": {"url": f"https://127.0.0.1:{reserved_port(metered)}"},
+        }
+        veto = {"metadata": {"name": "veto"}, "webhooks": [unreachable]}
+
+        async def is_vetoed() -> bool:
+            return "veto" in (await metered.create_pod("web", team, dry_run=True)).message
+
+        assert (await metered.kube.request("POST", CONFIGURATIONS, veto)).status == 201
+        try:
+            await until(is_vetoed)
+            async with metered.api.watch("QuotaClaim", team) as events:
+                assert (await metered.create_pod("web", team)).status == 500
+
+                assert (await anext(events))["object"]["status"]["charged"]["pods"] == "1"
+            await metered.until_no_claims(team)
+        finally:
+            await metered.kube.request("DELETE", f"{CONFIGURATIONS}/veto")
+
+    async def test_the_webhook_is_repaired_and_goes_with_the_last_meter(
+        self, metered: MeteredCluster
+    ) -> None:
+        team, path = await metered.namespace({"pods": "0"}), f"{CONFIGURATIONS}/{NAME}"
+        await metered.start_meter()
+        await metered.enforce(action="Warn")
+
+        async def warns() -> bool:
+            answer = await metered.create_pod("web", team, dry_run=True)
+            assert answer.status == 201, answer
+            return "exceeded quota" in "".join(answer.warnings)
+
+        async def is_installed() -> bool:
+            return (await metered.kube.request("GET", path)).status == 200
+
+        async def is_removed() -> bool:
+            return not await is_installed()
+
+        assert await warns()
+        assert (await metered.kube.request("DELETE", path)).status == 200
+        await until(is_installed)
+        await until(warns)
+
+        assert (await metered.api.request("DELETE", "meters/pods")).status == 200
+        await until(is_removed)
