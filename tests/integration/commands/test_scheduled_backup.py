@@ -14,11 +14,11 @@ from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot
 from tests.documented import example
 from tests.etcd_process import BINARIES, EtcdProcess
 from tests.harness.api import Api
+from tests.harness.chart import rendered
 from tests.harness.ports import reserved_port
 from tests.harness.server import ServerProcess
 from tests.integration.etcd.certificates import make_certificates
 from tests.integration.etcd.test_client import TlsEtcd
-from tests.repository.test_chart import rendered
 
 pytestmark = pytest.mark.integration
 
