@@ -14,10 +14,10 @@ from typing import Final
 from admission.interface import ObjectWrite
 from admission.quota.charged_kind import ChargedKinds
 from admission.quota.grants import grant_of
-from admission.quota.refusal import QUOTA_EXCEEDED
 from admission.quota.usage import Usage, decode, difference, encode
 from apis.garden.storage_keys import parse_object_key
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.refusal_causes import shortages_of
 from apis.group import GROUP
 from apis.meta import trace
 from apis.meta.errors import StatusError
@@ -53,8 +53,7 @@ def note_refusal(refusal: StatusError) -> None:
     annotations = _recorded()
     if annotations is not None and refusal.details is not None:
         causes = refusal.details.get("causes", ())
-        exceeded = [cause["field"] for cause in causes if cause["reason"] == QUOTA_EXCEEDED]
-        if exceeded:
+        if exceeded := [each.field for each in shortages_of(causes)]:
             annotations[f"{PREFIX}exceeded"] = ",".join(exceeded)
 
 

@@ -18,7 +18,7 @@ from admission.quota.grants import granted_budget, granted_hard, granted_lifetim
 from admission.quota.ledgers import CountLedger, Ledger, NamespaceLedger
 from admission.quota.near_limit import NearMetric, describe
 from admission.quota.quota_ledgers import QuotaLedger, UsageLedger
-from admission.quota.refusal import ExceededQuota, SpentBudget, exceeded, spent_budgets
+from admission.quota.refusal import exceeded, spent_budgets
 from admission.quota.selection import SelectingQuota, Selection
 from admission.quota.spending import Spending, millis_of
 from admission.quota.spending_ledgers import ProjectLedger, SpendingLedger
@@ -27,6 +27,7 @@ from admission.quota.view_cache import ViewCache
 from admission.quota.views import BindingView, QuotaBudget, QuotaLifetime, QuotaView
 from apis.garden.storage_keys import idle_spending_key, namespace_ledger_key
 from apis.garden.v1beta1.budget_use import BudgetUse
+from apis.garden.v1beta1.refusal_causes import Shortage
 from apis.meta.storage.record import POSITIONS, Header, Record
 from apis.meta.storage.transaction import Delete, Put, Snapshot, Transaction, Write
 from apis.meta.values import valueclass
@@ -85,18 +86,17 @@ class QuotaAccount:
         used = self.used
         return self.spending.at_rate(used | {m: used.get(m, 0) + n for m, n in added.items()})
 
-    def refuse(self, asked: Usage, prolonged: Usage | None = None) -> ExceededQuota | None:
-        """Returns the limits and budgets that refuse the growth `asked`, or None if there are none.
+    def refuse(self, asked: Usage, prolonged: Usage | None = None) -> list[Shortage]:
+        """Returns the limits and budgets that refuse the growth `asked`.
 
         Budgets also refuse to keep the charge `prolonged` for longer.
         """
-        over, quota = exceeded(self.limits, self.used, asked), self.quota
-        spent: tuple[SpentBudget, ...] = ()
+        quota = self.quota.namespace, self.quota.name
+        found: list[Shortage] = [*exceeded(quota, self.limits, self.used, asked)]
         if (budget := self.budget) is not None:
-            spent = spent_budgets(budget, self.spending, asked | (prolonged or {}))
-        if not (over or spent):
-            return None
-        return ExceededQuota(quota.namespace, quota.name, over, spent, self.total is None)
+            kept, is_project = asked | (prolonged or {}), self.total is None
+            found += spent_budgets(quota, budget, self.spending, kept, requestable=is_project)
+        return found
 
     def warn(self, asked: Usage) -> str | None:
         """Returns a warning if `asked` raises metrics to the quota's `warnAtPercent` of a limit or budget, or above."""

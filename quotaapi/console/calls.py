@@ -6,9 +6,9 @@ from typing import Any, Final, TypeVar
 
 from apis.group import GROUP, VERSION
 from apis.meta.types.names import dns1123_subdomain
-from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeUnavailable, Refused
 from quotaapi.kube.kube_api import KubeResponse
 
 T = TypeVar("T")
@@ -61,19 +61,17 @@ async def call(
         method != "GET" and _STORED.match(path) and "dryRun" not in (options.get("query") or {})
     )
     try:
-        response = await client.request(method, path, body, **options)
+        return await client.request(method, path, body, **options)
     except KubeUnavailable as error:
-        if writes and _may_have_arrived(error):
+        if writes and error.response_lost:
             raise WriteUnconfirmed(f"{client.server}: {error}", path) from error
         status = 401 if error.status == 401 else 503
         raise RequestFailed(f"{client.server}: {error}", status) from error
-    if not response.ok:
-        message = text_at(response.body, "message") or response.message
-        if writes and response.repeated:
-            # The first attempt may be the reason: "already exists", "not found", a conflict.
-            raise WriteUnconfirmed(f"no response, and a second attempt got: {message}", path)
-        raise RequestFailed(message, response.status, list_at(response.body, "details", "causes"))
-    return response
+    except Refused as error:
+        if writes and error.response_lost:
+            cause = f"no response, and a second attempt got: {error.message}"
+            raise WriteUnconfirmed(cause, path) from error
+        raise RequestFailed(error.message, error.status, error.causes) from error
 
 
 async def if_allowed(read: Awaitable[T]) -> T | None:
@@ -94,12 +92,6 @@ async def if_readable(read: Awaitable[T]) -> T | None:
         if error.status not in (403, 404):
             raise
         return None
-
-
-def _may_have_arrived(error: KubeUnavailable) -> bool:
-    # The text is that of kube-apiserver's 503 when its connection to an aggregated server fails.
-    behind_proxy = error.status in (502, 504) or "error trying to reach service" in str(error)
-    return error.response_lost or behind_proxy
 
 
 def path_of(plural: str, namespace: str = "", name: str = "") -> str:

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from admission.quota.refusal import QUOTA_EXCEEDED
+from apis.garden.v1beta1.refusal_causes import objections_of, shortages_of
 from apis.group import GROUP
 from apis.meta.values import Object
 from quotaapi.console.calls import RequestFailed, WriteUnconfirmed
@@ -152,9 +152,8 @@ def faults(error: RequestFailed, form: Mapping[str, str]) -> list[Fault]:
 def objections(review: Object) -> list[Fault]:
     """Returns the reasons in a QuotaReview's status other than limits and budgets, which callers show themselves."""
     reason, causes = review.get("reason", ""), review.get("causes", ())
-    if any(cause.get("reason") == QUOTA_EXCEEDED for cause in causes):
-        rest = reason.partition(" (quota")[2].partition("); ")[2]
-        return [Fault(sentence(rest))] if rest else []
+    if shortages_of(causes):
+        return [Fault(sentence(each)) for each in objections_of(causes)]
     return faults(RequestFailed(reason, 403, causes), {}) if reason else []
 
 

@@ -14,7 +14,8 @@ from admission.quota.write_rules.object_counts import count_name, hard_count, wh
 from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.values import Object
-from quotaapi.kube.api_client import MERGE_PATCH, KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
+from quotaapi.kube.errors import Conflict, KubeUnavailable, NotFound, Refused
 from storage.interface import Reader
 
 _log = logging.getLogger(__name__)
@@ -78,6 +79,9 @@ class ResourceQuotaStatusController:
             "metadata": {"resourceVersion": metadata["resourceVersion"]},
             "status": {"used": used},
         }
-        response = await self._client.request("PATCH", path, patch, content_type=MERGE_PATCH)
-        # If the quota has changed or is gone, the next round knows.
-        return "" if response.ok or response.status in (404, 409) else response.message
+        try:
+            await self._client.request("PATCH", path, patch, content_type=MERGE_PATCH)
+        except Refused as error:
+            # If the quota has changed or is gone, the next round knows.
+            return "" if isinstance(error, NotFound | Conflict) else str(error)
+        return ""

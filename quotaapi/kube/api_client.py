@@ -2,7 +2,7 @@
 
 Objects are plain dicts, since the library's models cost more time than the requests. Every request has
 a deadline, and is repeated once if the connection breaks before a response. The caller learns of the lost
-response from `KubeResponse.repeated` or `KubeUnavailable.response_lost`.
+response from `KubeResponse.repeated` or `KubeError.response_lost`.
 """
 
 import asyncio
@@ -22,6 +22,7 @@ from kubernetes.aio.client import ApiClient
 
 from apis.meta.encoding import codec
 from quotaapi.kube.client_config import describe, load_client, new_configuration
+from quotaapi.kube.errors import KubeUnavailable, error_of
 from quotaapi.kube.kube_api import ClusterAccessError, KubeResponse
 from quotaapi.kube.kubeconfig import NO_OVERRIDES, Kubeconfig, Overrides
 
@@ -39,19 +40,6 @@ MERGE_PATCH: Final = "application/merge-patch+json"
 
 RELOAD_SECONDS: Final = 10.0
 """Minimum time between two reloads of rejected credentials. Tokens and certificates rotate."""
-
-
-class KubeUnavailable(Exception):
-    """kube-apiserver did not respond, or only with a temporary error: 401, 429 or 5xx.
-
-    `status`: that of the response; 0 without one. `response_lost`: an attempt may have reached the
-    server, but got no response.
-    """
-
-    def __init__(self, message: str, status: int = 0, *, response_lost: bool = False) -> None:
-        super().__init__(message)
-        self.status = status
-        self.response_lost = response_lost
 
 
 @dataclass(slots=True)
@@ -143,8 +131,7 @@ class KubeClient:
         content_type: str = "application/json",
         timeout_seconds: float = TIMEOUT_SECONDS,
     ) -> KubeResponse:
-        """Sends a request and returns its response. Raises KubeUnavailable for 401, 429, 5xx or no
-        response."""
+        """Sends a request and returns its successful response. Raises KubeError."""
         headers = {"Accept": accept, "Content-Type": content_type}
         request = _KubeRequest(method, path, headers, timeout_seconds, query or {}, body)
         try:
@@ -155,10 +142,8 @@ class KubeClient:
             if isinstance(error, aiohttp.ConnectionTimeoutError):
                 message = f"no connection within {CONNECT_SECONDS:g} s"
             raise KubeUnavailable(message, response_lost=request.unanswered > 0) from None
-        if response.status >= 500 or response.status in (401, 429):
-            raise KubeUnavailable(
-                response.message, response.status, response_lost=response.repeated
-            )
+        if not response.ok:
+            raise error_of(response)
         return response
 
     async def watch(
@@ -166,7 +151,7 @@ class KubeClient:
     ) -> AsyncGenerator[Mapping[str, Any], None]:
         """Yields the events of a watch until kube-apiserver ends it after about `seconds`.
 
-        Raises KubeUnavailable, also if the connection stops delivering data.
+        Raises KubeError, also if the connection stops delivering data.
         """
         parameters = {**query, "watch": "true", "timeoutSeconds": str(seconds)}
         request = _KubeRequest(
@@ -176,8 +161,7 @@ class KubeClient:
             response = await self._send(request)
             try:
                 if response.status != 200:
-                    refusal = KubeResponse(response.status, await _body(response))
-                    raise KubeUnavailable(refusal.message, refusal.status)
+                    raise error_of(KubeResponse(response.status, await _body(response)))
                 read_line = partial(response.content.readline, max_line_length=LINE_BYTES)
                 while (line := await read_line()).endswith(b"\n"):
                     yield _decode(line)

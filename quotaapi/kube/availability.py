@@ -5,7 +5,8 @@ from collections.abc import Coroutine, Mapping
 from typing import Any, Final
 
 from apis.meta import errors
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeUnavailable, Refused
 from quotaapi.kube.kube_api import ClusterUnavailable, KubeResponse, undecided
 
 _log = logging.getLogger(__name__)
@@ -58,5 +59,7 @@ class MonitoredKubeApi:
         except KubeUnavailable as error:
             self._health.failed(str(error))
             raise ClusterUnavailable from error
+        except Refused as error:
+            response = KubeResponse(error.status, error.body)
         self._health.succeeded()
         return response

@@ -8,7 +8,8 @@ from contextlib import aclosing
 from typing import Any, Final, Protocol, TypeVar
 
 from apis.meta.backoff import Backoff
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeError, KubeUnavailable, NotFound
 from quotaapi.kube.kube_api import KubeResponse
 
 _log = logging.getLogger(__name__)
@@ -52,10 +53,6 @@ _JSON: Final = "application/json"
 
 Object = Mapping[str, Any]
 T = TypeVar("T")
-
-
-class NotServed(KubeUnavailable):
-    """The cluster has no such resource."""
 
 
 class ResourceEventHandler(Protocol):
@@ -110,8 +107,8 @@ async def list_and_watch(
             if mistrust_restarts and time.monotonic() < earliest_end:
                 version = ""
             retry.succeeded()
-        except KubeUnavailable as error:
-            if optional and isinstance(error, NotServed):
+        except KubeError as error:
+            if optional and isinstance(error, NotFound):
                 handler.replace([])
             else:
                 handler.disconnected(str(error))
@@ -123,7 +120,7 @@ async def list_and_watch(
 async def list_all(
     client: KubeClient, path: str, selection: Mapping[str, str], reduce: Callable[[Object], T]
 ) -> tuple[list[T], str]:
-    """Returns what `reduce` makes of each object, and the list's resourceVersion. Raises KubeUnavailable."""
+    """Returns what `reduce` makes of each object, and the list's resourceVersion. Raises KubeError."""
     items: list[T] = []
     query = {**selection, "limit": str(PAGE_OBJECTS)}
     while True:
@@ -136,9 +133,7 @@ async def list_all(
 
 
 def items_of(response: KubeResponse) -> list[dict[str, Any]]:
-    """Returns the objects in the response to a list. Raises KubeUnavailable, and for a 404 NotServed."""
-    if not response.ok:
-        raise (NotServed if response.status == 404 else KubeUnavailable)(response.message)
+    """Returns the objects in the response to a list. Raises KubeError."""
     page = response.body
     if not isinstance(page, Mapping) or "items" not in page:
         raise KubeUnavailable("the response is not a list")

@@ -7,11 +7,12 @@ Every write but a create compares the claim's resourceVersion. Pending writes ar
 
 import hashlib
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from admission.quota.usage import Usage, decode, encode
 from apis.garden.v1beta1.quotaclaim import METER_FINALIZER, QUOTA_CLAIM
+from apis.garden.v1beta1.refusal_causes import objections_of, refusal_message, shortages_of
 from apis.garden.v1beta1.shoot import binding_of
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta.encoding import codec
@@ -19,7 +20,9 @@ from apis.meta.types.selectors import escape_field_value
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
+from quotaapi.kube.errors import Conflict, Forbidden, NotFound, NotServed, Refused
 from quotaapi.kube.kube_api import KubeResponse
+from quotaapi.kube.objects import find
 from quotaapi.meter.keys import CLAIMS, ApiResource, Key, key_of
 from quotaapi.meter.rule import NOTHING, Holding, Version, Write, maximum
 from quotaapi.meter.settings import MeterSettings
@@ -38,7 +41,7 @@ class Outdated(Exception):
 class ClaimRefused(Exception):
     """The server refuses a write of a claim. The text does not mention the claim if it can be helped."""
 
-    def __init__(self, why: str, causes: tuple[Object, ...] = ()) -> None:
+    def __init__(self, why: str, causes: Sequence[Object] = ()) -> None:
         super().__init__(why)
         self.causes = causes
 
@@ -107,7 +110,7 @@ def _annotation(writes: tuple[Write, ...]) -> str | None:
 class ClaimStore:
     """Reads and writes the claims of one resource in one cluster, by the keys of their objects.
 
-    The methods raise Outdated, ClaimRefused and KubeUnavailable. `shoot` is the Shoot of `settings`, if that
+    The methods raise Outdated, ClaimRefused and KubeError. `shoot` is the Shoot of `settings`, if that
     exists.
     """
 
@@ -141,8 +144,8 @@ class ClaimStore:
         return key if key_of(claim) == (self.namespace_of(key), self._name(key)) else None
 
     async def get(self, key: Key) -> Claim | None:
-        response = await self._server.request("GET", self._path(key))
-        return None if response.status == 404 else parse_claim(self._checked(key, response).body)
+        found = await find(self._server, self._path(key))
+        return None if found is None else parse_claim(found)
 
     async def save(
         self, key: Key, claim: Claim | None, holding: Holding, *, dry_run: bool = False
@@ -180,7 +183,7 @@ class ClaimStore:
             version = response.body["metadata"]["resourceVersion"]
         if not claim.terminating:
             options = {"preconditions": {"resourceVersion": version}}
-            self._checked(key, await self._server.request("DELETE", self._path(key), options))
+            await self._send("DELETE", self._path(key), options)
 
     async def _write(
         self, key: Key, claim: Claim | None, holding: Holding, query: Mapping[str, str]
@@ -207,7 +210,7 @@ class ClaimStore:
             "spec": {**spec, "metrics": encode(holding.asked)},
         }
         path = CLAIMS.path(self.namespace_of(key))
-        return self._checked(key, await self._server.request("POST", path, body, query=query))
+        return await self._send("POST", path, body, query=query)
 
     def _identity(self, key: Key) -> Object:
         ref = self._ref | key._asdict()
@@ -230,33 +233,33 @@ class ClaimStore:
         query: Mapping[str, str] | None = None,
     ) -> KubeResponse:
         path = self._path(key) + subresource
-        response = await self._server.request(
-            "PATCH", path, patch, query=query, content_type=MERGE_PATCH
-        )
-        return self._checked(key, response)
+        return await self._send("PATCH", path, patch, query=query, content_type=MERGE_PATCH)
 
-    def _checked(self, key: Key, response: KubeResponse) -> KubeResponse:
-        if response.ok:
-            return response
-        details = dict_at(response.body, "details")
-        if response.status == 404 and details.get("kind") == "namespaces":
-            raise ClaimRefused(
-                f'the quota server has no namespace "{self.namespace_of(key)}", in which objects of '
-                "this namespace are charged: create it there"
-            )
-        if response.status == 409 or (response.status == 404 and details.get("name")):
-            raise Outdated
-        message = text_at(response.body, "message") or response.message
-        _, is_forbidden, why = message.partition(" is forbidden: ")
-        if is_forbidden and not why.startswith("User "):
-            raise ClaimRefused(why, tuple(details.get("causes") or ()))
-        raise ClaimRefused(f"the quota server refuses its QuotaClaim: {message}")
+    async def _send(self, method: str, path: str, body: Object, **options: Any) -> KubeResponse:
+        try:
+            return await self._server.request(method, path, body, **options)
+        except Refused as error:
+            raise _meaning(error) from error
 
     def _name(self, key: Key) -> str:
         return claim_name(self._settings.cluster, self._resource, key)
 
     def _path(self, key: Key) -> str:
         return f"{CLAIMS.path(self.namespace_of(key))}/{self._name(key)}"
+
+
+def _meaning(error: Refused) -> Outdated | ClaimRefused:
+    """Returns what the refusal of a claim's write means for the claim's object."""
+    if isinstance(error, NotFound) and error.details.get("kind") == "namespaces":
+        return ClaimRefused(
+            f'the quota server has no namespace "{error.details["name"]}", in which objects of '
+            "this namespace are charged: create it there"
+        )
+    if isinstance(error, Conflict | NotFound) and not isinstance(error, NotServed):
+        return Outdated()
+    why = refusal_message(shortages_of(error.causes), objections_of(error.causes))
+    why = why or f"the quota server refuses its QuotaClaim: {error.message}"
+    return ClaimRefused(why, error.causes if isinstance(error, Forbidden) else ())
 
 
 def _replacing(before: Usage, after: Usage) -> dict[str, str | None]:

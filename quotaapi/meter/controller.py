@@ -7,9 +7,8 @@ from admission.quota.usage import Usage
 from apis.meta import metrics
 from apis.meta.backoff import Backoff
 from apis.meta.values import Object
-from quotaapi.kube.api_client import KubeUnavailable
 from quotaapi.kube.controller_loop import Again, ControllerLoop
-from quotaapi.kube.list_watch import NotServed
+from quotaapi.kube.errors import KubeError, NotFound
 from quotaapi.meter import rule
 from quotaapi.meter.claims import Claim, ClaimRefused, Outdated
 from quotaapi.meter.inventory import Inventory
@@ -42,7 +41,7 @@ class Controller:
         self._loop: ControllerLoop[Key] = ControllerLoop(
             f"meter/{inventory.name}",
             self._reconcile,
-            expected=(ClaimRefused, KubeUnavailable),
+            expected=(ClaimRefused, KubeError),
             workers=WORKERS,
             longest_retry_seconds=LONGEST_PAUSE_SECONDS,
         )
@@ -134,11 +133,11 @@ class Controller:
         try:
             try:
                 reading = await read(cluster, resource, key)
-            except NotServed:
+            except NotFound:
                 if await discover(cluster, resource):  # The object may exist in another version.
                     raise
                 reading = Reading(None, 0)
-        except KubeUnavailable:
+        except KubeError:
             holds.unanswered()
             raise
         holds.answered(sent, time.monotonic())

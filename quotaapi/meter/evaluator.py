@@ -11,7 +11,7 @@ from admission.quota.usage import Usage
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.list_watch import NotServed
+from quotaapi.kube.errors import NotFound
 from quotaapi.meter.informers import TransformingInformer
 from quotaapi.meter.keys import ApiResource, Key, key_of
 from quotaapi.meter.live_reads import read
@@ -77,7 +77,7 @@ class Evaluator:
         return all(_version(self._lookup(key)) == was for key, was in priced.references)
 
     async def confirmed(self, obj: Object, now: float, *, trust_cache: bool) -> PricedObject:
-        """Prices an object with references from the cluster. Raises KubeUnavailable.
+        """Prices an object with references from the cluster. Raises KubeError.
 
         If `trust_cache` is set, only those are read that the cache lacks: they may be new.
         """
@@ -125,7 +125,7 @@ class Evaluator:
         return other is None or bool(other.namespace) == bool(key.namespace)
 
     async def _read(self, key: ObjectKey) -> Object | None:
-        with contextlib.suppress(NotServed):
+        with contextlib.suppress(NotFound):
             resource = ApiResource(*key.resource)
             found = (await read(self._cluster, resource, Key(key.namespace, key.name))).obj
             return found and _without_managed_fields(found)

@@ -8,7 +8,8 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, Generic, TypeVar
 
 from apis.meta.values import Object
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeError
 from quotaapi.kube.list_watch import RetryPauses, list_all, list_and_watch
 from quotaapi.meter.keys import Key, key_of
 
@@ -97,7 +98,7 @@ class PollingInformer(TransformingInformer[T]):
         while True:
             try:
                 items, _ = await list_all(self._client, self._path, {}, self._reduce)
-            except KubeUnavailable as error:
+            except KubeError as error:
                 self.disconnected(str(error))
                 await asyncio.sleep(retry.failed(str(error)))
             else:

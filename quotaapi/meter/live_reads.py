@@ -6,7 +6,7 @@ from typing import NamedTuple
 from apis.meta.types.selectors import escape_field_value
 from apis.meta.unstructured import list_at
 from apis.meta.values import Object
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.list_watch import items_of
 from quotaapi.meter.keys import ApiResource, Key, key_of
 
@@ -25,9 +25,9 @@ class Reading(NamedTuple):
 
 
 async def read(client: KubeClient, resource: ApiResource, key: Key) -> Reading:
-    """Reads an object as it is in etcd. Raises KubeUnavailable.
+    """Reads an object as it is in etcd. Raises KubeError.
 
-    Unlike a GET, a list tells a missing object from a missing resource, for which it raises NotServed.
+    Unlike a GET, a list tells a missing object from a missing resource, for which it raises NotFound.
     """
     query = {"fieldSelector": f"metadata.name={escape_field_value(key.name)}"}
     response = await client.request("GET", resource.path(key.namespace), query=query)
@@ -39,22 +39,22 @@ async def read(client: KubeClient, resource: ApiResource, key: Key) -> Reading:
 async def discover(client: KubeClient, resource: ApiResource) -> dict[str, bool]:
     """Returns the versions in which the cluster serves a resource, and whether it has namespaces in each.
 
-    Raises KubeUnavailable.
+    Raises KubeError.
     """
     return versions_of(resource.plural, await discover_group(client, resource.group))
 
 
 async def discover_group(client: KubeClient, group: str) -> GroupResources:
-    """Returns the resources of a group, which is empty for the core group. Raises KubeUnavailable."""
+    """Returns the resources of a group, which is empty for the core group. Raises KubeError."""
     versions = ["v1"]
     if group:
-        groups = list_at(await _document(client, "/apis"), "groups")
+        groups = list_at((await client.request("GET", "/apis")).body, "groups")
         own = (each for each in groups if each["name"] == group)
         versions = [version["version"] for each in own for version in each["versions"]]
     found = {}
     for version in versions:
         path = f"/apis/{group}/{version}" if group else f"/api/{version}"
-        listed = list_at(await _document(client, path), "resources")
+        listed = list_at((await client.request("GET", path)).body, "resources")
         found[version] = [each for each in listed if "/" not in each["name"]]
     return found
 
@@ -67,10 +67,3 @@ def versions_of(plural: str, served: GroupResources) -> dict[str, bool]:
         for each in resources
         if each["name"] == plural
     }
-
-
-async def _document(client: KubeClient, path: str) -> object:
-    response = await client.request("GET", path)
-    if not response.ok:
-        raise KubeUnavailable(f"cannot read {path}: {response.message}")
-    return response.body

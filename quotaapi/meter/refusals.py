@@ -1,23 +1,16 @@
 """Words the meter's refusals for the author of an object, who knows nothing of its claim."""
 
-import re
 from collections.abc import Iterable, Sequence
-from typing import Final
 
-from admission.quota.refusal import QUOTA_EXCEEDED
-from apis.garden.v1beta1.amounts import parsed_nanos
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_metric
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT
+from apis.garden.v1beta1.refusal_causes import ExceededLimit, Shortage, shortages_of
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote
 from apis.meta.types.quantity import NANOS
-from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.meter.claims import ClaimRefused
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import Key
-
-_FIELD: Final = re.compile(r"([^/]+)/([^\[]+)\[(.+)\]")
-_EXCESS: Final = re.compile(r": ~?(\S+) too (?:much|many)$")
 
 
 def forbidden(
@@ -49,7 +42,8 @@ def explained(
 ) -> StatusError:
     """Returns the server's refusal, and adds if the object would fit without the pending writes."""
     why, others = str(refusal), tuple(inventories)
-    if refusal.causes and all(_is_pending(each, inventory, key, others) for each in refusal.causes):
+    pending = [it for it in shortages_of(refusal.causes) if _is_pending(it, inventory, key, others)]
+    if pending and len(pending) == len(refusal.causes):
         why += (
             "; only pending writes are in the way: if they do not land, their room is free within "
             f"{inventory.context.settings.hold_seconds:g} s"
@@ -58,15 +52,12 @@ def explained(
 
 
 def _is_pending(
-    cause: Object, own: Inventory, own_key: Key, inventories: Sequence[Inventory]
+    shortage: Shortage, own: Inventory, own_key: Key, inventories: Sequence[Inventory]
 ) -> bool:
     """Reports whether pending writes of this cluster hold all that a quota lacks of a metric."""
-    field = _FIELD.fullmatch(text_at(cause, "field"))
-    excess = _EXCESS.search(text_at(cause, "message"))
-    lacking = excess and parsed_nanos(excess[1])
-    if text_at(cause, "reason") != QUOTA_EXCEEDED or not field or not lacking:
+    if not isinstance(shortage, ExceededLimit):
         return False
-    quota, metric = Key(field[1], field[2]), canonical_metric(field[3]) or ""
+    quota, metric, lacking = Key(*shortage.quota), shortage.metric, shortage.excess
     namespaces = {own.store.namespace_of(own_key): True}
     for inventory in inventories:
         for key in inventory.unsettled():

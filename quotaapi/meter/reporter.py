@@ -24,7 +24,8 @@ from apis.group import GARDEN_V1BETA1
 from apis.meta import metrics
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from quotaapi.kube.api_client import APPLY, KubeUnavailable
+from quotaapi.kube.api_client import APPLY
+from quotaapi.kube.errors import KubeError
 from quotaapi.meter import rule
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import METERS, Key
@@ -204,11 +205,11 @@ class Reporter:
         digest = hashlib.sha256(self._settings.cluster.encode()).hexdigest()[:16]
         query = {"fieldManager": f"quotaapi-meter-{digest}", "force": "true"}
         try:
-            response = await self._inventory.context.server.request(
+            await self._inventory.context.server.request(
                 "PATCH", f"{METERS.path()}/{name}/status", body, query=query, content_type=APPLY
             )
-            failure = "" if response.ok else response.message
-        except KubeUnavailable as error:
+            failure = ""
+        except KubeError as error:
             failure = str(error)
         if failure and failure != self._failure:
             _log.warning("cannot write the status of the Meter %s, retrying: %s", name, failure)

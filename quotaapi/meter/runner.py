@@ -8,7 +8,7 @@ from typing import Final
 from apis.garden.v1beta1.meter import meter_name
 from apis.garden.v1beta1.meter_status import SKIPPED
 from apis.meta.values import Object
-from quotaapi.kube.api_client import KubeUnavailable
+from quotaapi.kube.errors import KubeError
 from quotaapi.kube.list_watch import RetryPauses
 from quotaapi.meter.controller import Controller
 from quotaapi.meter.inventory import Inventory
@@ -55,7 +55,7 @@ class MeterRunner:
         while True:
             try:
                 served = await discover_group(inventory.context.cluster, inventory.resource.group)
-            except KubeUnavailable as error:
+            except KubeError as error:
                 self.reporter.skipped = Readiness(False, "NotWatching", str(error))
                 await asyncio.sleep(retry.failed(str(error)))
             else:

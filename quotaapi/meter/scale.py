@@ -5,7 +5,8 @@ from typing import Final
 from apis.meta.encoding import codec
 from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.objects import find
 from quotaapi.meter.keys import ApiResource, key_of
 from quotaapi.meter.live_reads import read
 
@@ -23,7 +24,7 @@ async def scaled(
     """Returns the present object with and without the new replicas, or None if it is gone.
 
     If the object has changed since kube-apiserver read it, that attempt will lose its comparison, and the
-    next one starts from this version or a later one. Raises KubeUnavailable.
+    next one starts from this version or a later one. Raises KubeError.
     """
     *parents, field = (await _replicas_path(cluster, resource)).lstrip(".").split(".")
     old = (await read(cluster, resource, key_of(scale))).obj
@@ -41,10 +42,7 @@ async def _replicas_path(cluster: KubeClient, resource: ApiResource) -> str:
     if "." not in resource.group:  # No custom resource has such a group.
         return _USUAL_PATH
     path = f"{_DEFINITIONS.path()}/{resource.plural}.{resource.group}"
-    response = await cluster.request("GET", path)
-    if not response.ok and response.status != 404:
-        raise KubeUnavailable(f"cannot read the CustomResourceDefinition: {response.message}")
-    for version in list_at(response.body, "spec", "versions"):
+    for version in list_at(await find(cluster, path), "spec", "versions"):
         if version["name"] == resource.version:
             return text_at(version, "subresources", "scale", "specReplicasPath") or _USUAL_PATH
     return _USUAL_PATH

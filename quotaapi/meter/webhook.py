@@ -12,7 +12,7 @@ from apis.meta import metrics
 from apis.meta.errors import StatusError
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
-from quotaapi.kube.api_client import KubeUnavailable
+from quotaapi.kube.errors import KubeError, TooManyRequests
 from quotaapi.meter import refusals, rule
 from quotaapi.meter.claims import ClaimRefused, Outdated
 from quotaapi.meter.context import MeterContext
@@ -73,7 +73,7 @@ class Webhook:
         try:
             async with asyncio.timeout(DEADLINE_SECONDS):
                 meter = await self._context.read_meter(name)
-        except (KubeUnavailable, TimeoutError) as error:
+        except (KubeError, TimeoutError) as error:
             return _refused(refusals.unavailable(f"the Meter {name} cannot be read: {error}"))
         if text_at(meter, "spec", "action") != DENY or self._context.settings.observe:
             return _admitted([])
@@ -85,7 +85,7 @@ class Webhook:
                 return await self._judge(inventory, request)
         except TimeoutError:
             raise refusals.unavailable(f"no answer within {DEADLINE_SECONDS:g} s") from None
-        except KubeUnavailable as error:
+        except KubeError as error:
             raise refusals.unavailable(error) from None
 
     async def _judge(self, inventory: Inventory, request: Object) -> Sequence[str]:
@@ -170,9 +170,7 @@ async def _record(
             return await inventory.store.save(key, claim, after, dry_run=dry_run)
         except Outdated:
             is_outdated = True
-        except KubeUnavailable as error:
-            if error.status != 429:
-                raise
+        except TooManyRequests:
             await asyncio.sleep(_BUSY_SECONDS)
 
 

@@ -13,7 +13,8 @@ import pytest
 
 from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
 from apis.group import GROUP
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.service import MeterService
 from quotaapi.meter.settings import MeterSettings

@@ -43,8 +43,7 @@ async def test_certificate_and_token_are_renewed_without_a_failed_write(cluster,
     async def create_pod() -> None:
         (here,) = team.namespaces
         path = f"/api/v1/namespaces/{here}/pods"
-        response = await client.request("POST", path, a_pod("a", here), query={"dryRun": "All"})
-        assert response.ok, response.message
+        await client.request("POST", path, a_pod("a", here), query={"dryRun": "All"})
 
     async with AsyncExitStack() as stack:
         stack.push_async_callback(client.close)

@@ -9,7 +9,8 @@ import pytest
 import pytest_asyncio
 from kubernetes.aio.config import incluster_config
 
-from quotaapi.kube.api_client import RELOAD_SECONDS, KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import RELOAD_SECONDS, KubeClient
+from quotaapi.kube.errors import KubeUnavailable, NotFound
 from quotaapi.kube.kube_api import ClusterAccessError
 from tests.fakes.clock import Clock
 from tests.frontproxy.cluster import TOKEN, Cluster
@@ -50,10 +51,9 @@ async def test_objects_are_plain_dictionaries(client) -> None:
     assert (answer.ok, answer.body["metadata"]["name"]) == (True, "garden")
 
 
-async def test_a_missing_object_is_not_an_error(client) -> None:
-    answer = await client.request("GET", f"{NAMESPACES}/nowhere")
-
-    assert (answer.ok, answer.message) == (False, "HTTP 404: namespaces not found")
+async def test_a_missing_object_raises_not_found(client) -> None:
+    with pytest.raises(NotFound, match="HTTP 404: namespaces not found"):
+        await client.request("GET", f"{NAMESPACES}/nowhere")
 
 
 async def test_a_request_to_a_slow_cluster_times_out(client, cluster) -> None:

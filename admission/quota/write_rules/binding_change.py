@@ -134,7 +134,7 @@ class BindingChange(ObjectChange):
         entering = [self._account(balances, quota) for quota in added]
         removed = _charged_quotas(balances, self._removed)
         leaving = [self._account(balances, quota) for quota in removed]
-        refused = [over for account in entering if (over := account.refuse(ledger.used))]
+        refused = [over for account in entering for over in account.refuse(ledger.used)]
         crowded = list(too_many_metrics(ledger.used, ledger.used, entering))
         if refused or crowded:
             raise refusal(self._attributes, refused, crowded)

@@ -107,15 +107,13 @@ class ChargedChange(ObjectChange):
         if why := self._blocked(balances, needs_room=needs_room):
             refuse = partial(self._attributes.forbidden, why)
         elif not cost.exempt:
-            refused = [
-                exceeded for account in accounts if (exceeded := account.refuse(asked, prolonged))
-            ]
+            refused = [each for account in accounts for each in account.refuse(asked, prolonged)]
             own = balances.namespace_ledger(self.path.namespace).used
             objections = [*objections, *too_many_metrics(added, own, accounts)]
             if refused or objections:
                 notes = field_errors.describe_defaults(self._attributes.defaulted)
                 refuse = partial(refusal, self._attributes, refused, [*objections, *notes])
-        elif prolonged and (refused := [r for a in accounts if (r := a.refuse({}, prolonged))]):
+        elif prolonged and (refused := [r for a in accounts for r in a.refuse({}, prolonged)]):
             refuse = partial(refusal, self._attributes, refused)
         return Judgement(cost, accounts, asked, added, refuse)
 

@@ -19,9 +19,9 @@ from typing import Final
 from admission.attributes import Attributes
 from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
-from admission.quota.refusal import exceeded_message
 from admission.quota.write_rules.change import Change, ObjectChange
 from apis.garden.storage_keys import count_marker_key
+from apis.garden.v1beta1.refusal_causes import exceeded_message
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
 from apis.meta.storage.record import NO_HEADER

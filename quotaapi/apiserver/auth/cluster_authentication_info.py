@@ -15,8 +15,9 @@ from typing import Any, Final
 from apis.meta.encoding import codec
 from quotaapi.apiserver.auth.request_header import RequestHeaders
 from quotaapi.apiserver.certificates.authorities import Authorities
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.availability import KubeApiserverHealth
+from quotaapi.kube.errors import KubeError, KubeUnavailable, Refused
 from quotaapi.kube.list_watch import RetryPauses
 
 _log = logging.getLogger(__name__)
@@ -139,7 +140,7 @@ class ClusterAuthenticationWatcher:
         while True:
             try:
                 version = await self._read()
-            except KubeUnavailable as error:
+            except KubeError as error:
                 self._unready = str(error) if self._unready else ""
                 await self._sleep(retry.failed(str(error)))
                 continue
@@ -154,9 +155,10 @@ class ClusterAuthenticationWatcher:
         except KubeUnavailable as error:
             self._health.failed(str(error))
             raise
+        except Refused:
+            self._health.succeeded()
+            raise
         self._health.succeeded()
-        if not response.ok:
-            raise KubeUnavailable(response.message)
         data = response.body.get("data") or {}
         if data != self._data:
             self._update(data)
@@ -190,7 +192,7 @@ class ClusterAuthenticationWatcher:
             async with aclosing(events):
                 async for _event in events:
                     return
-        except KubeUnavailable as error:
+        except KubeError as error:
             # Only the watch may have failed. The next read shows whether kube-apiserver is available.
             _log.info("the watch of ConfigMap %s/%s ended: %s", NAMESPACE, NAME, error)
             await self._sleep(RETRY_SECONDS)

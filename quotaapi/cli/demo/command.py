@@ -22,7 +22,8 @@ from quotaapi.cli.parser import CommandParser, non_negative
 from quotaapi.cli.serve.command import flatten, stop_signals
 from quotaapi.cli.ui import serving_page
 from quotaapi.console.page.visitors import LocalLogin
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeError
 from storage.etcd.releases import EmbeddedEtcdError
 
 NOTICE: Final = "This is a demo. All data are made up, and are deleted when it stops."
@@ -39,7 +40,7 @@ def run(arguments: Sequence[str]) -> int:
     try:
         with socket.create_server((_HOST, options.port)) as listener:
             uvloop.run(_serve(listener, options.secure_port))
-    except* (OSError, EmbeddedEtcdError, KubeUnavailable) as errors:
+    except* (OSError, EmbeddedEtcdError, KubeError) as errors:
         reason = str(next(flatten(errors))) or "the server did not get ready in time"
         print(f"quotaapi demo: {reason}", file=sys.stderr)
         code = 1

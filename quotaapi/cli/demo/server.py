@@ -31,10 +31,6 @@ _TIMEOUT_SECONDS: Final = 60.0
 _POLL_SECONDS: Final = 0.05
 
 
-class StoryRefused(Exception):
-    """The server has refused a write of the story."""
-
-
 async def serve_demo(
     directory: Path,
     stop: asyncio.Event,
@@ -77,7 +73,7 @@ async def serve_demo(
 async def play(
     writes: Iterable[Write], users: Mapping[str, KubeClient], set_time: Callable[[datetime], None]
 ) -> None:
-    """Sends each write as its user, after setting the server's clock. Raises StoryRefused or KubeUnavailable."""
+    """Sends each write as its user, after setting the server's clock. Raises KubeError."""
     uids: dict[tuple[str, str], str] = {}
     for write in writes:
         set_time(write.at)
@@ -92,8 +88,6 @@ async def play(
             content_type=MERGE_PATCH if write.method == "PATCH" else "application/json",
             timeout_seconds=_TIMEOUT_SECONDS,
         )
-        if not response.ok:
-            raise StoryRefused(f"{write.method} {write.path} at {write.at}: {response.message}")
         if response.body.get("kind") == "Shoot":
             metadata = response.body["metadata"]
             uids[metadata["namespace"], metadata["name"]] = metadata["uid"]

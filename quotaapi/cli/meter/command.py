@@ -16,12 +16,12 @@ from quotaapi.cli.log_format import set_up_logging
 from quotaapi.cli.meter import flags, preflight
 from quotaapi.cli.meter.uninstall import uninstall
 from quotaapi.https.service_certificate import issue_service_certificate
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
-from quotaapi.meter.installation.cluster_objects import Refused, owner_references
-from quotaapi.meter.installation.configuration import Installation
+from quotaapi.meter.installation.configuration import Installation, InstallationError
 from quotaapi.meter.installation.endpoints import Endpoints, ServingCertificate, listening
-from quotaapi.meter.installation.reconciler import WebhookReconciler
+from quotaapi.meter.installation.reconciler import WebhookReconciler, owner_references
 from quotaapi.meter.installation.uninstall import release_claims, withdraw_reports
 from quotaapi.meter.service import MeterService
 from quotaapi.meter.settings import MeterSettings
@@ -37,7 +37,7 @@ def run(arguments: Sequence[str]) -> int:
     code = 0
     try:
         uvloop.run(uninstall(options) if options.uninstall else _meter(options))
-    except* (ClusterAccessError, Refused, KubeUnavailable, OSError) as errors:
+    except* (ClusterAccessError, InstallationError, KubeError, OSError) as errors:
         print(f"quotaapi meter: {errors.exceptions[0]}", file=sys.stderr)
         code = 1
     return code
@@ -116,7 +116,7 @@ async def _is_uninstalled(cluster: KubeClient, installation: Installation) -> bo
     """Returns whether the owner is certainly gone, which tells an uninstallation from a restart."""
     try:
         return await owner_references(cluster, installation.owner) is None
-    except (Refused, KubeUnavailable) as error:
+    except KubeError as error:
         _log.warning("the claims are kept, since --owner cannot be read: %s", error)
         return False
 

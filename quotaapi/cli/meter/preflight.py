@@ -10,12 +10,20 @@ from typing import Final
 
 from apis.group import GROUP, VERSION
 from quotaapi.cli.connection_flags import kubeconfig_of
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import (
+    Forbidden,
+    KubeError,
+    KubeUnavailable,
+    NotFound,
+    Refused,
+    Unauthorized,
+)
 from quotaapi.kube.kubeconfig import Kubeconfig
 from quotaapi.kube.list_watch import RetryPauses
+from quotaapi.kube.objects import find_by_list
 from quotaapi.meter.installation import configuration
-from quotaapi.meter.installation.cluster_objects import Refused, listed
-from quotaapi.meter.installation.configuration import Installation
+from quotaapi.meter.installation.configuration import Installation, InstallationError
 from quotaapi.meter.keys import METERS
 
 _log = logging.getLogger(__name__)
@@ -47,10 +55,10 @@ def own_namespace(options: argparse.Namespace, cluster: KubeClient) -> str:
 
 
 async def default_name(cluster: KubeClient) -> str:
-    """Returns the uid of kube-system. Raises Refused or KubeUnavailable."""
-    system = await listed(cluster, "/api/v1/namespaces", SYSTEM)
+    """Returns the uid of kube-system. Raises InstallationError or KubeError."""
+    system = await find_by_list(cluster, "/api/v1/namespaces", SYSTEM)
     if system is None:
-        raise Refused(
+        raise InstallationError(
             f"{cluster.server} has no namespace {SYSTEM}: --kubeconfig must name the cluster to meter, "
             "and --quota-kubeconfig a stand-alone server"
         )
@@ -60,7 +68,7 @@ async def default_name(cluster: KubeClient) -> str:
 async def discover(
     options: argparse.Namespace, cluster: KubeClient, server: KubeClient
 ) -> Installation:
-    """Returns how the meter is to be installed. Waits while the cluster is down, and raises Refused for a mistake."""
+    """Returns how the meter is to be installed. Waits while the cluster is down, and raises InstallationError for a mistake."""
     uid, server_namespace = await _ask_cluster(cluster, observes=options.observe)
     await _check_server(
         server, is_registered=bool(server_namespace) and not options.quota_kubeconfig
@@ -87,9 +95,9 @@ async def _ask_cluster(cluster: KubeClient, *, observes: bool) -> tuple[str, str
     while True:
         try:
             return await default_name(cluster), await _server_namespace(cluster, observes=observes)
+        except Unauthorized as error:
+            raise InstallationError(f"{cluster.server} does not accept the credentials") from error
         except KubeUnavailable as error:
-            if error.status == 401:
-                raise Refused(f"{cluster.server} does not accept the credentials") from error
             await asyncio.sleep(retry.failed(str(error)))
 
 
@@ -97,7 +105,7 @@ async def _server_namespace(cluster: KubeClient, *, observes: bool) -> str:
     """Returns the namespace of the server that is registered in the cluster, or an empty string."""
     api_services = "/apis/apiregistration.k8s.io/v1/apiservices"
     try:
-        registered = await listed(cluster, api_services, f"{VERSION}.{GROUP}")
+        registered = await find_by_list(cluster, api_services, f"{VERSION}.{GROUP}")
     except Refused as error:
         _log.info("the namespace %s is exempt, in case the server runs there", USUAL_NAMESPACE)
         if not observes:  # An observer is not expected to have this right.
@@ -107,8 +115,8 @@ async def _server_namespace(cluster: KubeClient, *, observes: bool) -> str:
 
 
 async def _warn_of_webhook(cluster: KubeClient, name: str) -> None:
-    with suppress(Refused, KubeUnavailable):  # An observer needs no right to see it.
-        if await listed(cluster, configuration.CONFIGURATIONS, name):
+    with suppress(KubeError):  # An observer needs no right to see it.
+        if await find_by_list(cluster, configuration.CONFIGURATIONS, name):
             _log.warning(
                 "the cluster has the webhook %s, which this meter does not answer. Unless another "
                 "one does, writes are refused until `quotaapi meter --uninstall`",
@@ -117,20 +125,19 @@ async def _warn_of_webhook(cluster: KubeClient, name: str) -> None:
 
 
 async def _check_server(server: KubeClient, *, is_registered: bool) -> None:
-    """Raises Refused if waiting for the server would not help."""
+    """Raises InstallationError if waiting for the server would not help."""
     try:
-        response = await server.request("GET", METERS.path(), query={"limit": "1"})
-    except KubeUnavailable as error:
-        if error.status == 401:
-            raise Refused(f"{server.server} does not accept the credentials") from error
-        return
-    if response.status == 404 and not is_registered:
-        raise Refused(
-            f"{server.server} does not serve Meters: install quotaapi there (docs/install.md), "
-            "or name the server that has the quotas with --quota-kubeconfig"
-        )
-    if response.status == 403:
-        raise Refused(
-            f"{response.message}; the meter needs the ClusterRole quotaapi:meter, and if that is bound "
+        await server.request("GET", METERS.path(), query={"limit": "1"})
+    except Unauthorized as error:
+        raise InstallationError(f"{server.server} does not accept the credentials") from error
+    except Forbidden as error:
+        raise InstallationError(
+            f"{error}; the meter needs the ClusterRole quotaapi:meter, and if that is bound "
             "in one project, a ClusterRoleBinding of quotaapi:meter-reporter"
-        )
+        ) from error
+    except KubeError as error:
+        if isinstance(error, NotFound) and not is_registered:
+            raise InstallationError(
+                f"{server.server} does not serve Meters: install quotaapi there (hack/deploy/README.md), "
+                "or name the server that has the quotas with --quota-kubeconfig"
+            ) from error

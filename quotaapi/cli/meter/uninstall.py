@@ -6,9 +6,10 @@ from contextlib import AsyncExitStack
 from typing import Final
 
 from quotaapi.cli.meter import preflight
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
-from quotaapi.meter.installation.cluster_objects import Refused, remove
-from quotaapi.meter.installation.configuration import CONFIGURATIONS
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeUnavailable, Refused
+from quotaapi.kube.objects import remove
+from quotaapi.meter.installation.configuration import CONFIGURATIONS, InstallationError
 from quotaapi.meter.installation.uninstall import (
     STILL_RUNNING,
     installed_for,
@@ -21,7 +22,7 @@ _REPAIR_SECONDS: Final = 1.0
 
 
 async def uninstall(options: argparse.Namespace) -> None:
-    """Raises Refused, KubeUnavailable or ClusterAccessError."""
+    """Raises InstallationError, KubeError or ClusterAccessError."""
     async with AsyncExitStack() as stack:
         name = options.cluster
         # The default kubeconfig of somebody who names only a cluster and its server may lead anywhere.
@@ -32,7 +33,7 @@ async def uninstall(options: argparse.Namespace) -> None:
         print(f"claims of cluster {name} released: {released}")
         try:
             print(f"Meters that no longer list it: {await withdraw_reports(server, name)}")
-        except Refused as error:
+        except (InstallationError, Refused) as error:
             if not options.shoot:
                 raise
             print(f"the Meters list it until the Shoot is deleted: {error}")
@@ -45,7 +46,9 @@ async def _clear(options: argparse.Namespace, cluster: KubeClient) -> str:
     except KubeUnavailable as error:
         if not (options.cluster and options.quota_kubeconfig):
             hint = "if the cluster is gone, give --cluster NAME and --quota-kubeconfig"
-            raise Refused(f"{cluster.server} does not respond ({error}); {hint}") from error
+            raise InstallationError(
+                f"{cluster.server} does not respond ({error}); {hint}"
+            ) from error
         print(f"{cluster.server} does not respond; if it still exists, it keeps its webhook")
         return str(options.cluster)
 
@@ -73,5 +76,5 @@ async def _remove_objects(options: argparse.Namespace, cluster: KubeClient) -> s
     if removed:
         await asyncio.sleep(_REPAIR_SECONDS)
         if await installed_for(cluster, removed[0]) is not None:
-            raise Refused(STILL_RUNNING)
+            raise InstallationError(STILL_RUNNING)
     return str(name or await preflight.default_name(cluster))

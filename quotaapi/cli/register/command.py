@@ -15,29 +15,34 @@ from typing import Final
 
 from apis.group import GROUP
 from apis.meta.encoding import codec
+from apis.meta.unstructured import at
 from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
 from quotaapi.cli.parser import CommandParser, unreadable_files
 from quotaapi.cli.register import certificate_check
 from quotaapi.cli.register.certificate_check import RejectedCertificate
-from quotaapi.cli.register.cluster_objects import (
-    RegistrationFailed,
-    apply,
-    delete,
-    describe,
-    require_kube_apiserver,
-)
 from quotaapi.cli.register.objects import (
     NAME,
     SERVING_SECRET,
     Object,
     ServiceLocation,
+    describe,
+    path_of,
     registration,
     serving_secret,
 )
-from quotaapi.cli.register.serving_secret import current_or_new, find_serving, renew
+from quotaapi.cli.register.serving_secret import (
+    RegistrationFailed,
+    current_or_new,
+    find_serving,
+    renew,
+)
 from quotaapi.https.service_certificate import ServiceCertificate
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import APPLY, KubeClient
+from quotaapi.kube.errors import Forbidden, KubeError, Refused
 from quotaapi.kube.kube_api import ClusterAccessError
+from quotaapi.kube.objects import find, remove
+
+_AGGREGATION: Final = "/apis/apiregistration.k8s.io/v1"
 
 _ABOUT: Final = {
     "register": f"Register this server in a cluster, which then serves {GROUP}. Creates or updates a "
@@ -166,12 +171,41 @@ async def _with_client(
             f"{error}; --kubeconfig or $KUBECONFIG chooses the cluster's kubeconfig"
         ) from error
     try:
-        await require_kube_apiserver(client, source)
+        await _require_kube_apiserver(client, source)
         await work(client)
-    except KubeUnavailable as error:
+    except Forbidden as error:
+        raise RegistrationFailed(f"{error}; this requires the rights of a cluster-admin") from error
+    except KubeError as error:
         raise RegistrationFailed(f"{client.server}, which {source} names: {error}") from error
     finally:
         await client.close()
+
+
+async def _require_kube_apiserver(client: KubeClient, source: object) -> None:
+    """Checks that a kube-apiserver responds at the address from `source`."""
+    try:
+        if at((await client.request("GET", _AGGREGATION)).body, "resources") is not None:
+            return
+        answer = "something else than its resources"
+    except Forbidden:
+        return  # The first object that is applied will report the missing permission.
+    except Refused as error:
+        answer = str(error)
+    raise RegistrationFailed(
+        f"{client.server}, which {source} names, is not a kube-apiserver: it responded "
+        f"to GET {_AGGREGATION} with {answer}; set --kubeconfig to the cluster's kubeconfig"
+    )
+
+
+async def _apply(client: KubeClient, obj: Object) -> str:
+    """Applies an object, and returns the result in the words of kubectl."""
+    path, query = path_of(obj), {"fieldManager": NAME, "force": "true"}
+    before = await find(client, path)
+    after = (await client.request("PATCH", path, obj, query=query, content_type=APPLY)).body
+    if before is None:
+        return f"{describe(obj)} created"
+    is_same = before["metadata"].get("resourceVersion") == after["metadata"].get("resourceVersion")
+    return f"{describe(obj)} {'unchanged' if is_same else 'configured'}"
 
 
 async def _register(client: KubeClient, location: ServiceLocation, given: bytes) -> None:
@@ -182,10 +216,10 @@ async def _register(client: KubeClient, location: ServiceLocation, given: bytes)
         serving = await current_or_new(client, location, datetime.now(UTC))
     objects = registration(location, serving.ca_bundle)
     for obj in objects:
-        print(await apply(client, obj))
+        print(await _apply(client, obj))
     if not given:
         # Last, since kube-apiserver has to trust a new certificate before servers use it.
-        print(await apply(client, serving_secret(location, serving)))
+        print(await _apply(client, serving_secret(location, serving)))
     certificates = serving.ca_bundle.count(b"BEGIN CERTIFICATE")
     print(f"registered {objects[-1]['metadata']['name']} with {certificates} CA(s) in its caBundle")
 
@@ -215,7 +249,7 @@ async def _check_given(client: KubeClient, location: ServiceLocation, bundle: by
 
 async def _unregister(client: KubeClient, location: ServiceLocation) -> None:
     for obj in _created_objects(location):
-        print(await delete(client, obj))
+        print(describe(obj), "deleted" if await remove(client, path_of(obj)) else "not found")
 
 
 def _created_objects(location: ServiceLocation) -> Sequence[Object]:

@@ -95,3 +95,10 @@ def _api_service(location: ServiceLocation, bundle: bytes) -> Object:
         spec["caBundle"] = b64encode(bundle).decode()
     found = _object("apiregistration.k8s.io/v1", "APIService", f"{VERSION}.{GROUP}")
     return {**found, "spec": spec}
+
+
+def describe(obj: Object) -> str:
+    """Returns the kind and name of an object, for the user."""
+    metadata = obj["metadata"]
+    where = f"{metadata['namespace']}/" if "namespace" in metadata else ""
+    return f"{obj['kind']} {where}{metadata['name']}"

@@ -11,10 +11,10 @@ from datetime import datetime
 from typing import Any
 
 from quotaapi.apiserver.certificates.authorities import ServerCertificate
-from quotaapi.cli.register.cluster_objects import RegistrationFailed, describe, refused
 from quotaapi.cli.register.objects import (
     Object,
     ServiceLocation,
+    describe,
     path_of,
     registration,
     secret_data,
@@ -28,17 +28,17 @@ from quotaapi.https.service_certificate import (
     unexpired_authorities,
 )
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
+from quotaapi.kube.objects import find
+
+
+class RegistrationFailed(Exception):
+    """The server cannot be registered. The text tells the user why."""
 
 
 async def find_serving(client: KubeClient, location: ServiceLocation) -> ServiceCertificate:
-    """Returns the certificate in the Secret, or an empty one if there is none. Raises RegistrationFailed."""
+    """Returns the certificate in the Secret, or an empty one if there is none. Raises KubeError."""
     secret = serving_secret(location, ServiceCertificate())
-    response = await client.request("GET", path_of(secret))
-    if response.status == 404:
-        return ServiceCertificate()
-    if not response.ok:
-        raise refused(secret, response)
-    return _decoded(response.body)
+    return _decoded(await find(client, path_of(secret)) or {})
 
 
 async def current_or_new(
@@ -58,7 +58,8 @@ async def current_or_new(
 async def renew(client: KubeClient, location: ServiceLocation, now: datetime) -> str:
     """Replaces the certificate if it expires soon, and returns a line for the user.
 
-    This reads and changes nothing but the Secret and the APIService's caBundle. Raises RegistrationFailed.
+    This reads and changes nothing but the Secret and the APIService's caBundle.
+    Raises RegistrationFailed or KubeError.
     """
     secret = serving_secret(location, ServiceCertificate())
     stored = await _get(client, secret)
@@ -81,12 +82,9 @@ async def renew(client: KubeClient, location: ServiceLocation, now: datetime) ->
 
 
 async def _get(client: KubeClient, obj: Object) -> Mapping[str, Any]:
-    response = await client.request("GET", path_of(obj))
-    if response.status == 404:
+    found = await find(client, path_of(obj))
+    if found is None:
         raise RegistrationFailed(f"{describe(obj)} does not exist: run `quotaapi register` first")
-    if not response.ok:
-        raise refused(obj, response)
-    found: Mapping[str, Any] = response.body
     return found
 
 
@@ -98,11 +96,9 @@ async def _patch(
     Otherwise two concurrent renewals would drop each other's CA.
     """
     version = {"resourceVersion": read["metadata"]["resourceVersion"]}
-    response = await client.request(
+    await client.request(
         "PATCH", path_of(obj), {"metadata": version, **change}, content_type=MERGE_PATCH
     )
-    if not response.ok:
-        raise refused(obj, response)
 
 
 def _decoded(secret: Mapping[str, Any]) -> ServiceCertificate:

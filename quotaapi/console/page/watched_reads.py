@@ -20,7 +20,7 @@ from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.page.reads import CORE, Listing, ListRead, Read, ReportsRead
 from quotaapi.console.page.visitors import Visitor
-from quotaapi.kube.api_client import KubeUnavailable
+from quotaapi.kube.errors import Forbidden, KubeError
 from quotaapi.kube.kube_api import METADATA_ONLY
 
 MAX_READS: Final = 500
@@ -91,8 +91,8 @@ async def _watch(read: ListRead, version: str) -> bool:
     try:
         async with aclosing(events):
             await anext(events, None)
-    except KubeUnavailable as error:
-        return error.status != 403
+    except KubeError as error:
+        return not isinstance(error, Forbidden)
     return True
 
 

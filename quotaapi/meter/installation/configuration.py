@@ -29,6 +29,10 @@ _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"
 
 
+class InstallationError(Exception):
+    """The meter cannot be installed or removed. The text tells the operator why."""
+
+
 @dataclass(frozen=True, slots=True)
 class Installation:
     """Describes how a meter is installed in its cluster.

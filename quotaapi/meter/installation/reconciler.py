@@ -13,21 +13,17 @@ from datetime import datetime
 from typing import Final
 
 from apis.meta.values import Object
-from quotaapi.kube.api_client import MERGE_PATCH, KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import APPLY, MERGE_PATCH, KubeClient
 from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS, Again, ControllerLoop
+from quotaapi.kube.errors import Conflict, KubeError
 from quotaapi.kube.informer import Informer
+from quotaapi.kube.objects import find, remove
 from quotaapi.meter.installation import configuration
-from quotaapi.meter.installation.cluster_objects import (
-    Conflict,
-    Refused,
-    body_of,
-    create_empty,
-    find,
-    owner_references,
-    remove,
-    update,
+from quotaapi.meter.installation.configuration import (
+    CLUSTER_ANNOTATION,
+    Installation,
+    InstallationError,
 )
-from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION, Installation
 from quotaapi.meter.installation.credentials import TOKEN_RENEWAL_SECONDS, Credentials
 from quotaapi.meter.installation.endpoints import ServingCertificate
 from quotaapi.meter.service import MeterService
@@ -45,6 +41,20 @@ _FAULT_LENGTH: Final = 500
 
 _TOLERATED_FAILURES: Final = 1
 """One probe may meet a replica that has just crashed."""
+
+_RBAC: Final = "rbac.authorization.k8s.io/v1"
+_MANAGER: Final = {"fieldManager": "quotaapi-meter"}
+
+
+async def owner_references(client: KubeClient, owner: str) -> list[Object] | None:
+    """Returns the references to the ClusterRole `owner`: an empty list without a name, and None if it is gone."""
+    if not owner:
+        return []
+    role = await find(client, f"/apis/{_RBAC}/clusterroles/{owner}")
+    if role is None or "deletionTimestamp" in role["metadata"]:
+        return None
+    uid = role["metadata"]["uid"]
+    return [{"apiVersion": _RBAC, "kind": "ClusterRole", "name": owner, "uid": uid}]
 
 
 class WebhookReconciler:
@@ -73,7 +83,7 @@ class WebhookReconciler:
         self._fault = ""
         self._failures = 0
         self._loop: ControllerLoop[str] = ControllerLoop(
-            "meter-webhook", self._reconcile, expected=(Refused,), longest_retry_seconds=5
+            "meter-webhook", self._reconcile, expected=(InstallationError,), longest_retry_seconds=5
         )
 
     @property
@@ -109,21 +119,23 @@ class WebhookReconciler:
             seconds = await self._sync()
         except Conflict:
             return _PAUSE_SECONDS
-        except (Refused, KubeUnavailable) as error:
+        except (InstallationError, KubeError) as error:
             self._failures += 1
             if self._failures <= _TOLERATED_FAILURES:
                 return FIRST_RETRY_SECONDS
             # A refusal of the configuration may quote the token, which must reach neither log nor status.
             self._fault = re.sub(r"/(review|probe)/[\w-]+", "", str(error))[:_FAULT_LENGTH]
             self._report({})
-            raise Refused(f"the webhook is not in force: {self._fault}") from None
+            raise InstallationError(f"the webhook is not in force: {self._fault}") from None
         self._failures = 0
         return seconds
 
     async def _sync(self) -> float:
         owners = await owner_references(self._client, self._installation.owner)
         if owners is None:
-            raise Refused(f"the ClusterRole {self._installation.owner} of --owner does not exist")
+            raise InstallationError(
+                f"the ClusterRole {self._installation.owner} of --owner does not exist"
+            )
         await self._sync_secret(owners)
         stored = await find(self._client, self._installation.configuration_path)
         token = configuration.token_in((stored or {}).get("webhooks") or [])
@@ -154,7 +166,7 @@ class WebhookReconciler:
         wanted = known.renewed(self._installation.host, self._clock())
         desired = self._marked(stored, owners) | {"data": wanted.secret_data()}
         if desired != stored:
-            await update(self._client, path, desired)
+            await self._client.request("PUT", path, desired, query=_MANAGER)
         self._credentials = wanted
         # A renewed certificate waits until kube-apiserver has its CA.
         if not wanted.trusts(self._certificate.served):
@@ -183,7 +195,7 @@ class WebhookReconciler:
             "webhooks": configuration.webhooks(*content, token)
         }
         if desired != stored:
-            await update(self._client, path, desired)
+            await self._client.request("PUT", path, desired, query=_MANAGER)
         fingerprint = configuration.fingerprint(*content)
         if desired != stored or fingerprint != self._fingerprint:
             self._fingerprint, self._settled_at = fingerprint, time.monotonic() + _SETTLE_SECONDS
@@ -199,14 +211,15 @@ class WebhookReconciler:
         self._report({name: each for name, each in self._proven.items() if each in intact})
 
     async def _probe(self) -> None:
-        """Makes kube-apiserver call the meter. Raises Refused or KubeUnavailable if it does not."""
+        """Makes kube-apiserver call the meter. Raises InstallationError or KubeError if it does not."""
         path, dry_run = self._installation.secret_path, {"dryRun": "All"}
         response = await self._client.request(
             "PATCH", path, {}, query=dry_run, content_type=MERGE_PATCH
         )
-        body_of(response)
         if self._fingerprint not in response.warnings:
-            raise Refused("kube-apiserver does not call the webhooks of the present configuration")
+            raise InstallationError(
+                "kube-apiserver does not call the webhooks of the present configuration"
+            )
 
     def _report(self, proven: Mapping[str, Object]) -> None:
         self._proven = proven
@@ -222,10 +235,16 @@ class WebhookReconciler:
         )
 
     async def _create(self, path: str, version: str, kind: str, owners: Sequence[Object]) -> Object:
+        """Returns the object at `path`, which is created empty if no other replica was faster.
+
+        It is applied, because RBAC can restrict that to one name, unlike a POST.
+        """
         metadata = {"name": self._installation.name, "ownerReferences": owners}
-        return await create_empty(
-            self._client, path, {"apiVersion": version, "kind": kind, "metadata": metadata}
+        stub = {"apiVersion": version, "kind": kind, "metadata": metadata}
+        response = await self._client.request(
+            "PATCH", path, stub, query=_MANAGER, content_type=APPLY
         )
+        return dict(response.body)
 
     def _marked(self, stored: Object, owners: Sequence[Object]) -> Object:
         """Returns the object with the cluster's name and its owner."""

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from typing import Any, Final
 
 from apis.garden.v1beta1.meter_status import clusters_of
@@ -9,9 +10,10 @@ from apis.garden.v1beta1.quotaclaim import METER_FINALIZER
 from apis.meta.types.selectors import escape_field_value
 from apis.meta.values import Object
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
+from quotaapi.kube.errors import Conflict, Invalid, NotFound
 from quotaapi.kube.list_watch import list_all
-from quotaapi.meter.installation.cluster_objects import Refused, body_of, find, remove
-from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION
+from quotaapi.kube.objects import find, remove
+from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION, InstallationError
 from quotaapi.meter.keys import CLAIMS, METERS
 
 STILL_RUNNING: Final = "a meter still runs for this cluster: stop it, and uninstall again"
@@ -31,7 +33,7 @@ async def installed_for(client: KubeClient, path: str) -> str | None:
 async def release_claims(server: KubeClient, cluster: str, namespace: str = "") -> int:
     """Deletes the claims of a cluster's meter in one namespace or in all, and returns their number.
 
-    Raises Refused or KubeUnavailable.
+    Raises InstallationError or KubeError.
     """
     released = 0
     for _ in range(_PASSES):
@@ -46,13 +48,13 @@ async def release_claims(server: KubeClient, cluster: str, namespace: str = "") 
                     tasks.create_task(_release(server, shared))
         except ExceptionGroup as errors:
             raise errors.exceptions[0] from None
-    raise Refused(STILL_RUNNING)
+    raise InstallationError(STILL_RUNNING)
 
 
 async def withdraw_reports(server: KubeClient, cluster: str) -> int:
-    """Removes a cluster from the status of all Meters, and returns their number. Raises Refused or KubeUnavailable."""
+    """Removes a cluster from the status of all Meters, and returns their number. Raises InstallationError or KubeError."""
     withdrawn = 0
-    for meter in body_of(await server.request("GET", METERS.path()))["items"]:
+    for meter in (await server.request("GET", METERS.path())).body["items"]:
         withdrawn += await _withdraw(server, meter, cluster)
     return withdrawn
 
@@ -70,13 +72,13 @@ async def _withdraw(server: KubeClient, listed: Object, cluster: str) -> bool:
             {"op": "test", "path": f"{entry}/name", "value": cluster},
             {"op": "remove", "path": entry},
         ]
-        response = await server.request(
-            "PATCH", f"{path}/status", patch, content_type="application/json-patch+json"
-        )
-        if response.status not in (404, 409, 422):
-            return bool(body_of(response))
+        with suppress(NotFound, Conflict, Invalid):
+            await server.request(
+                "PATCH", f"{path}/status", patch, content_type="application/json-patch+json"
+            )
+            return True
         meter = await find(server, path)
-    raise Refused(f"the status of {path} keeps changing")
+    raise InstallationError(f"the status of {path} keeps changing")
 
 
 async def _claims(server: KubeClient, cluster: str, namespace: str) -> list[str]:
@@ -101,6 +103,5 @@ async def _release(server: KubeClient, paths: Iterator[str]) -> None:
             continue
         others = [each for each in metadata["finalizers"] if each != METER_FINALIZER]
         patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "finalizers": others}}
-        response = await server.request("PATCH", path, patch, content_type=MERGE_PATCH)
-        if response.status not in (404, 409):
-            body_of(response)
+        with suppress(NotFound, Conflict):
+            await server.request("PATCH", path, patch, content_type=MERGE_PATCH)

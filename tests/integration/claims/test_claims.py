@@ -122,11 +122,9 @@ async def test_a_terminating_binding_takes_only_empty_claims_and_stays_for_them(
     await api.request("DELETE", "namespaces/garden-dev/quotaclaims")
 
 
-@pytest.mark.parametrize(
-    ("limit", "asked", "excess"), [("10Gi", "6Gi", "2Gi too much"), ("10G", "6G", "2G too many")]
-)
+@pytest.mark.parametrize(("limit", "asked"), [("10Gi", "6Gi"), ("10G", "6G")])
 async def test_amounts_are_shown_in_the_format_of_their_limit(
-    api: Api, limit: str, asked: str, excess: str
+    api: Api, limit: str, asked: str
 ) -> None:
     await have_quota(api, {"example.com/cache": limit})
     await api.have(a_claim(metrics={"example.com/cache": asked}))
@@ -134,7 +132,8 @@ async def test_amounts_are_shown_in_the_format_of_their_limit(
     refused = await api.create(a_claim("second", {"example.com/cache": asked}))
 
     assert await used(api) == {"example.com/cache": asked}
-    assert refused.body["details"]["causes"][0]["message"].endswith(excess)
+    [cause] = refused.body["details"]["causes"]
+    assert cause["message"] == f"requested={asked},used={asked},limited={limit}"
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,7 @@
 """Finds out whether a QuotaClaim fits, by writing it as a dry run."""
 
-from admission.quota.refusal import QUOTA_EXCEEDED
 from apis.garden.v1beta1.quotaclaim import binding_of
+from apis.garden.v1beta1.refusal_causes import shortages_of
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import allowance_of
@@ -23,7 +23,7 @@ async def review_claim(session: Session, claim: Object) -> Object:
         else:
             await session.dry_run("PUT", "quotaclaims", name, stored | {"spec": claim.get("spec")})
     except RequestFailed as error:
-        if not any(cause.get("reason") == QUOTA_EXCEEDED for cause in error.causes):
+        if not shortages_of(error.causes):
             raise
         return {"allowed": False, "reason": str(error), "causes": list(error.causes)}
     return {"allowed": True}

@@ -1,12 +1,10 @@
 """Prints the result of a review in the words of the page."""
 
-import re
 from collections.abc import Iterator, Mapping
-from typing import Final
 
-from admission.quota.refusal import QUOTA_EXCEEDED
+from apis.garden.v1beta1.refusal_causes import ExceededLimit, shortages_of
 from apis.garden.v1beta1.workers import MAX_MACHINES
-from apis.meta.types.quantity import Quantity, nanos_of
+from apis.meta.types.quantity import Quantity, nanos_of, text_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
 from quotaapi.console.calls import EXCEEDED_QUOTA
@@ -14,10 +12,6 @@ from quotaapi.console.display import in_one_unit, time_words
 from quotaapi.console.plugin.view import Row, View
 from quotaapi.console.plugin.words import counted, metric_word
 from quotaapi.console.sentences import objections, sentence
-
-_AMOUNT: Final = r"([0-9]+(?:\.[0-9]+)?(?:[numkMGTPE]|[KMGTPE]i)?)"
-_EXCEEDED_LIMIT: Final = re.compile(f"requested {_AMOUNT}, used {_AMOUNT}, limited to {_AMOUNT}: ")
-"""The start of a cause about a limit. The refusal of a claim or a pod has its amounts nowhere else."""
 
 
 def print_review(view: View, status: Object) -> None:
@@ -49,18 +43,15 @@ def _verdict(status: Object) -> str:
 
 def _shortages(status: Object) -> Iterator[str]:
     """Yields a sentence for each limit or budget that refuses the object."""
-    for cause in status.get("causes", ()):
-        if cause.get("reason") != QUOTA_EXCEEDED:
-            continue
-        quota, _, metric = cause.get("field", "").removesuffix("]").partition("[")
-        message = cause.get("message", "")
-        if found := _EXCEEDED_LIMIT.match(message):
-            requested, used, limit = found.groups()
-            row = _metric_row(metric, {"requested": requested, "used": used, "hard": limit})
+    for each in shortages_of(status.get("causes", ())):
+        quota = "/".join(each.quota)
+        if isinstance(each, ExceededLimit):
+            amounts = {"requested": each.requested, "used": each.used, "hard": each.limited}
+            row = _metric_row(each.name, {k: text_of(n, each.format) for k, n in amounts.items()})
             room = f"{quota} has {row['Left']} of {row['Limit']} left"
             yield f"{row['Metric']}: it needs {row['Needs']}, and {room}."
         else:
-            yield f"{quota}: {sentence(message)}"
+            yield f"{quota}: {sentence(str(each))}"
 
 
 def _metric_row(metric: str, amounts: Mapping[str, str]) -> Row:

@@ -12,10 +12,11 @@ from dataclasses import asdict, dataclass, field
 from typing import Final
 from urllib.parse import quote
 
-from admission.quota.refusal import QUOTA_EXCEEDED, ExceededQuota, exceeded
+from admission.quota.refusal import exceeded
 from admission.quota.usage import Usage, limits_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.meter import METER, PODS, meter_name
+from apis.garden.v1beta1.refusal_causes import ExceededLimit, refusal_message, shortages_of
 from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
@@ -60,7 +61,7 @@ async def review_object(session: Session, obj: Object) -> Object:
     try:
         await _Review(session, verdict).run(obj)
     except RequestFailed as error:
-        is_quota = any(cause.get("reason") == QUOTA_EXCEEDED for cause in error.causes)
+        is_quota = bool(shortages_of(error.causes))
         if not is_quota and not (error.status == 403 and EXCEEDED_QUOTA in str(error)):
             raise
         verdict.reason, verdict.causes = str(error), list(error.causes)
@@ -166,20 +167,20 @@ class _Review:
             self._verdict.notes.append(
                 f"Its {plural} are refused only if they are metered with the action Deny."
             )
-        for quota in exceeded_quotas:
-            text = f"its {plural} together: {quota.message()}"
+        for limits in exceeded_quotas:
+            text = f"its {plural} together: {refusal_message(limits)}"
             self._verdict.reason = "; ".join(filter(None, (self._verdict.reason, text)))
-            self._verdict.causes += [asdict(cause) for cause in quota.causes()]
+            self._verdict.causes += [asdict(limit.cause()) for limit in limits]
 
 
-def _exceeded_quotas(growth: Usage, applied: list[Object]) -> Iterator[ExceededQuota]:
+def _exceeded_quotas(growth: Usage, applied: list[Object]) -> Iterator[list[ExceededLimit]]:
     """Yields those quotas that select the namespace and have no room for `growth`."""
     for quota in applied:
         status = quota["status"]
         limits = () if status.get("bindings") else limits_of(status.get("hard", {}))
         used = {limit.metric: nanos_of(status["used"][limit.shown]) for limit in limits}
-        if metrics := exceeded(limits, used, growth):
-            yield ExceededQuota(*quota_of(quota), metrics)
+        if metrics := exceeded(quota_of(quota), limits, used, growth):
+            yield metrics
 
 
 def _what_is_judged(workload: Object, pods: Template, before: Template | None) -> Iterator[str]:

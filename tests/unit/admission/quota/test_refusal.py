@@ -1,11 +1,12 @@
 """Which limits a request exceeds, and how the refusal says so."""
 
 from admission.attributes import CreateAttributes
-from admission.quota.refusal import ExceededQuota, exceeded, refusal
+from admission.quota.refusal import exceeded, refusal
 from admission.quota.usage import limits_of
 from apis.garden.v1beta1.register import SHOOT
 from apis.meta.user import ANONYMOUS
 
+QUOTA = ("trial", "share")
 NANO = 10**9
 GIB = 2**30 * NANO
 
@@ -15,11 +16,11 @@ def creating() -> CreateAttributes:
 
 
 def test_a_limit_may_be_reached_exactly() -> None:
-    assert exceeded(limits_of({"cpu": "20"}), {"cpu": 18 * NANO}, {"cpu": 2 * NANO}) == ()
+    assert exceeded(QUOTA, limits_of({"cpu": "20"}), {"cpu": 18 * NANO}, {"cpu": 2 * NANO}) == []
 
 
 def test_one_nano_above_a_limit_is_too_much() -> None:
-    [metric] = exceeded(limits_of({"cpu": "20"}), {"cpu": 18 * NANO}, {"cpu": 2 * NANO + 1})
+    [metric] = exceeded(QUOTA, limits_of({"cpu": "20"}), {"cpu": 18 * NANO}, {"cpu": 2 * NANO + 1})
 
     assert (metric.requested, metric.used) == (2 * NANO + 1, 18 * NANO)
 
@@ -27,23 +28,25 @@ def test_one_nano_above_a_limit_is_too_much() -> None:
 def test_a_metric_that_is_over_its_limit_may_shrink_or_stay() -> None:
     limits = limits_of({"cpu": "1", "memory": "1Gi"})
 
-    assert exceeded(limits, {"cpu": 9 * NANO, "memory": 9 * GIB}, {"cpu": -NANO}) == ()
+    assert exceeded(QUOTA, limits, {"cpu": 9 * NANO, "memory": 9 * GIB}, {"cpu": -NANO}) == []
 
 
 def test_a_metric_that_the_quota_does_not_name_is_unlimited() -> None:
-    assert exceeded(limits_of({"cpu": "1"}), {}, {"memory": 10**30}) == ()
+    assert exceeded(QUOTA, limits_of({"cpu": "1"}), {}, {"memory": 10**30}) == []
 
 
 def test_a_refusal_names_every_quota_and_metric_with_a_cause_for_each() -> None:
     used = {"cpu": 8 * NANO, "memory": 15 * GIB}
     asked = {"cpu": 16 * NANO, "memory": 10 * GIB, "loadbalancer": NANO}
-    total = exceeded(limits_of({"cpus": "20", "memory": "20Gi", "loadbalancers": "1"}), used, asked)
-    share = exceeded(limits_of({"cpu": "10", "memory": "12Gi"}), {}, asked)
-
-    error = refusal(
-        creating(),
-        [ExceededQuota("trial", "total", total), ExceededQuota("trial", "share", share)],
+    total = exceeded(
+        ("trial", "total"),
+        limits_of({"cpus": "20", "memory": "20Gi", "loadbalancers": "1"}),
+        used,
+        asked,
     )
+    share = exceeded(("trial", "share"), limits_of({"cpu": "10", "memory": "12Gi"}), {}, asked)
+
+    error = refusal(creating(), [*total, *share])
 
     assert error.message == (
         'shoots.garden.sapcloud.io "first" is forbidden: '
@@ -55,16 +58,16 @@ def test_a_refusal_names_every_quota_and_metric_with_a_cause_for_each() -> None:
         {
             "reason": "QuotaExceeded",
             "field": "trial/share[cpu]",
-            "message": "requested 16, used 0, limited to 10: 6 too many",
+            "message": "requested=16,used=0,limited=10",
         },
         {
             "reason": "QuotaExceeded",
             "field": "trial/total[cpus]",
-            "message": "requested 16, used 8, limited to 20: 4 too many",
+            "message": "requested=16,used=8,limited=20",
         },
         {
             "reason": "QuotaExceeded",
             "field": "trial/total[memory]",
-            "message": "requested 10Gi, used 15Gi, limited to 20Gi: 5Gi too much",
+            "message": "requested=10Gi,used=15Gi,limited=20Gi",
         },
     ]

@@ -4,7 +4,7 @@ from dataclasses import asdict
 
 import pytest
 
-from admission.quota.refusal import ExceededQuota, exceeded
+from admission.quota.refusal import exceeded
 from admission.quota.usage import limits_of
 from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object
@@ -31,11 +31,12 @@ def reasons(capsys: pytest.CaptureFixture[str], reason: str, *causes: Object) ->
 def test_an_exceeded_limit_is_one_sentence_in_one_unit(
     capsys, metric, needs, used, hard, said
 ) -> None:
-    over = exceeded(limits_of({metric: hard}), {metric: nanos_of(used)}, {metric: nanos_of(needs)})
-    quota = ExceededQuota("lab", "q", over)
-    reason = f"{quota.message()} (quota lab/q); too old"
+    over = exceeded(
+        ("lab", "q"), limits_of({metric: hard}), {metric: nanos_of(used)}, {metric: nanos_of(needs)}
+    )
+    causes = [asdict(over[0].cause()), {"reason": "Objection", "message": "too old"}]
 
-    assert reasons(capsys, reason, *map(asdict, quota.causes())) == [said, "Too old."]
+    assert reasons(capsys, "refused", *causes) == [said, "Too old."]
 
 
 def test_a_field_is_named_without_its_path(capsys) -> None:

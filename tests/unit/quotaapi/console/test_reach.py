@@ -11,6 +11,7 @@ from quotaapi.console.page.readers import listings, reach
 from quotaapi.console.page.visit import Visit
 from quotaapi.console.page.visitors import Visitor
 from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import error_of
 from quotaapi.kube.kube_api import KubeResponse
 
 
@@ -31,7 +32,7 @@ class ManyPods:
         if path.endswith("/usage"):
             return KubeResponse(200, {"objects": [it | it["spec"] for it in pods], **more})
         if not self._may_list:
-            return KubeResponse(403, {"message": "forbidden"})
+            raise error_of(KubeResponse(403, {"message": "forbidden"}))
         return KubeResponse(200, {"metadata": {"resourceVersion": "1", **more}, "items": pods})
 
 

@@ -9,7 +9,8 @@ from apis.meta.values import Object
 from quotaapi.console.page.reads import ListRead
 from quotaapi.console.page.visitors import Visitor
 from quotaapi.console.page.watched_reads import WatchedReads
-from quotaapi.kube.api_client import KubeClient, KubeUnavailable
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import Forbidden
 from quotaapi.kube.kube_api import KubeResponse
 
 
@@ -32,7 +33,7 @@ class CountingClient:
 
     async def watch(self, _path, **_options) -> AsyncIterator[Object]:
         if not self._may_watch:
-            raise KubeUnavailable("forbidden", 403)
+            raise Forbidden("forbidden")
         await self.changed.wait()
         yield {}
 

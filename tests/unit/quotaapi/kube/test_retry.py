@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from quotaapi.apiserver.auth.cluster_authentication_info import ClusterAuthenticationWatcher
-from quotaapi.kube.api_client import KubeUnavailable
 from quotaapi.kube.availability import KubeApiserverHealth
+from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.kube.list_watch import RetryPauses, list_and_watch
 

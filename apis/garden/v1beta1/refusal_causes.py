@@ -1,0 +1,180 @@
+"""The causes of a refusal by quotas: the form that programs read, and the sentence for people.
+
+A StatusCause has only a reason, a field and a message, and kube-apiserver drops anything else from a webhook's
+Status. So the message holds the amounts, as exact canonical quantities:
+
+    reason         field                   message
+    QuotaExceeded  namespace/name[metric]  requested=3,used=6,limited=8
+    BudgetSpent    namespace/name[metric]  spent=501500m,budget=500,requestable=true,renewsAt=2026-06-01T00:00:00Z
+    Objection                              a sentence: any other reason of the same refusal
+
+docs/quotas.md promises this form. The sentence may change at any time, except for the words `exceeded quota`.
+"""
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from datetime import datetime
+from typing import Any, Final
+
+from apis.garden.v1beta1.amounts import shown_amount
+from apis.garden.v1beta1.budget_use import BudgetUse
+from apis.garden.v1beta1.metric_names import canonical_metric, format_of_limit
+from apis.meta.errors import Cause
+from apis.meta.types.quantity import Format, nanos_of, text_of
+from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.unstructured import text_at
+from apis.meta.values import valueclass
+
+QUOTA_EXCEEDED: Final = "QuotaExceeded"
+BUDGET_SPENT: Final = "BudgetSpent"
+OBJECTION: Final = "Objection"
+
+_FIELD: Final = re.compile(r"([^/]+)/([^\[]+)\[(.+)\]")
+
+
+@valueclass
+class _QuotaMetric:
+    """A metric of a quota. `quota` is its namespace and name, and `name` the metric as the quota spells it.
+
+    Amounts of the metric are shown in `format`.
+    """
+
+    quota: tuple[str, str]
+    name: str
+    format: Format
+
+    @property
+    def metric(self) -> str:
+        """The metric's canonical name."""
+        return canonical_metric(self.name) or self.name
+
+    @property
+    def field(self) -> str:
+        return f"{'/'.join(self.quota)}[{self.name}]"
+
+    def _pairs(self, **nanos: int) -> str:
+        return ",".join(f"{key}={text_of(amount, self.format)}" for key, amount in nanos.items())
+
+
+@valueclass
+class ExceededLimit(_QuotaMetric):
+    """A limit that has no room: what the write adds, what was used before, and the limit, in nanos."""
+
+    requested: int
+    used: int
+    limited: int
+
+    @property
+    def excess(self) -> int:
+        return self.used + self.requested - self.limited
+
+    def cause(self) -> Cause:
+        pairs = self._pairs(requested=self.requested, used=self.used, limited=self.limited)
+        return Cause(QUOTA_EXCEEDED, self.field, pairs)
+
+    def row(self) -> tuple[str, ...]:
+        """Returns the limit as `exceeded_message` takes it."""
+        amounts = self.requested, self.used, self.limited
+        return self.name, *(shown_amount(self.metric, each, self.format) for each in amounts)
+
+
+@valueclass
+class ExhaustedBudget(_QuotaMetric):
+    """A budget that is spent. Amounts are nanos of the metric times hours.
+
+    `requestable` says whether a QuotaRequest can raise it. `renews_at` is None if it never renews.
+    """
+
+    spent: int
+    budget: int
+    requestable: bool
+    renews_at: datetime | None
+
+    def cause(self) -> Cause:
+        pairs = self._pairs(spent=self.spent, budget=self.budget)
+        pairs += f",requestable={str(self.requestable).lower()}"
+        if self.renews_at is not None:
+            pairs += f",renewsAt={format_rfc3339(self.renews_at)}"
+        return Cause(BUDGET_SPENT, self.field, pairs)
+
+    def __str__(self) -> str:
+        renewal = "it never renews"
+        if self.renews_at is not None:
+            renewal = f"it renews at {format_rfc3339(self.renews_at)}"
+        way = "ask the sponsor to raise it"
+        if self.requestable:
+            way = "ask for more budget with a QuotaRequest"
+        use = BudgetUse(self.name, self.format == "BinarySI", self.budget, self.spent, 0, None)
+        return f"the budget of {self.name} is spent ({use.amounts(' of ')}), and {renewal}: {way}"
+
+
+Shortage = ExceededLimit | ExhaustedBudget
+
+
+def shortages_of(causes: Iterable[Mapping[str, Any]]) -> list[Shortage]:
+    """Returns the limits and budgets among the causes of a Status or a QuotaReview.
+
+    It skips causes that lack the documented form, since any webhook can send these reasons.
+    """
+    found = []
+    for cause in causes:
+        with suppress(KeyError, ValueError):
+            found += list(_parse(cause))
+    return found
+
+
+def objections_of(causes: Iterable[Mapping[str, Any]]) -> list[str]:
+    """Returns the reasons of a refusal by quotas that are neither limits nor budgets, as sentences."""
+    return [text_at(each, "message") for each in causes if text_at(each, "reason") == OBJECTION]
+
+
+def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
+    reason, field = text_at(cause, "reason"), _FIELD.fullmatch(text_at(cause, "field"))
+    if field is None:
+        return
+    quota, name = (field[1], field[2]), field[3]
+    pairs = dict(each.partition("=")[::2] for each in text_at(cause, "message").split(","))
+    if reason == QUOTA_EXCEEDED:
+        amounts = (nanos_of(pairs[key]) for key in ("requested", "used", "limited"))
+        yield ExceededLimit(quota, name, format_of_limit(name, pairs["limited"]), *amounts)
+    elif reason == BUDGET_SPENT:
+        yield ExhaustedBudget(
+            quota,
+            name,
+            format_of_limit(name, pairs["budget"]),
+            spent=nanos_of(pairs["spent"]),
+            budget=nanos_of(pairs["budget"]),
+            requestable=pairs["requestable"] == "true",
+            renews_at=parse_rfc3339(pairs["renewsAt"]) if "renewsAt" in pairs else None,
+        )
+
+
+def refusal_message(shortages: Sequence[Shortage], objections: Sequence[str] = ()) -> str:
+    """Returns what follows "is forbidden: " in a refusal by quotas.
+
+    The quotas' namespaces, which mostly differ from the object's, follow their messages.
+    """
+    quotas = sorted({each.quota for each in shortages})
+    parts = [_quota_message([it for it in shortages if it.quota == quota]) for quota in quotas]
+    if parts:
+        named = ", ".join(map("/".join, quotas))
+        parts[-1] += f" (quota{'s' if len(quotas) > 1 else ''} {named})"
+    return "; ".join([*parts, *objections])
+
+
+def _quota_message(shortages: Sequence[Shortage]) -> str:
+    name = shortages[0].quota[1]
+    budgets = [str(each) for each in shortages if isinstance(each, ExhaustedBudget)]
+    if rows := [each.row() for each in shortages if isinstance(each, ExceededLimit)]:
+        return "; ".join([exceeded_message(name, rows), *budgets])
+    return f"exceeded quota: {name}, {'; '.join(budgets)}"
+
+
+def exceeded_message(quota: str, rows: Sequence[Sequence[str]]) -> str:
+    """Returns the message of kube-apiserver's ResourceQuota, which Tekton, Argo and Jenkins recognise.
+
+    Each row has a metric, and the quantities that were requested, used and allowed.
+    """
+    requested, used, limited = (",".join(f"{r[0]}={r[n]}" for r in rows) for n in (1, 2, 3))
+    return f"exceeded quota: {quota}, requested: {requested}, used: {used}, limited: {limited}"

@@ -1,0 +1,33 @@
+"""Reads and deletes single objects that may not exist. All functions raise KubeError."""
+
+from apis.meta.types.selectors import escape_field_value
+from apis.meta.values import Object
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import NotFound
+
+
+async def find(client: KubeClient, path: str) -> Object | None:
+    """Returns the object at `path`, or None if it does not exist."""
+    return await _unless_missing(client, "GET", path)
+
+
+async def find_by_list(client: KubeClient, collection: str, name: str) -> Object | None:
+    """Returns an object of a collection, or None if it does not exist. It needs only the verb list."""
+    query = {"fieldSelector": f"metadata.name={escape_field_value(name)}"}
+    found = await _unless_missing(client, "GET", collection, query)
+    return next(iter(found["items"]), None) if found else None
+
+
+async def remove(client: KubeClient, path: str) -> Object | None:
+    """Deletes an object. Returns the response's body, or None if the object did not exist."""
+    return await _unless_missing(client, "DELETE", path)
+
+
+async def _unless_missing(
+    client: KubeClient, method: str, path: str, query: dict[str, str] | None = None
+) -> Object | None:
+    try:
+        body: Object = (await client.request(method, path, query=query)).body
+    except NotFound:
+        return None
+    return body

@@ -1,0 +1,55 @@
+"""The causes of a refusal can be read back exactly."""
+
+from dataclasses import asdict, replace
+from datetime import UTC, datetime
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from apis.garden.v1beta1.refusal_causes import (
+    ExceededLimit,
+    ExhaustedBudget,
+    Shortage,
+    objections_of,
+    refusal_message,
+    shortages_of,
+)
+from apis.meta.types.quantity import NANOS
+
+JUNE = datetime(2026, 6, 1, tzinfo=UTC)
+
+_nanos = st.integers(0, 2**62) | st.integers(0, 2**30).map(lambda n: n * 2**20 * NANOS)
+_metric = (
+    st.sampled_from([("a", "b"), ("team-1", "gpu.total")]),
+    st.sampled_from(["cpus", "memory", "cost", "requests.nvidia.com/gpu", "example.com/cache"]),
+    st.sampled_from(["BinarySI", "DecimalSI"]),
+)
+_shortages = st.builds(ExceededLimit, *_metric, _nanos, _nanos, _nanos) | st.builds(
+    ExhaustedBudget, *_metric, _nanos, _nanos, st.booleans(), st.sampled_from([None, JUNE])
+)
+
+
+@given(_shortages)
+def test_a_cause_is_read_back_exactly(shortage: Shortage) -> None:
+    [read] = shortages_of([asdict(shortage.cause())])
+
+    assert replace(read, format=shortage.format) == shortage
+
+
+def test_a_client_builds_the_sentence_from_the_causes() -> None:
+    budget = "spent=501500m,budget=500,requestable=true,renewsAt=2026-06-01T00:00:00Z"
+    causes = [
+        {"reason": "BudgetSpent", "field": "a/b[gpu]", "message": budget},
+        {"reason": "Objection", "field": "", "message": "it is too big"},
+    ]
+
+    assert refusal_message(shortages_of(causes), objections_of(causes)) == (
+        "exceeded quota: b, the budget of gpu is spent (501.5 of 500 hours), and it renews at "
+        "2026-06-01T00:00:00Z: ask for more budget with a QuotaRequest (quota a/b); it is too big"
+    )
+
+
+@pytest.mark.parametrize("message", ["", "no room", "requested=x,used=1,limited=1", None])
+def test_a_cause_of_another_form_is_skipped(message: str | None) -> None:
+    assert shortages_of([{"reason": "QuotaExceeded", "field": "a/b[c]", "message": message}]) == []
