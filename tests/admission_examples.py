@@ -7,7 +7,7 @@ from typing import Any
 from admission.attributes import CreateAttributes, DeleteAttributes, UpdateAttributes
 from admission.plugins.lookups import NamespacePhase
 from admission.quota.views import BindingView, QuotaLifetime, binding_view, lifetime_of
-from admission.shoots.prices.charges import Charged, charge
+from admission.shoots.prices.charges import ShootCharge, charge
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.encoding import codec
@@ -149,7 +149,7 @@ def record_of(obj: Object, header: Header | None = None) -> Record:
 
 def charge_by(
     shoot: Object, profile: Object | None, prices: Mapping[str, Any] | None = None
-) -> Charged:
+) -> ShootCharge:
     """The charge by the prices of a stored profile, which may be incomplete otherwise. None: the profile is deleted."""
     stored = None if profile is None else Record("profile", 5, 0, codec.encode(profile))
     return charge(shoot, stored, prices)

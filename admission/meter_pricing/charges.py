@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Final
 
-from admission.meter_pricing.expression import TOO_EXPENSIVE, Expression, Unpriceable, plain
+from admission.meter_pricing.expression import TOO_EXPENSIVE, FieldExpression, Unpriceable, plain
 from admission.meter_pricing.functions import nanos_of_amount, product
 from admission.policy.cel.datatypes import type_name
 from admission.policy.cel.evaluation import Frame
@@ -24,9 +24,9 @@ _ENTRY_COST: Final = 40
 class Charge:
     """An entry of `spec.charges`."""
 
-    for_each: Expression | None
-    times: Expression | None
-    metrics: Expression
+    for_each: FieldExpression | None
+    times: FieldExpression | None
+    metrics: FieldExpression
 
     def add_to(self, usage: Usage, frame: Frame) -> None:
         """Adds the amounts, under their canonical names. Raises Unpriceable."""
@@ -81,7 +81,7 @@ def name_problem(name: Any) -> str:
     return ""
 
 
-def _items(for_each: Expression, frame: Frame) -> Iterator[Any]:
+def _items(for_each: FieldExpression, frame: Frame) -> Iterator[Any]:
     items = plain(for_each.evaluate(frame))
     if type(items) is dict:
         yield from ({"key": key, "value": value} for key, value in items.items())
@@ -91,13 +91,13 @@ def _items(for_each: Expression, frame: Frame) -> Iterator[Any]:
         raise for_each.error(f"the result must be a list or a map, not {type_name(items)}")
 
 
-def _times(times: Expression, frame: Frame) -> int:
+def _times(times: FieldExpression, frame: Frame) -> int:
     if (value := plain(times.evaluate(frame))) is None:
         raise times.error("times has no value: set the field, or add `.orValue(1)` in the Meter")
     return _nanos(times, "times", value)
 
 
-def _nanos(source: Expression, what: str, amount: Any) -> int:
+def _nanos(source: FieldExpression, what: str, amount: Any) -> int:
     try:
         nanos = nanos_of_amount(amount)
     except ValueError as error:
@@ -107,7 +107,7 @@ def _nanos(source: Expression, what: str, amount: Any) -> int:
     return nanos
 
 
-def _pay(source: Expression, frame: Frame, entries: int) -> None:
+def _pay(source: FieldExpression, frame: Frame, entries: int) -> None:
     frame.left -= entries * _ENTRY_COST
     if frame.left < 0:
         raise source.error(TOO_EXPENSIVE)

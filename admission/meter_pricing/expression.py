@@ -63,7 +63,7 @@ class InnerFailure(EvaluationError):
 
 
 @dataclass(frozen=True, slots=True)
-class Expression:
+class FieldExpression:
     """A compiled expression, and the field of the Meter that has it."""
 
     field: str

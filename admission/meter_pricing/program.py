@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 from admission.meter_pricing.charges import ITEM, Charge, name_problem
-from admission.meter_pricing.expression import Expression, InnerFailure, Unpriceable
+from admission.meter_pricing.expression import FieldExpression, InnerFailure, Unpriceable
 from admission.meter_pricing.functions import DIALECT
 from admission.meter_pricing.keys import ReferencedResource
 from admission.meter_pricing.references import Lookup, Reference
@@ -100,22 +100,22 @@ class Program:
 
     def _optional(
         self, path: str, entry: Object, key: str, scope: Declarations
-    ) -> Expression | None:
+    ) -> FieldExpression | None:
         return self._compile(path, entry, key, scope) if entry.get(key) else None
 
-    def _compile(self, path: str, entry: Object, key: str, scope: Declarations) -> Expression:
+    def _compile(self, path: str, entry: Object, key: str, scope: Declarations) -> FieldExpression:
         field, text = f"{path}.{key}", entry[key]
         try:
             program = compile_expression(text, scope, DIALECT)
         except CompilationError as error:
             detail = f"compilation failed: {error}{_hint(str(error), scope)}"
             self.errors.append(invalid(field, text, detail))
-            return Expression(field, text, lambda _frame: None)
+            return FieldExpression(field, text, lambda _frame: None)
         tree = parse(text)
         self.written_metrics.update(filter(None, map(canonical_metric, _strings(tree))))
         if key == "metrics":
             self.errors += [invalid(field, text, problem) for problem in _metrics_problems(tree)]
-        return Expression(field, text, program)
+        return FieldExpression(field, text, program)
 
 
 def _hint(error: str, scope: Declarations) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final
 
-from admission.meter_pricing.expression import Expression, plain
+from admission.meter_pricing.expression import FieldExpression, plain
 from admission.meter_pricing.keys import ObjectKey, ReferencedResource
 from admission.policy.cel.datatypes import type_name
 from admission.policy.cel.evaluation import Frame
@@ -27,9 +27,9 @@ class Reference:
     """An entry of `spec.references`. `resources` has them by kind; a single one needs no kind."""
 
     resources: dict[str, ReferencedResource]
-    kind: Expression | None
-    namespace: Expression | None
-    name: Expression
+    kind: FieldExpression | None
+    namespace: FieldExpression | None
+    name: FieldExpression
     optional: bool
 
     def resolve(self, frame: Frame, own_namespace: str, lookup: Lookup) -> Any:
@@ -68,7 +68,7 @@ class Reference:
         return self.resources.get(kind)
 
 
-def _text(expression: Expression | None, frame: Frame) -> str:
+def _text(expression: FieldExpression | None, frame: Frame) -> str:
     if expression is None or (value := plain(expression.evaluate(frame))) is None:
         return ""
     if type(value) is not str:

@@ -11,7 +11,7 @@ from admission.shoots.limit_ranges.limit_ranges import LimitRange, contradiction
 from admission.shoots.limit_ranges.limits import LimitViolation, ShootBounds, same_bounds
 from admission.shoots.prices.demand import demand_of
 from admission.shoots.prices.price_lists import NOTHING_LISTED, ProfilePrices, of_record
-from admission.shoots.prices.pricing import Unpriceable
+from admission.shoots.prices.pricing import TypesNotOffered
 from apis.garden.v1beta1.shootlimitrange import SHOOT_LIMIT_RANGE
 from apis.meta.errors import MAX_CAUSES, StatusError
 from apis.meta.field_errors import describe_defaults
@@ -70,7 +70,7 @@ class LimitRanger:
             return
         try:
             found = bounds.violations(obj, old)
-        except Unpriceable as unknown:
+        except TypesNotOffered as unknown:
             raise attributes.invalid(*unknown.errors) from unknown
         if found:
             raise _refusal(attributes, found, obj)

@@ -25,7 +25,7 @@ from admission.shoots.prices.demand import (
     same_demand,
 )
 from admission.shoots.prices.metric_evaluators import Machine
-from admission.shoots.prices.pricing import Unpriceable
+from admission.shoots.prices.pricing import TypesNotOffered
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE, VOLUME_PRICE
 from apis.garden.v1beta1.metric_names import COST
@@ -88,7 +88,7 @@ class ShootKind:
                 if any(nanos > admitted.nanos.get(m, 0) for m, nanos in priced.nanos.items()):
                     must_fit = difference(priced.nanos, charge(old, profile, prices).nanos)
                     priced = admitted
-        except Unpriceable as unknown:
+        except TypesNotOffered as unknown:
             raise attributes.invalid(*unknown.errors) from unknown
         charged = _at_most(priced.charge, stored.charge or {}) if shrinks else priced.charge
         header = Header(charge=charged, prices=priced.prices)
@@ -168,7 +168,7 @@ def repriced_header(record: Record, shoot: Object, profile: Record | None) -> He
     stored = record.header
     try:
         priced = charge(shoot, profile, stored.prices)
-    except Unpriceable:
+    except TypesNotOffered:
         return None
     if (priced.charge, priced.prices) == (stored.charge or {}, stored.prices or {}):
         return None

@@ -24,7 +24,7 @@ from quotaapi.kube.errors import Conflict, Forbidden, NotFound, NotServed, Refus
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.kube.objects import find
 from quotaapi.meter.keys import CLAIMS, ApiResource, Key, key_of
-from quotaapi.meter.rule import NOTHING, Holding, Version, Write, maximum
+from quotaapi.meter.rule import NOTHING, AdmittedWrite, Holding, Version, maximum
 from quotaapi.meter.settings import MeterSettings
 
 PENDING_WRITES: Final = f"quota.{GROUP}/pending-writes"
@@ -83,7 +83,11 @@ def parse_claim(obj: Object) -> Claim:
         writes = tuple(map(_parse_write, codec.decode_json(text.encode()).value)) if text else ()
     except (codec.DecodeError, AttributeError, KeyError, TypeError, ValueError):
         # Somebody has edited it. Whatever it recorded is over after one hold.
-        writes = (Write(hashlib.sha256(text.encode()).hexdigest(), None, maximum(asked, observed)),)
+        writes = (
+            AdmittedWrite(
+                hashlib.sha256(text.encode()).hexdigest(), None, maximum(asked, observed)
+            ),
+        )
     return Claim(
         metadata["resourceVersion"],
         Holding(asked, observed, writes),
@@ -92,13 +96,13 @@ def parse_claim(obj: Object) -> Claim:
     )
 
 
-def _parse_write(entry: Object) -> Write:
+def _parse_write(entry: Object) -> AdmittedWrite:
     uid = text_at(entry, "uid")
     base = Version(uid, text_at(entry, "resourceVersion")) if uid else None
-    return Write(str(entry["id"]), base, decode(entry["metrics"]))
+    return AdmittedWrite(str(entry["id"]), base, decode(entry["metrics"]))
 
 
-def _annotation(writes: tuple[Write, ...]) -> str | None:
+def _annotation(writes: tuple[AdmittedWrite, ...]) -> str | None:
     entries = []
     for write in writes:
         base = write.base or Version("", "")

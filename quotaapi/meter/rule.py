@@ -52,7 +52,7 @@ class Version:
 
 
 @valueclass
-class Write:
+class AdmittedWrite:
     """An admitted write, and what the object costs if it lands.
 
     `id` is new for each admission. `base` is the version that an update replaces. For a create it has
@@ -80,7 +80,7 @@ class Holding:
 
     asked: Usage
     observed: Usage
-    writes: tuple[Write, ...]
+    writes: tuple[AdmittedWrite, ...]
 
     @property
     def charged(self) -> Usage:
@@ -102,19 +102,21 @@ def excess(amounts: Usage, over: Usage) -> Usage:
     return {m: more for m, n in amounts.items() if (more := n - over.get(m, 0)) > 0}
 
 
-def admit(holding: Holding, write: Write, *, within_limits: bool = True) -> Holding:
+def admit(holding: Holding, write: AdmittedWrite, *, within_limits: bool = True) -> Holding:
     """Returns the claim with a further write. Unless `within_limits` is set, no quota can refuse it."""
     writes = (*holding.writes, write)
     if len(writes) > MAX_WRITES:
         # The older ones keep their holds, so that retries cannot keep an old amount forever.
         merged = maximum(*(each.amounts for each in writes[MAX_WRITES - 1 :]))
-        writes = (*writes[: MAX_WRITES - 1], Write(write.id, None, merged))
+        writes = (*writes[: MAX_WRITES - 1], AdmittedWrite(write.id, None, merged))
     if within_limits:
         return Holding(maximum(holding.asked, write.amounts), holding.observed, writes)
     return Holding(holding.asked, maximum(holding.observed, write.amounts), writes)
 
 
-def pending(holding: Holding, found: Version | None, over: Collection[str]) -> tuple[Write, ...]:
+def pending(
+    holding: Holding, found: Version | None, over: Collection[str]
+) -> tuple[AdmittedWrite, ...]:
     """Returns the writes that may still land.
 
     `found` must have been read after the claim. `over` has the ids of writes that were known to be

@@ -119,7 +119,7 @@ class Webhook:
 
     async def _write(
         self, inventory: Inventory, new: Object, old: Object | None, *, shrinks: bool
-    ) -> rule.Write | None:
+    ) -> rule.AdmittedWrite | None:
         """Returns the write to record, or None if it needs no room."""
         evaluator, limited = inventory.evaluator, self._context.limited
         now = self._context.settings.clock()
@@ -132,10 +132,10 @@ class Webhook:
         if isinstance(before, dict) and not rule.excess(amounts, before):
             return None
         base = version_of(old) if old else rule.Version(version_of(new).uid, "")
-        return rule.Write(secrets.token_hex(6), base, amounts)
+        return rule.AdmittedWrite(secrets.token_hex(6), base, amounts)
 
     async def _reserve(
-        self, inventory: Inventory, key: Key, write: rule.Write, *, dry_run: bool
+        self, inventory: Inventory, key: Key, write: rule.AdmittedWrite, *, dry_run: bool
     ) -> Sequence[str]:
         # Without the lock, n writes of one name would cause n² conflicts.
         async with self._locks.setdefault((inventory.name, key), asyncio.Lock()):
@@ -153,7 +153,7 @@ class Webhook:
 async def _record(
     inventory: Inventory,
     key: Key,
-    write: rule.Write,
+    write: rule.AdmittedWrite,
     *,
     dry_run: bool = False,
     within_limits: bool = True,

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from quotaapi.cli.demo import writes
 from quotaapi.cli.demo.server import play
-from quotaapi.cli.demo.writes import Write
+from quotaapi.cli.demo.writes import StoryRequest
 from quotaapi.kube.api_client import KubeClient
 from tests.builders import a_core, a_profile, a_quota, an_object
 from tests.e2e.cluster import Object, RealCluster
@@ -64,11 +64,11 @@ def running_institute(kube_bin: Path, directory: Path) -> Iterator[Institute]:
             yield Institute(cluster, now, sponsor, *tokens)
 
 
-def _history(now: datetime) -> Iterator[Write]:
+def _history(now: datetime) -> Iterator[StoryRequest]:
     def ago(days: float) -> datetime:
         return now - timedelta(days=days)
 
-    def create(days_ago: float, obj: Object) -> Write:
+    def create(days_ago: float, obj: Object) -> StoryRequest:
         return writes.create(ago(days_ago), "admin", obj)
 
     profile = a_profile(machines=MACHINES, volumes={"disk": "standard"})
@@ -110,7 +110,7 @@ def _quota(name: str, scope: str, days: int | None = None, **metrics: str) -> Ob
     return a_quota(name=name, namespace="research", scope=scope, days=days, metrics=metrics)
 
 
-async def _play(cluster: RealCluster, history: list[Write], clock: SetClock) -> None:
+async def _play(cluster: RealCluster, history: list[StoryRequest], clock: SetClock) -> None:
     client = await KubeClient.connect(cluster.admin, time.monotonic)
     try:
         await play(history, {"admin": client}, clock.set)

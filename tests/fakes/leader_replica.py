@@ -9,9 +9,9 @@ from admission.interface import FencingToken
 from apis.garden.v1beta1.shoot import SHOOT
 from apis.meta.storage.record import Header
 from apis.meta.storage.transaction import Committed, Delete, Put, Transaction
-from quotaapi.cli.verify.revisions import Span, audit
+from quotaapi.cli.verify.revisions import RevisionRange, verify
 from quotaapi.cli.verify.stored_objects import LedgerViolation
-from quotaapi.cli.verify.verifier import Auditor
+from quotaapi.cli.verify.verifier import Verifier
 from quotaapi.controllers.leader_election import KEY
 from tests import builders
 from tests.fakes.memory_backend import MemoryBackend
@@ -80,8 +80,8 @@ class LeaderReplica:
     async def violations(self, *, first: int = 0, growth: bool = False) -> list[LedgerViolation]:
         """The result of a ledger audit of all revisions from `first` on. Default: only the newest."""
         found: list[LedgerViolation] = []
-        span = Span(first or self.backend.revision, self.backend.revision)
-        await audit(self.backend, span, Auditor(growth=growth), found.append)
+        span = RevisionRange(first or self.backend.revision, self.backend.revision)
+        await verify(self.backend, span, Verifier(growth=growth), found.append)
         return found
 
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from admission.quota.usage import Usage
 from quotaapi.meter import rule
-from quotaapi.meter.rule import NOTHING, Holding, Holds, Version, Write
+from quotaapi.meter.rule import NOTHING, AdmittedWrite, Holding, Holds, Version
 
 HOLD = 45.0
 DEADLINE = 34.0
@@ -18,7 +18,7 @@ DEADLINE = 34.0
 amounts = st.dictionaries(st.sampled_from("ab"), st.integers(1, 4))
 versions = st.builds(Version, st.sampled_from("uv"), st.sampled_from(["1", "2"]))
 bases = st.none() | st.builds(Version, st.sampled_from("uv"), st.sampled_from(["", "1", "2"]))
-writes = st.builds(Write, st.sampled_from("0123456789"), bases, amounts)
+writes = st.builds(AdmittedWrite, st.sampled_from("0123456789"), bases, amounts)
 holdings = st.builds(
     Holding, amounts, amounts, st.lists(writes, max_size=rule.MAX_WRITES).map(tuple)
 )
@@ -55,7 +55,7 @@ class World:
         if self.past and self.random.random() < 0.6:
             base, before = self.random.choice(self.past[-2:])  # oldObject may be stale
         if rule.excess(price, before):
-            write = Write(next(self.numbers), base, price)
+            write = AdmittedWrite(next(self.numbers), base, price)
             self.store(rule.admit(self.claim, write, within_limits=self.random.random() < 0.8))
         self.flights.append(Flight(base, price, self.now + DEADLINE))
 
@@ -133,7 +133,7 @@ def test_settling_never_asks_for_more_and_is_final(holding, found, price, over) 
 
 @given(amounts)
 def test_a_create_that_lands_needs_no_second_write(price) -> None:
-    claim = rule.admit(NOTHING, Write("1", Version("u", ""), price))
+    claim = rule.admit(NOTHING, AdmittedWrite("1", Version("u", ""), price))
 
     assert rule.settle(claim, Version("u", "7"), price, {"1"}) is claim
 
@@ -142,7 +142,7 @@ def test_endless_retries_of_a_small_write_do_not_keep_an_earlier_large_one() -> 
     claim, holds = NOTHING, Holds(HOLD)
     for second in range(200):
         size = 100 if second == rule.MAX_WRITES else 1
-        claim = rule.admit(claim, Write(str(second), Version(str(second), ""), {"a": size}))
+        claim = rule.admit(claim, AdmittedWrite(str(second), Version(str(second), ""), {"a": size}))
         holds.follow((write.id for write in claim.writes), second)
         holds.answered(second, second)
         claim = rule.settle(claim, None, {}, holds.passed)

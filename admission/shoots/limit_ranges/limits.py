@@ -14,7 +14,7 @@ from typing import Any
 from admission.shoots.limit_ranges.limit_ranges import LimitRange, LimitRangeItem, by_name
 from admission.shoots.prices.charges import ResourceUsage, ShootUsage, requests_and_limits
 from admission.shoots.prices.demand import Demand, WorkerPool, demand_of
-from admission.shoots.prices.pricing import Unpriceable
+from admission.shoots.prices.pricing import TypesNotOffered
 from apis.garden.v1beta1.amounts import shown_amount
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import NANOS
@@ -176,13 +176,13 @@ class ShootBounds:
     stored_prices: Mapping[str, Any] | None
 
     def violations(self, shoot: Object, old: Object | None) -> Mapping[str, LimitViolation]:
-        """Returns the violations of a create or update. Raises Unpriceable."""
+        """Returns the violations of a create or update. Raises TypesNotOffered."""
         usage = requests_and_limits(shoot, self.profile, self.stored_prices)
         if old is None:
             return violations(self.ranges, usage)
         try:
             before = requests_and_limits(old, self.profile, self.stored_prices)
-        except Unpriceable:
+        except TypesNotOffered:
             # There is nothing to compare with, so everything is checked.
             return violations(self.ranges, usage)
         workers = same_workers(demand_of(shoot), demand_of(old))
@@ -193,7 +193,7 @@ class ShootBounds:
             return True
         try:
             return not self.violations(shoot, old)
-        except Unpriceable:
+        except TypesNotOffered:
             return False
 
     def without(self, *names: str) -> "ShootBounds":

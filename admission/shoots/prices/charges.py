@@ -21,7 +21,7 @@ from apis.meta.values import Object, valueclass
 
 
 @valueclass
-class Charged:
+class ShootCharge:
     """The charge of a shoot, without zeros: as canonical quantities in `charge`, as numbers in `nanos`.
 
     `prices` is the part of the price list that was used; it is stored with the shoot and must not be
@@ -59,8 +59,8 @@ def charge(
     stored_prices: Mapping[str, Any] | None = None,
     *,
     as_admitted: bool = False,
-) -> Charged:
-    """Returns the charge of a shoot. Raises Unpriceable, which names all unknown types.
+) -> ShootCharge:
+    """Returns the charge of a shoot. Raises TypesNotOffered, which names all unknown types.
 
     A usable type has the price in the profile. A type that the profile lists as not usable, or no
     longer lists (None: the profile is gone), is accepted only if `stored_prices` shows that the shoot
@@ -75,11 +75,11 @@ def charge(
     add_shoot(totals, demand)
     nanos = {name: amount for name, amount in totals.items() if amount}
     charged = {name: text_of(amount, format_of(name)) for name, amount in nanos.items()}
-    return Charged(charged, nanos, pricing.used, pricing.machines, pricing.unknown_cost)
+    return ShootCharge(charged, nanos, pricing.used, pricing.machines, pricing.unknown_cost)
 
 
 def has_new_prices(prices: Mapping[str, Any], stored_prices: Mapping[str, Any] | None) -> bool:
-    """Returns whether the price of a type in `prices` (as in `Charged`) differs from the stored one."""
+    """Returns whether the price of a type in `prices` (as in `ShootCharge`) differs from the stored one."""
     return any(
         stored.get(name, price) != price
         for kind, stored in (stored_prices or {}).items()

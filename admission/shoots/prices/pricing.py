@@ -23,7 +23,7 @@ _NO_VOLUME = VolumePrice("", per_gibi_hour=0)
 _GIBI = 2**30 * NANOS
 
 
-class Unpriceable(Exception):
+class TypesNotOffered(Exception):
     """A shoot has types that its profile does not offer. `errors` names their fields, about MAX_ERRORS at most."""
 
     def __init__(self, errors: list[FieldError]) -> None:
@@ -45,10 +45,10 @@ class Pricing:
         *,
         as_admitted: bool = False,
     ) -> None:
-        """Prices the pools, or raises Unpriceable. With `as_admitted`, stored prices come first."""
+        """Prices the pools, or raises TypesNotOffered. With `as_admitted`, stored prices come first."""
         if profile is not None and demand.provider not in profile:
             detail = f"the profile has no {demand.provider} section"
-            raise Unpriceable([invalid("spec.cloud.profile", demand.profile, detail)])
+            raise TypesNotOffered([invalid("spec.cloud.profile", demand.profile, detail)])
         self._provider = demand.provider
         self._listed = NOTHING_LISTED if profile is None else profile[demand.provider]
         self._kept = of_stored(stored_prices)
@@ -63,7 +63,7 @@ class Pricing:
             if len(self._errors) >= MAX_ERRORS:
                 break
         if self._errors:
-            raise Unpriceable(self._errors)
+            raise TypesNotOffered(self._errors)
 
     @property
     def used(self) -> dict[str, Any]:

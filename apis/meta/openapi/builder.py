@@ -12,7 +12,15 @@ from apis.meta.openapi.operations import (
     OpenAPISubresource,
     definition_name,
 )
-from apis.meta.openapi.schemas import META, V2, V3, Dialect, Ref, preserves_unknown, schema_of
+from apis.meta.openapi.schemas import (
+    META,
+    V2,
+    V3,
+    OpenApiVersion,
+    Ref,
+    preserves_unknown,
+    schema_of,
+)
 from apis.meta.resource import Resource
 from apis.meta.schema.structural import ListOf, Struct
 from apis.meta.values import Object
@@ -80,7 +88,7 @@ def build_v3(config: OpenAPIConfig) -> Object:
 # Schemas
 
 
-def _schemas(config: OpenAPIConfig, dialect: Dialect) -> dict[str, Object]:
+def _schemas(config: OpenAPIConfig, dialect: OpenApiVersion) -> dict[str, Object]:
     schemas = metav1.definitions(dialect)
     for resource in config.resources:
         for each in config.subresources.get(resource.plural, ()):
@@ -116,7 +124,7 @@ def _references(value: Any) -> Iterator[str]:
                 yield from _references(child)
 
 
-def _kind(resource: Resource, dialect: Dialect) -> Object:
+def _kind(resource: Resource, dialect: OpenApiVersion) -> Object:
     whole = _with_metadata(resource.schema.declaration)
     return _with_group_version_kind(schema_of(whole, dialect), resource, resource.kind)
 
@@ -135,7 +143,7 @@ def _with_metadata(declared: Struct) -> Struct:
     )
 
 
-def _list(resource: Resource, dialect: Dialect) -> Object:
+def _list(resource: Resource, dialect: OpenApiVersion) -> Object:
     item = Ref(name=definition_name(resource, resource.kind))
     whole = Struct(
         doc=f"A list of {resource.plural}.",
@@ -206,7 +214,7 @@ def _common_fields(operation: OpenAPIOperation) -> Object:
     return result
 
 
-def _parameters(operation: OpenAPIOperation, dialect: Dialect) -> list[Object]:
+def _parameters(operation: OpenAPIOperation, dialect: OpenApiVersion) -> list[Object]:
     within = not dialect.v2
     listed = [
         parameters.described(name, parameters.PATH, place="path", type_in_schema=within)

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Final
 
-from apis.meta.openapi.schemas import INT_OR_STRING, META, QUANTITY, Dialect, Ref, schema_of
+from apis.meta.openapi.schemas import INT_OR_STRING, META, QUANTITY, OpenApiVersion, Ref, schema_of
 from apis.meta.schema.structural import (
     Anything,
     Boolean,
@@ -297,7 +297,7 @@ _QUANTITY_DOC = (
 _INT_OR_STRING_DOC = "An integer, or a string such as a percentage."
 
 
-def definitions(dialect: Dialect) -> dict[str, Object]:
+def definitions(dialect: OpenApiVersion) -> dict[str, Object]:
     """Returns the schemas of all shared types, by name of the definition."""
     found = {f"{META}{name}": schema_of(node, dialect) for name, node in _DECLARED.items()}
     found[f"{META}ObjectMeta"]["properties"]["ownerReferences"] |= _OWNER_REFERENCES_LIST_TYPE

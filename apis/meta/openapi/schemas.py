@@ -50,7 +50,7 @@ class Ref(SchemaNode):
 
 
 @dataclass(frozen=True, slots=True)
-class Dialect:
+class OpenApiVersion:
     """A version of OpenAPI. `definitions` is the prefix of references."""
 
     version: int
@@ -64,11 +64,11 @@ class Dialect:
         return {"$ref": self.definitions + name}
 
 
-V2: Final = Dialect(2, "#/definitions/")
-V3: Final = Dialect(3, "#/components/schemas/")
+V2: Final = OpenApiVersion(2, "#/definitions/")
+V3: Final = OpenApiVersion(3, "#/components/schemas/")
 
 
-def schema_of(node: SchemaNode, dialect: Dialect) -> Object:
+def schema_of(node: SchemaNode, dialect: OpenApiVersion) -> Object:
     """Converts a node. Raises TypeError for an unknown type of node."""
     schema = _common(node)
     match node:
@@ -128,13 +128,13 @@ def _description(node: SchemaNode) -> str:
     return " ".join(sentences)
 
 
-def _reference(schema: Object, name: str, dialect: Dialect) -> Object:
+def _reference(schema: Object, name: str, dialect: OpenApiVersion) -> Object:
     """Refers to a definition. Version 3 ignores the siblings of a $ref, hence allOf."""
     ref = dialect.ref(name)
     return schema | ref if dialect.v2 or not schema else schema | {"allOf": [ref]}
 
 
-def _struct(node: Struct, dialect: Dialect) -> Object:
+def _struct(node: Struct, dialect: OpenApiVersion) -> Object:
     if _is_open(node) and dialect.v2:
         return {PRESERVE: True}
     schema: Object = {"type": "object"}
@@ -153,12 +153,12 @@ def _struct(node: Struct, dialect: Dialect) -> Object:
     return schema
 
 
-def _map(node: MapOf, dialect: Dialect) -> Object:
+def _map(node: MapOf, dialect: OpenApiVersion) -> Object:
     schema: Object = {"type": "object", "additionalProperties": schema_of(node.values, dialect)}
     return schema | _present(maxProperties=node.max_properties)
 
 
-def _list(node: ListOf, dialect: Dialect) -> Object:
+def _list(node: ListOf, dialect: OpenApiVersion) -> Object:
     schema: Object = {"type": "array", "items": schema_of(node.items, dialect)}
     schema |= _present(minItems=node.min_items, maxItems=node.max_items)
     schema["x-kubernetes-list-type"] = str(node.semantics)

@@ -14,7 +14,7 @@ from apis.meta.types.names import label_key
 from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.offload import ThreadOffload
 from quotaapi.apiserver.registry.metadata import new_uid
-from quotaapi.apiserver.webhooks.configured import Webhook
+from quotaapi.apiserver.webhooks.configured import ConfiguredWebhook
 from quotaapi.apiserver.webhooks.https_client import WebhookClient
 from quotaapi.apiserver.webhooks.patching import patched
 from quotaapi.apiserver.webhooks.review import (
@@ -55,7 +55,7 @@ _FAIL_OPEN = metrics.counter(
 class Invocation:
     """One call of a webhook. `round` (1 for a reinvocation) and `index` appear in the keys of its audit annotations."""
 
-    webhook: Webhook
+    webhook: ConfiguredWebhook
     attributes: Attributes
     round: int
     index: int
@@ -117,7 +117,7 @@ class WebhookCaller:
         return new
 
     async def _exchange(
-        self, webhook: Webhook, attributes: Attributes
+        self, webhook: ConfiguredWebhook, attributes: Attributes
     ) -> tuple[AdmissionResponse, int]:
         """Posts the review, and returns the response and the size of the request in bytes."""
         who, key = f"admission webhook {go_quote(webhook.name)}", (webhook.name, webhook.url)
@@ -179,5 +179,5 @@ class WebhookCaller:
             _REJECTIONS.labels(*labels, error_type, shown_code).inc()
 
 
-def _type_label(webhook: Webhook) -> str:
+def _type_label(webhook: ConfiguredWebhook) -> str:
     return "admit" if webhook.mutating else "validating"

@@ -21,7 +21,7 @@ _log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Webhook:
+class ConfiguredWebhook:
     """One entry of a webhook configuration.
 
     `index` is its position among all webhooks of its kind. `ca_bundle` is PEM in base64, or empty for the system's CAs.
@@ -57,10 +57,10 @@ class ConfiguredWebhooks:
         self._mutating = kind == MUTATING_WEBHOOKS
         self._namespaces = namespaces
         self._runtime = runtime
-        self._webhooks: Sequence[Webhook] | None = None
+        self._webhooks: Sequence[ConfiguredWebhook] | None = None
         source.follow(kind, self._replace)
 
-    def all(self) -> Sequence[Webhook]:
+    def all(self) -> Sequence[ConfiguredWebhook]:
         """Returns the webhooks with a rule for this API group, in order. Raises 503 until they are loaded."""
         if self._webhooks is None:
             raise errors.service_unavailable(
@@ -68,7 +68,7 @@ class ConfiguredWebhooks:
             )
         return self._webhooks
 
-    async def selects(self, webhook: Webhook, attributes: Attributes) -> bool:
+    async def selects(self, webhook: ConfiguredWebhook, attributes: Attributes) -> bool:
         """Reports whether a webhook's rules and selectors match. Raises StatusError if that cannot be decided."""
         criteria = webhook.criteria
         if not criteria.matches(attributes):
@@ -84,7 +84,7 @@ class ConfiguredWebhooks:
             return criteria.matches_namespace(namespace)
         return True
 
-    async def matches(self, webhook: Webhook, attributes: Attributes) -> bool:
+    async def matches(self, webhook: ConfiguredWebhook, attributes: Attributes) -> bool:
         """Reports whether a webhook `selects` the request and its matchConditions hold. Raises StatusError."""
         if not await self.selects(webhook, attributes):
             return False
@@ -112,7 +112,7 @@ class ConfiguredWebhooks:
             if is_for_this_group(fields.get("rules"))
         ]
 
-    def _parse(self, configuration: str, index: int, fields: Object) -> Webhook:
+    def _parse(self, configuration: str, index: int, fields: Object) -> ConfiguredWebhook:
         try:
             criteria, selector_error = MatchCriteria.of_webhook(fields), ""
         except ValueError as error:
@@ -122,7 +122,7 @@ class ConfiguredWebhooks:
             )
         conditions = fields.get("matchConditions")
         labels = fields["name"], "webhook", "admit" if self._mutating else "validating"
-        return Webhook(
+        return ConfiguredWebhook(
             name=fields["name"],
             configuration=configuration,
             index=index,

@@ -9,7 +9,7 @@ from typing import Final
 import aiohttp
 
 from apis.meta.field_errors import go_quote
-from quotaapi.apiserver.webhooks.configured import Webhook
+from quotaapi.apiserver.webhooks.configured import ConfiguredWebhook
 from quotaapi.apiserver.webhooks.review import CallError
 
 MAX_RESPONSE_BYTES: Final = 5 * 1024 * 1024
@@ -38,7 +38,7 @@ class WebhookClient:
     async def close(self) -> None:
         await self._session.close()
 
-    async def post(self, webhook: Webhook, review: bytes) -> bytes:
+    async def post(self, webhook: ConfiguredWebhook, review: bytes) -> bytes:
         """Posts a review and returns the body of a successful response. Raises CallError."""
         url, tls = (
             f"{webhook.url}?timeout={webhook.timeout_seconds}s",

@@ -9,7 +9,7 @@ from apis.meta import trace
 from apis.meta.encoding import codec
 from apis.meta.errors import StatusError
 from quotaapi.apiserver.webhooks.caller import Invocation, WebhookCaller
-from quotaapi.apiserver.webhooks.configured import ConfiguredWebhooks, Webhook
+from quotaapi.apiserver.webhooks.configured import ConfiguredWebhook, ConfiguredWebhooks
 from quotaapi.apiserver.webhooks.patching import adopt, draft_of
 
 
@@ -38,9 +38,11 @@ class MutatingAdmissionWebhook:
                 await self._dispatch(webhooks[first:], attributes)
                 return
 
-    async def _dispatch(self, webhooks: Sequence[Webhook], attributes: Attributes) -> None:
+    async def _dispatch(
+        self, webhooks: Sequence[ConfiguredWebhook], attributes: Attributes
+    ) -> None:
         changes = 0
-        changes_seen: dict[Webhook, int] = {}
+        changes_seen: dict[ConfiguredWebhook, int] = {}
         draft = await self._draft(attributes)
         for webhook in webhooks:
             if await self._webhooks.matches(webhook, draft):

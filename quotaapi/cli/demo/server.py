@@ -22,7 +22,7 @@ from quotaapi.apiserver.composition.registry import utc_now
 from quotaapi.apiserver.composition.server import Server
 from quotaapi.apiserver.options.config import Config
 from quotaapi.cli.demo.story import namespaces, story
-from quotaapi.cli.demo.writes import Write
+from quotaapi.cli.demo.writes import StoryRequest
 from quotaapi.cli.serve.flags import parse
 from quotaapi.controllers.manager import run_controllers
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
@@ -71,7 +71,9 @@ async def serve_demo(
 
 
 async def play(
-    writes: Iterable[Write], users: Mapping[str, KubeClient], set_time: Callable[[datetime], None]
+    writes: Iterable[StoryRequest],
+    users: Mapping[str, KubeClient],
+    set_time: Callable[[datetime], None],
 ) -> None:
     """Sends each write as its user, after setting the server's clock. Raises KubeError."""
     uids: dict[tuple[str, str], str] = {}

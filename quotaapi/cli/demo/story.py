@@ -17,7 +17,7 @@ from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi.cli.demo import writes
 from quotaapi.cli.demo.projects import CLUSTERS, NODES, PROJECTS, SPONSORS, TEAMS, Cluster
-from quotaapi.cli.demo.writes import METER_USER, METERED_CLUSTER, Write
+from quotaapi.cli.demo.writes import METER_USER, METERED_CLUSTER, StoryRequest
 from quotaapi.meter.keys import ApiResource, Key
 
 DAYS: Final = 63
@@ -29,7 +29,7 @@ _PODS: Final = ApiResource("", "v1", "pods")
 _DATABASES: Final = ApiResource("postgresql.cnpg.io", "v1", "clusters")
 
 
-def story(now: datetime) -> list[Write]:
+def story(now: datetime) -> list[StoryRequest]:
     """Returns all writes up to `now`, in their order."""
     clusters = (_cluster(now, name, each) for name, rows in CLUSTERS.items() for each in rows)
     parts = chain(_setup(now), *clusters, _requests(now), _services(now), _jobs(now), _nodes(now))
@@ -58,7 +58,7 @@ def _midnights(now: datetime) -> Iterator[datetime]:
     return (_ago(today, days) for days in reversed(range(DAYS)))
 
 
-def _setup(now: datetime) -> Iterator[Write]:
+def _setup(now: datetime) -> Iterator[StoryRequest]:
     start = _ago(now, DAYS)
     for obj in codec.decode_yaml((files(__package__) / "catalog.yaml").read_bytes()).value:
         sponsor = SPONSORS[obj["metadata"].get("namespace", "platform")]
@@ -68,7 +68,7 @@ def _setup(now: datetime) -> Iterator[Write]:
         yield writes.create(start, SPONSORS[project.sponsor], binding)
 
 
-def _cluster(now: datetime, project: str, cluster: Cluster) -> Iterator[Write]:
+def _cluster(now: datetime, project: str, cluster: Cluster) -> Iterator[StoryRequest]:
     members = PROJECTS[project].members
     owner = members[len(cluster.name) % len(members)]
     sized = partial(writes.shoot, project, cluster.name, cluster.machine_type)
@@ -84,7 +84,7 @@ def _cluster(now: datetime, project: str, cluster: Cluster) -> Iterator[Write]:
             yield writes.resize(day.replace(hour=6), owner, sized(cluster.machines))
 
 
-def _requests(now: datetime) -> Iterator[Write]:
+def _requests(now: datetime) -> Iterator[StoryRequest]:
     reason = "Variant calling for the paper that is due this month."
     until = format_rfc3339(_ago(now, -3))
     grant = writes.request(
@@ -128,7 +128,7 @@ def _database(namespace: str, name: str, instances: int, gibibytes: int) -> Obje
     return writes.metered(_DATABASES, Key(namespace, name), metrics)
 
 
-def _services(now: datetime) -> Iterator[Write]:
+def _services(now: datetime) -> Iterator[StoryRequest]:
     """Yields the teams' pods and databases that still exist."""
     for age, claim in (
         *((DAYS, _pod("shop-prod", f"storefront-{index}", 4)) for index in range(3)),
@@ -143,7 +143,7 @@ def _services(now: datetime) -> Iterator[Write]:
         yield writes.create(_ago(now, age), METER_USER, writes.protected(claim))
 
 
-def _jobs(now: datetime) -> Iterator[Write]:
+def _jobs(now: datetime) -> Iterator[StoryRequest]:
     """Yields the builds and training runs of each working day."""
     for day in _midnights(now):
         if day.weekday() > _FRIDAY:
@@ -159,14 +159,14 @@ def _jobs(now: datetime) -> Iterator[Write]:
             yield from writes.lifetime(start, end, METER_USER, kept)
 
 
-def _nodes(now: datetime) -> Iterator[Write]:
+def _nodes(now: datetime) -> Iterator[StoryRequest]:
     for (project, cluster), (count, capacity) in NODES.items():
         for index in range(count):
             claim = writes.node(project, cluster, f"workers-{index}", capacity)
             yield writes.create(_ago(now, 20), METER_USER, claim)
 
 
-def _reports(now: datetime, past: list[Write]) -> Iterator[Write]:
+def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:
     """Yields the status of each Meter, with the number of claims that `past` leaves."""
     claims = (
         each.body for each in past if each.body and "finalizers" in each.body.get("metadata", ())

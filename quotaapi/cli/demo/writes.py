@@ -21,7 +21,7 @@ _BINDING: Final = {"kind": "CrossSecretBinding", "name": "aws"}
 
 
 @dataclass(frozen=True, slots=True)
-class Write:
+class StoryRequest:
     """A request, with its time and its sender. A PATCH is a merge patch."""
 
     at: datetime
@@ -40,15 +40,19 @@ def path_of(obj: Object) -> str:
     return f"{collection_of(obj)}/{obj['metadata']['name']}"
 
 
-def create(at: datetime, user: str, obj: Object) -> Write:
-    return Write(at, user, "POST", collection_of(obj), {"apiVersion": str(GARDEN_V1BETA1), **obj})
+def create(at: datetime, user: str, obj: Object) -> StoryRequest:
+    return StoryRequest(
+        at, user, "POST", collection_of(obj), {"apiVersion": str(GARDEN_V1BETA1), **obj}
+    )
 
 
-def lifetime(start: datetime, end: datetime | None, user: str, obj: Object) -> Iterator[Write]:
+def lifetime(
+    start: datetime, end: datetime | None, user: str, obj: Object
+) -> Iterator[StoryRequest]:
     """Yields the creation of an object and, if it has an end, its deletion."""
     yield create(start, user, obj)
     if end is not None:
-        yield Write(end, user, "DELETE", path_of(obj))
+        yield StoryRequest(end, user, "DELETE", path_of(obj))
 
 
 def _object(kind: str, namespace: str, name: str, **fields: object) -> Object:
@@ -85,10 +89,10 @@ def shoot(project: str, name: str, machine_type: str, machines: int) -> Object:
     return _object("Shoot", project, name, spec=spec)
 
 
-def resize(at: datetime, user: str, resized: Object) -> Write:
+def resize(at: datetime, user: str, resized: Object) -> StoryRequest:
     """Returns the patch that gives a Shoot the worker groups of `resized`."""
     patch = {"spec": {"cloud": {"aws": resized["spec"]["cloud"]["aws"]}}}
-    return Write(at, user, "PATCH", path_of(resized), patch)
+    return StoryRequest(at, user, "PATCH", path_of(resized), patch)
 
 
 def request(project: str, name: str, quota: str, reason: str, **terms: object) -> Object:
@@ -98,9 +102,9 @@ def request(project: str, name: str, quota: str, reason: str, **terms: object) -
     return _object("QuotaRequest", project, name, spec=spec)
 
 
-def decide(at: datetime, user: str, asked: Object, decision: str, message: str) -> Write:
+def decide(at: datetime, user: str, asked: Object, decision: str, message: str) -> StoryRequest:
     body = {"decision": decision, "message": message}
-    return Write(at, user, "PATCH", f"{path_of(asked)}/approval", body)
+    return StoryRequest(at, user, "PATCH", f"{path_of(asked)}/approval", body)
 
 
 def metered(
@@ -128,7 +132,7 @@ def node(project: str, cluster: str, name: str, metrics: Mapping[str, str]) -> O
     return protected(claim)
 
 
-def report(at: datetime, meter: str, objects: Mapping[str, int], fault: str = "") -> Write:
+def report(at: datetime, meter: str, objects: Mapping[str, int], fault: str = "") -> StoryRequest:
     """Returns the status of a Meter, given the number of objects in each cluster. With a `fault` it is not ready."""
     ready = {
         "type": "Ready",
@@ -142,4 +146,6 @@ def report(at: datetime, meter: str, objects: Mapping[str, int], fault: str = ""
         for name, count in objects.items()
     ]
     path = path_of({"kind": "Meter", "metadata": {"name": meter}})
-    return Write(at, METER_USER, "PATCH", f"{path}/status", {"status": {"clusters": clusters}})
+    return StoryRequest(
+        at, METER_USER, "PATCH", f"{path}/status", {"status": {"clusters": clusters}}
+    )

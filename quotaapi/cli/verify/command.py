@@ -12,7 +12,7 @@ from apis.meta.encoding.codec import encode
 from apis.meta.storage.transaction import Unavailable
 from quotaapi.cli.etcd_flags import add_etcd_flags, check_etcd_flags, etcd_tls
 from quotaapi.cli.parser import CommandParser, non_negative
-from quotaapi.cli.verify.revisions import Span, Unreadable, audit
+from quotaapi.cli.verify.revisions import RevisionRange, Unreadable, verify
 from quotaapi.cli.verify.sources import (
     embedded_endpoint,
     load_checkpoint,
@@ -20,7 +20,7 @@ from quotaapi.cli.verify.sources import (
     save_checkpoint,
 )
 from quotaapi.cli.verify.stored_objects import LedgerViolation
-from quotaapi.cli.verify.verifier import Auditor
+from quotaapi.cli.verify.verifier import Verifier
 from storage.etcd.store import EtcdStore
 from storage.interface import StorageError
 
@@ -74,7 +74,7 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
 
 async def _run(options: argparse.Namespace) -> int:
     now = datetime.now(UTC)
-    auditor = Auditor(growth=options.growth, now=int(now.timestamp()))
+    auditor = Verifier(growth=options.growth, now=int(now.timestamp()))
     violations: list[LedgerViolation] = []
 
     def report(violation: LedgerViolation) -> None:
@@ -84,7 +84,7 @@ async def _run(options: argparse.Namespace) -> int:
     try:
         async with _open(options) as store:
             first = await load_checkpoint(store) if options.continued else options.from_revision
-            span = await audit(store, Span(first, options.to_revision), auditor, report)
+            span = await verify(store, RevisionRange(first, options.to_revision), auditor, report)
             if options.continued:
                 await save_checkpoint(store, span.last)
     except (Unreadable, StorageError, Unavailable, OSError) as error:
@@ -111,7 +111,7 @@ async def _open(options: argparse.Namespace) -> AsyncIterator[EtcdStore]:
 
 
 def _print(
-    span: Span, auditor: Auditor, violations: Sequence[LedgerViolation], *, as_json: bool
+    span: RevisionRange, auditor: Verifier, violations: Sequence[LedgerViolation], *, as_json: bool
 ) -> None:
     statistics, state = auditor.statistics, auditor.state
     if as_json:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from apis.garden.storage_keys import HISTORY, INTERNAL
 from apis.meta.storage.record import Record
 from quotaapi.cli.verify.stored_objects import LedgerViolation
-from quotaapi.cli.verify.verifier import Auditor
+from quotaapi.cli.verify.verifier import Verifier
 from storage.interface import Backend, Expired, RawEvent
 from storage.paging import read_pages
 
@@ -28,16 +28,19 @@ class Unreadable(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Span:
+class RevisionRange:
     """A range of revisions, both included. 0 stands for etcd's oldest as `first`, and its newest as `last`."""
 
     first: int = 0
     last: int = 0
 
 
-async def audit(
-    backend: Backend, span: Span, auditor: Auditor, report: Callable[[LedgerViolation], None]
-) -> Span:
+async def verify(
+    backend: Backend,
+    span: RevisionRange,
+    auditor: Verifier,
+    report: Callable[[LedgerViolation], None],
+) -> RevisionRange:
     """Checks every revision of a span. Returns the span with its actual limits.
 
     Raises Unreadable, StorageError, Unavailable.
@@ -60,10 +63,10 @@ async def audit(
         ) from None
     for violation in (*violations, *auditor.check_history(first)):
         report(violation)
-    await _follow(backend, Span(first, last), auditor, report)
+    await _follow(backend, RevisionRange(first, last), auditor, report)
     if not (auditor.versions or auditor.statistics.changes):
         raise Unreadable(f"there are no keys from revision {first} to {last}")
-    return Span(first, last)
+    return RevisionRange(first, last)
 
 
 async def _oldest(backend: Backend, last: int) -> int:
@@ -91,7 +94,10 @@ async def _read_all(backend: Backend, revision: int) -> Sequence[Record]:
 
 
 async def _follow(
-    backend: Backend, span: Span, auditor: Auditor, report: Callable[[LedgerViolation], None]
+    backend: Backend,
+    span: RevisionRange,
+    auditor: Verifier,
+    report: Callable[[LedgerViolation], None],
 ) -> None:
     """Applies every revision after the first, up to the last.
 
@@ -120,7 +126,7 @@ async def _follow(
             raise Unreadable(f"no history after revision {reached}")
 
 
-def _check(auditor: Auditor, revision: int, events: Sequence[RawEvent]) -> list[LedgerViolation]:
+def _check(auditor: Verifier, revision: int, events: Sequence[RawEvent]) -> list[LedgerViolation]:
     """Returns the violations of a revision, including wrong positions of events, by which watches resume."""
     if not events:
         return []
@@ -148,7 +154,7 @@ async def _history(
         yield batch
 
 
-async def _is_complete(backend: Backend, last: int, auditor: Auditor) -> bool:
+async def _is_complete(backend: Backend, last: int, auditor: Verifier) -> bool:
     stored = {r.key: r.mod_revision for r in await _read_all(backend, last)}
     read = auditor.versions
     return _without_internal(stored) == _without_internal(read)

@@ -26,7 +26,7 @@ class AuditStatistics:
     violations: int = 0
 
 
-class Auditor:
+class Verifier:
     """Checks a history: call `load` once, then `apply` for each revision. Both return violations.
 
     With `growth`, it also reports revisions that raised a usage above its limit, except by repricing

@@ -30,14 +30,14 @@ _FIELDS: Final = ("tls.crt", "tls.key", "ca.crt", "token.key")
 
 
 @dataclass(frozen=True, slots=True)
-class Credentials:
+class WebhookSecret:
     """The content of the meter's Secret."""
 
     certificate: ServiceCertificate = field(default_factory=ServiceCertificate, repr=False)
     key: bytes = field(default=b"", repr=False)
 
     @classmethod
-    def of_secret(cls, data: Mapping[str, str]) -> "Credentials":
+    def of_secret(cls, data: Mapping[str, str]) -> "WebhookSecret":
         cert, private, bundle, key = (b64decode(data.get(name, "")) for name in _FIELDS)
         return cls(ServiceCertificate(cert, private, bundle), key)
 
@@ -46,7 +46,7 @@ class Credentials:
         values = (certificate.cert, certificate.key, certificate.ca_bundle, self.key)
         return {name: b64encode(v).decode() for name, v in zip(_FIELDS, values, strict=True)}
 
-    def renewed(self, host: str, now: datetime) -> "Credentials":
+    def renewed(self, host: str, now: datetime) -> "WebhookSecret":
         """Returns these credentials, with a new key or certificate if it is missing, unusable or about to expire.
 
         The new bundle includes the old CAs, since replicas serve the old certificate for some seconds more. The new
@@ -55,10 +55,10 @@ class Credentials:
         key = self.key if len(self.key) >= _KEY_BYTES else secrets.token_bytes(_KEY_BYTES)
         old = self.certificate
         if is_usable(old, [host], now):
-            return Credentials(old, key)
+            return WebhookSecret(old, key)
         made = issue_service_certificate(list(dict.fromkeys([host, *names_of(old)])), now)
         bundle = made.ca_bundle + unexpired_authorities(old.ca_bundle, now)
-        return Credentials(replace(made, ca_bundle=bundle), key)
+        return WebhookSecret(replace(made, ca_bundle=bundle), key)
 
     def trusts(self, certificate: ServiceCertificate) -> bool:
         """Returns whether the bundle has the CA of an earlier certificate, which is the first of that one's bundle."""

@@ -24,7 +24,7 @@ from quotaapi.meter.installation.configuration import (
     Installation,
     InstallationError,
 )
-from quotaapi.meter.installation.credentials import TOKEN_RENEWAL_SECONDS, Credentials
+from quotaapi.meter.installation.credentials import TOKEN_RENEWAL_SECONDS, WebhookSecret
 from quotaapi.meter.installation.endpoints import ServingCertificate
 from quotaapi.meter.service import MeterService
 
@@ -73,7 +73,7 @@ class WebhookReconciler:
         self._service = service
         self._certificate = certificate
         self._clock = clock
-        self._credentials = Credentials()
+        self._credentials = WebhookSecret()
         self._installed_token = ""
         self._replaced_token, self._replaced_until = "", 0.0
         self._fingerprint = ""
@@ -160,7 +160,7 @@ class WebhookReconciler:
     async def _sync_secret(self, owners: Sequence[Object]) -> None:
         path = self._installation.secret_path
         stored = await find(self._client, path) or await self._create(path, "v1", "Secret", owners)
-        found = Credentials.of_secret(stored.get("data") or {})
+        found = WebhookSecret.of_secret(stored.get("data") or {})
         # A Secret that was deleted gets its content back, so that no review fails.
         known = found if found.key else self._credentials
         wanted = known.renewed(self._installation.host, self._clock())

@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 import requests
 
-from quotaapi.cli.verify.revisions import Span, audit
+from quotaapi.cli.verify.revisions import RevisionRange, verify
 from quotaapi.cli.verify.sources import open_backend
 from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
-from quotaapi.cli.verify.verifier import Auditor
+from quotaapi.cli.verify.verifier import Verifier
 from quotaapi.controllers.leader_election import TTL_SECONDS
 from tests.builders import MACHINES, a_binding, a_profile, a_quota, a_shoot, a_worker
 from tests.harness.api import Api
@@ -156,7 +156,7 @@ async def test_new_prices_beyond_the_limit_are_charged_in_bounded_transactions_a
     assert 20 < await largest_transaction(own_etcd_url) <= 128
 
 
-class Largest(Auditor):
+class Largest(Verifier):
     """Records the maximum number of changes in one revision."""
 
     largest = 0
@@ -170,7 +170,7 @@ async def largest_transaction(etcd_url: str) -> int:
     """Changes of one revision, of all that etcd has."""
     auditor = Largest()
     async with open_backend([etcd_url]) as backend:
-        await audit(backend, Span(), auditor, lambda _violation: None)
+        await verify(backend, RevisionRange(), auditor, lambda _violation: None)
     return auditor.largest
 
 

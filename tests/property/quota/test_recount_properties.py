@@ -13,7 +13,7 @@ from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.repair_change import LedgerCorrection, LedgerDiscrepancy
 from apis.meta.storage.record import Header, Record
 from apis.meta.storage.transaction import Put
-from quotaapi.cli.verify.verifier import Auditor
+from quotaapi.cli.verify.verifier import Verifier
 from tests import builders
 from tests.fakes.quota_simulator import QuotaSimulator
 
@@ -88,7 +88,7 @@ def recount(simulator: QuotaSimulator) -> list[LedgerDiscrepancy]:
 
 
 def is_exact(simulator: QuotaSimulator) -> bool:
-    return not Auditor().load(simulator.revision, simulator.records.values())
+    return not Verifier().load(simulator.revision, simulator.records.values())
 
 
 def repair(simulator: QuotaSimulator, finding: LedgerDiscrepancy) -> None:

@@ -12,7 +12,7 @@ from admission.quota.recount import Recount
 from admission.quota.view_cache import ViewCache
 from apis.garden.storage_keys import object_key
 from apis.meta.values import Object
-from quotaapi.cli.verify.verifier import Auditor
+from quotaapi.cli.verify.verifier import Verifier
 from tests import builders
 from tests.fakes.quota_simulator import QuotaSimulator
 from tests.property.quota.balances_machine import (
@@ -36,7 +36,7 @@ class SelectionMachine(BalancesMachine):
         self.uids = (f"uid-{number}" for number in count())
         self.resolved: dict[str, tuple[str, set[str]]] = {}
         """The uid of each namespace that has a ledger, and the uids of its quotas."""
-        self.auditor = Auditor(growth=True)
+        self.auditor = Verifier(growth=True)
         return self.pure
 
     @initialize()

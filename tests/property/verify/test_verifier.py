@@ -13,7 +13,7 @@ from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta.storage.record import Header, Record, encode_body
 from apis.meta.values import Object
 from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
-from quotaapi.cli.verify.verifier import Auditor
+from quotaapi.cli.verify.verifier import Verifier
 from tests.builders import a_binding, a_quota, a_shoot, an_object
 
 QUOTA_NAMESPACE = "garden-trial"
@@ -148,7 +148,7 @@ def object_sets(draw: st.DrawFn) -> Objects:
 
 def audit(*states: Values) -> list[LedgerViolation]:
     """The violations at the last state of a history."""
-    auditor = Auditor()
+    auditor = Verifier()
     found = auditor.load(1, records(states[0], 1))
     for revision, (old, new) in enumerate(itertools.pairwise(states), start=2):
         found = auditor.apply(revision, changes(old, new, revision))
@@ -157,7 +157,7 @@ def audit(*states: Values) -> list[LedgerViolation]:
 
 @given(st.lists(object_sets(), min_size=1, max_size=5))
 def test_exact_ledgers_cause_no_violations(history: list[Objects]) -> None:
-    auditor = Auditor()
+    auditor = Verifier()
     states = [render(objects) for objects in history]
 
     found = auditor.load(1, records(states[0], 1))
@@ -218,7 +218,7 @@ def test_the_result_does_not_depend_on_the_order_of_changes_in_a_revision(
     before: Objects, after: Objects
 ) -> None:
     old, new = render(before), render(after)
-    auditor = Auditor()
+    auditor = Verifier()
     auditor.load(1, records(old, 1))
 
     assert auditor.apply(2, list(reversed(changes(old, new, 2)))) == []

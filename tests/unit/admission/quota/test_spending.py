@@ -28,7 +28,7 @@ from apis.meta.errors import StatusError
 from apis.meta.storage.record import Header
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
-from quotaapi.cli.verify.verifier import Auditor
+from quotaapi.cli.verify.verifier import Verifier
 from tests.builders import a_binding, a_claim, a_quota
 from tests.fakes.leader_replica import QUOTA, USAGE
 from tests.fakes.quota_simulator import QuotaSimulator
@@ -203,7 +203,7 @@ def test_a_flood_of_names_is_bounded_and_erases_neither_older_nor_limited_ones(
 def test_long_names_that_are_no_longer_used_take_no_more_room_than_short_ones(
     simulator: QuotaSimulator,
 ) -> None:
-    auditor, domain = Auditor(), ".".join(["a" * 60] * 4)
+    auditor, domain = Verifier(), ".".join(["a" * 60] * 4)
     auditor.load(1, simulator.records.values())
     for batch in range(8):
         before = dict(simulator.records)

@@ -2,14 +2,14 @@ import pytest
 
 from admission.shoots.prices.charges import requests_and_limits
 from admission.shoots.prices.metric_evaluators import EVALUATORS, UNCHARGED
-from admission.shoots.prices.pricing import Unpriceable
+from admission.shoots.prices.pricing import TypesNotOffered
 from apis.garden.v1beta1.metric_names import METRICS
 from apis.meta.values import Object
 from tests.admission_examples import a_profile, a_worker, charge_by, record_of, shoot_with
 
 
 def faults(shoot: Object, profile: Object | None, prices: Object | None = None) -> list[str]:
-    with pytest.raises(Unpriceable) as caught:
+    with pytest.raises(TypesNotOffered) as caught:
         charge_by(shoot, profile, prices)
     return [str(error) for error in caught.value.errors]
 

@@ -12,7 +12,7 @@ import pytest
 from apis.meta.values import Object
 from quotaapi.https.pki import LEAF
 from quotaapi.https.service_certificate import names_of
-from quotaapi.meter.installation.credentials import TOKEN_SECONDS, Credentials
+from quotaapi.meter.installation.credentials import TOKEN_SECONDS, WebhookSecret
 from quotaapi.meter.installation.endpoints import (
     MAX_REVIEW_BYTES,
     Endpoints,
@@ -28,14 +28,14 @@ def now() -> datetime:
     return datetime.now(UTC)
 
 
-def fresh(at: datetime | None = None) -> Credentials:
-    return Credentials().renewed(HOST, at or now())
+def fresh(at: datetime | None = None) -> WebhookSecret:
+    return WebhookSecret().renewed(HOST, at or now())
 
 
 def test_another_replica_reads_the_secret_and_changes_nothing() -> None:
     first = fresh()
 
-    second = Credentials.of_secret(first.secret_data()).renewed(HOST, now())
+    second = WebhookSecret.of_secret(first.secret_data()).renewed(HOST, now())
 
     assert second == first
     assert second.is_token(first.token(now()), now())
@@ -55,7 +55,7 @@ def test_only_the_key_makes_tokens() -> None:
     forged = ["", "-", "ü", time, f"{int(time) + 1}-{signature}", fresh().token(now())]
 
     assert [token for token in forged if credentials.is_token(token, now())] == []
-    assert not Credentials().is_token(Credentials().token(now()), now())
+    assert not WebhookSecret().is_token(WebhookSecret().token(now()), now())
 
 
 def test_replicas_with_different_addresses_agree_on_one_certificate() -> None:
@@ -91,7 +91,7 @@ class Port:
         return {}
 
     async def call(
-        self, path: str, body: bytes | None = None, trusting: Credentials | None = None
+        self, path: str, body: bytes | None = None, trusting: WebhookSecret | None = None
     ) -> int:
         bundle = (trusting or self.credentials).certificate.ca_bundle.decode()
         tls = ssl.create_default_context(cadata=bundle)

@@ -6,7 +6,7 @@ import pytest
 
 from apis.garden.storage_keys import object_key
 from apis.meta.storage.record import Grant, Record
-from quotaapi.cli.verify.verifier import Auditor
+from quotaapi.cli.verify.verifier import Verifier
 from tests import builders
 from tests.fakes.quota_simulator import QuotaSimulator
 
@@ -14,7 +14,7 @@ USAGE = object_key("quotausages", "garden-dev", "garden-trial.share")
 
 
 def found(records: dict[str, Record]) -> list[tuple[str, str, str]]:
-    violations = Auditor().load(1, records.values())
+    violations = Verifier().load(1, records.values())
     return [(each.what, each.expected, each.found) for each in violations]
 
 

@@ -6,7 +6,7 @@ from apis.garden.storage_keys import binding_ledger_key, object_key, quota_refer
 from apis.meta.storage.record import Header, Record, encode_body
 from apis.meta.values import Object
 from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
-from quotaapi.cli.verify.verifier import Auditor
+from quotaapi.cli.verify.verifier import Verifier
 from tests.builders import a_binding, a_quota, a_shoot, a_worker, an_object
 
 BINDING = ("crosssecretbindings", "garden-dev", "binding")
@@ -62,7 +62,7 @@ def at(revision: int, *, limit: int, used: int, machines: int = 0, more: int = 0
 
 
 def verdict(*states: list[Change], growth: bool = True) -> list[LedgerViolation]:
-    auditor = Auditor(growth=growth)
+    auditor = Verifier(growth=growth)
     found = auditor.load(1, [record for _, record in states[0] if record is not None])
     for revision, changes in enumerate(states[1:], start=2):
         found += auditor.apply(revision, changes)

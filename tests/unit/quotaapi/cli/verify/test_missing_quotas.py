@@ -4,7 +4,7 @@ import pytest
 
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
-from quotaapi.cli.verify.verifier import Auditor
+from quotaapi.cli.verify.verifier import Verifier
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.fakes.quota_simulator import QuotaSimulator
 
@@ -21,6 +21,6 @@ def test_a_missing_quota_is_reported_unless_its_bindings_wait_for_it(
         simulator.put(obj)
     del simulator.records[object_key("quotas", "garden-trial", "quota")]
 
-    violations = Auditor().load(1, simulator.records.values())
+    violations = Verifier().load(1, simulator.records.values())
 
     assert [each.found for each in violations] == ["no such quota"] * reported

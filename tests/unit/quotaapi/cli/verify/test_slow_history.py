@@ -10,8 +10,8 @@ from apis.garden.storage_keys import quota_references_key
 from apis.meta.storage.record import Header
 from apis.meta.storage.transaction import Put, Transaction
 from quotaapi.cli.verify import revisions
-from quotaapi.cli.verify.revisions import Span, Unreadable, audit
-from quotaapi.cli.verify.verifier import Auditor
+from quotaapi.cli.verify.revisions import RevisionRange, Unreadable, verify
+from quotaapi.cli.verify.verifier import Verifier
 from storage.interface import RawEvent
 from tests.fakes.memory_backend import MemoryBackend
 
@@ -50,9 +50,9 @@ def _short_times(monkeypatch: pytest.MonkeyPatch) -> None:
 
 async def test_a_slow_history_is_read_completely() -> None:
     backend = await busy(0.05)
-    auditor = Auditor()
+    auditor = Verifier()
 
-    span = await audit(backend, Span(1), auditor, lambda _violation: None)
+    span = await verify(backend, RevisionRange(1), auditor, lambda _violation: None)
 
     assert span.last == backend.revision
     assert auditor.statistics.revisions == REVISIONS + 1
@@ -63,4 +63,4 @@ async def test_a_history_that_never_arrives_fails_the_audit() -> None:
 
     async with asyncio.timeout(20):
         with pytest.raises(Unreadable, match="no history after revision 1"):
-            await audit(backend, Span(1), Auditor(), lambda _violation: None)
+            await verify(backend, RevisionRange(1), Verifier(), lambda _violation: None)

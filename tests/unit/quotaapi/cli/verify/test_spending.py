@@ -8,7 +8,7 @@ import pytest
 
 from apis.garden.storage_keys import HISTORY, history_prefix
 from apis.meta.storage.record import Record
-from quotaapi.cli.verify.verifier import Auditor
+from quotaapi.cli.verify.verifier import Verifier
 from tests.builders import a_binding, a_claim, a_quota
 from tests.fakes.leader_replica import QUOTA, USAGE
 from tests.fakes.quota_simulator import QuotaSimulator
@@ -69,7 +69,7 @@ def another_day(records: Records) -> None:
     ],
 )
 def test_each_write_is_checked_to_the_last_unit(tamper: Tampering, what: str | None) -> None:
-    (before, after), auditor = two_revisions(), Auditor()
+    (before, after), auditor = two_revisions(), Verifier()
     assert auditor.load(1, (r for key, r in before.items() if not key.startswith(HISTORY))) == []
     tamper(after)
 
@@ -90,7 +90,7 @@ def test_each_write_is_checked_to_the_last_unit(tamper: Tampering, what: str | N
     ],
 )
 def test_the_days_must_add_up_to_the_ledger(tamper: Tampering, *, is_right: bool) -> None:
-    (_, records), auditor = two_revisions(), Auditor()
+    (_, records), auditor = two_revisions(), Verifier()
     tamper(records)
 
     auditor.load(1, (r for key, r in records.items() if not key.startswith(HISTORY)))
