@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from admission.meter_pricing.keys import ObjectKey
 from admission.quota.usage import Usage
-from apis.garden.v1beta1.meter import OBSERVE, count_metric, group_and_resource
+from apis.garden.v1beta1.meter import OBSERVE, count_metric, fails_closed, group_and_resource
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
@@ -41,6 +41,7 @@ class Inventory:
         group, plural = group_and_resource(self.name)
         self.resource = ApiResource(group, spec["version"], plural)
         self.action: str = OBSERVE if settings.observe else spec["action"]
+        self.fails_closed = fails_closed(spec) and not settings.observe
         self.enqueue: Callable[[Key], None] = lambda _key: None
         self._selector = LabelSelector.of_object(spec["namespaceSelector"])
         self._unsettled: defaultdict[str, set[Key]] = defaultdict(set)

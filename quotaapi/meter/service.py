@@ -30,8 +30,9 @@ class MeteredResource:
     """The parts of a Meter from which its webhook is configured.
 
     The cluster may lack the resource or its `subresources`. A rule for them does no harm, and is in
-    force from their first moment. `action` is `Observe` for all Meters if the meter only observes.
-    `pricing` is the text of all the Meter's expressions; it is empty without charges.
+    force from their first moment. `scope` is that of a webhook's rule. `action` is `Observe` for all
+    Meters if the meter only observes. `pricing` is the text of all the Meter's expressions;
+    it is empty without charges.
     """
 
     name: str
@@ -40,7 +41,9 @@ class MeteredResource:
     version: str
     plural: str
     subresources: tuple[str, ...]
+    scope: str
     action: str
+    fails_closed: bool
     namespace_selector: Object
     pricing: str
 
@@ -93,7 +96,10 @@ class MeterService:
                 inventory.meter["metadata"]["generation"],
                 *inventory.resource,
                 ("resize",) if name == PODS else ("scale",),
+                # Objects without a namespace are charged only with a Shoot. No selector excludes them.
+                "*" if shoot else "Namespaced",
                 inventory.action,
+                inventory.fails_closed,
                 # The labels of a Shoot's namespaces are its tenant's.
                 {} if shoot else inventory.meter["spec"]["namespaceSelector"],
                 _pricing(inventory.meter["spec"]),
@@ -128,8 +134,8 @@ class MeterService:
     async def review(self, review: Object) -> Object:
         """Answers an AdmissionReview.
 
-        Raises ValueError if it is none, or if the service is not synced: kube-apiserver then applies the
-        webhook's failurePolicy.
+        Raises ValueError if the body is not a review, or if the Meter is not known yet: kube-apiserver
+        then applies the webhook's failurePolicy.
         """
         request = at(review, "request")
         fields = (("uid",), ("operation",), ("resource", "version"), ("resource", "resource"))

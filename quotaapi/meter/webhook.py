@@ -7,10 +7,10 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 from weakref import WeakValueDictionary
 
-from apis.garden.v1beta1.meter import DENY, OBSERVE, WARN, meter_name
+from apis.garden.v1beta1.meter import OBSERVE, WARN, fails_closed, meter_name
 from apis.meta import metrics
 from apis.meta.errors import StatusError
-from apis.meta.unstructured import dict_at, text_at
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError, TooManyRequests
 from quotaapi.meter import refusals, rule
@@ -61,10 +61,7 @@ class Webhook:
                     "admitted",
                 )
             except StatusError as error:
-                response, result = _refused(error), "error" if error.code >= 500 else "refused"
-                if inventory.action == WARN:
-                    response = _admitted([f"admitted only because of the action Warn: {error}"])
-                    result = "error" if error.code >= 500 else "warned"
+                response, result = _after_refusal(inventory, error)
         _REVIEWS.labels(name, result).inc()
         return response
 
@@ -74,8 +71,9 @@ class Webhook:
             async with asyncio.timeout(DEADLINE_SECONDS):
                 meter = await self._context.read_meter(name)
         except (KubeError, TimeoutError) as error:
-            return _refused(refusals.unavailable(f"the Meter {name} cannot be read: {error}"))
-        if text_at(meter, "spec", "action") != DENY or self._context.settings.observe:
+            # Only kube-apiserver knows the failurePolicy now.
+            raise ValueError(f"the Meter {name} cannot be read: {error}") from None
+        if not fails_closed(dict_at(meter, "spec")) or self._context.settings.observe:
             return _admitted([])
         return _refused(refusals.unavailable(f"the Meter {name} has just changed"))
 
@@ -181,6 +179,17 @@ def _is_harmless(new: Object, old: Object) -> bool:
     """
     changed = {name for name in new.keys() | old.keys() if new.get(name) != old.get(name)}
     return changed <= {"metadata", "status"} or "deletionTimestamp" in dict_at(old, "metadata")
+
+
+def _after_refusal(inventory: Inventory, error: StatusError) -> tuple[Object, str]:
+    """Applies the Meter's action and failurePolicy. Returns the response, and the result to count."""
+    is_outage = error.code >= 500
+    if inventory.action == WARN:
+        warning = f"admitted only because of the action Warn: {error}"
+        return _admitted([warning]), "error" if is_outage else "warned"
+    if is_outage and not inventory.fails_closed:
+        return _admitted([f"admitted only because of the failurePolicy Ignore: {error}"]), "error"
+    return _refused(error), "error" if is_outage else "refused"
 
 
 def _admitted(warnings: Sequence[str]) -> Object:

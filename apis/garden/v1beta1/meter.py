@@ -38,6 +38,9 @@ DENY: Final = "Deny"
 WARN: Final = "Warn"
 OBSERVE: Final = "Observe"
 
+FAIL: Final = "Fail"
+IGNORE: Final = "Ignore"
+
 _VERSION: Final = re.compile("[a-z0-9]([-a-z0-9]*[a-z0-9])?")
 
 
@@ -52,6 +55,11 @@ def count_metric(name: str) -> str:
     return f"count/{name}"
 
 
+def fails_closed(spec: object) -> bool:
+    """Reports whether a Meter with this spec refuses writes while their quotas cannot be checked."""
+    return text_at(spec, "action") == DENY and text_at(spec, "failurePolicy") != IGNORE
+
+
 _SPEC = Struct(
     doc="Which objects are metered, and what they cost.",
     fields={
@@ -61,10 +69,17 @@ _SPEC = Struct(
             max_length=63,
         ),
         "action": String(
-            doc="What happens to a write that exceeds a quota. `Deny` refuses it, also while the meter is "
-            "down. `Warn` admits and charges it, with a warning. `Observe` only counts what exists.",
+            doc="What happens to a write that exceeds a quota. `Deny` refuses it. `Warn` admits and "
+            "charges it, with a warning. `Observe` only counts what exists.",
             enum=(DENY, WARN, OBSERVE),
             default=DENY,
+        ),
+        "failurePolicy": String(
+            doc="What `Deny` does with a write while the meter or its server is unreachable or late, or "
+            "while existing objects are not charged yet. `Fail` refuses the write. `Ignore` admits it, "
+            "and charges it later, even beyond the limits.",
+            enum=(FAIL, IGNORE),
+            default=FAIL,
         ),
         "namespaceSelector": label_selector(
             "The namespaces of each cluster in which objects are metered; `{}` selects all. kube-system "
@@ -108,7 +123,7 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
     if old is not None and spec == old["spec"]:
         return []
     warnings = list(name_warnings(group_and_resource(name)[0]))
-    if spec["action"] == DENY and name != NODES and not any(spec["namespaceSelector"].values()):
+    if fails_closed(spec) and name != NODES and not any(spec["namespaceSelector"].values()):
         warnings.append(
             f"spec.namespaceSelector selects all namespaces: while the meter is down, {name} cannot be "
             "created in any of them, not even for the webhooks that the meter's server calls"
@@ -182,7 +197,7 @@ METER = Resource(
         AGE,
     ),
     has_status=True,
-    server_status=frozenset({"conditions"}),
+    server_status=frozenset({"conditions", "observedGeneration"}),
     defaults=_defaults,
     rules=bounded(_rules),
     warnings=_warnings,

@@ -82,8 +82,12 @@ STATUS = Struct(
             keys=("name",),
         ),
         "conditions": conditions(
-            "`Ready` is true if at least one cluster reports, and all are ready. Its "
-            "observedGeneration is the oldest among them. Only the server sets it."
+            "`Ready` is true if at least one cluster reports, and all are ready. Only the server sets it."
+        ),
+        "observedGeneration": Integer(
+            doc="The oldest metadata.generation that a cluster follows. While it is behind, `Ready` "
+            "is about an earlier spec. Only the server sets it.",
+            minimum=0,
         ),
     },
 )
@@ -112,7 +116,7 @@ def is_skipped(cluster: object) -> bool:
 
 
 def derive_ready(meter: Object) -> None:
-    """Sets `status.conditions` from the entries of the clusters, in place."""
+    """Sets `status.conditions` and `status.observedGeneration` from the entries of the clusters, in place."""
     status, clusters = dict_at(meter, "status"), clusters_of(meter)
     verdict, reason, message = _verdict(clusters)
     before = ready_condition(status)
@@ -127,9 +131,9 @@ def derive_ready(meter: Object) -> None:
         "reason": reason,
         "message": message,
     }
-    if clusters:
-        condition["observedGeneration"] = min(_generation(each) for each in clusters)
-    meter["status"] = {**status, "conditions": [condition]}
+    observed = {"observedGeneration": min(map(_generation, clusters))} if clusters else {}
+    others = {field: value for field, value in status.items() if field != "observedGeneration"}
+    meter["status"] = {**others, **observed, "conditions": [condition | observed]}
 
 
 def _verdict(clusters: Sequence[object]) -> tuple[str, str, str]:

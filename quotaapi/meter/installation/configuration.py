@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import urlsplit
 
-from apis.garden.v1beta1.meter import DENY, OBSERVE, VOLUME_CLAIMS
+from apis.garden.v1beta1.meter import OBSERVE, VOLUME_CLAIMS
 from apis.meta.encoding import codec
 from apis.meta.values import Object
 from quotaapi.meter.service import MeteredResource
@@ -133,8 +133,8 @@ def _meter_webhook(resource: MeteredResource, installation: Installation) -> Obj
     may_cost_more = " || ".join(["request.operation != 'UPDATE'", *_changes(resource)])
     return _webhook(
         webhook_name(resource.name),
-        _rule(["CREATE", "UPDATE"], resource.group, resource.version, paths),
-        failurePolicy="Fail" if resource.action == DENY else "Ignore",
+        _rule(["CREATE", "UPDATE"], resource.group, resource.version, paths, resource.scope),
+        failurePolicy="Fail" if resource.fails_closed else "Ignore",
         namespaceSelector=_without_empty(selector),
         matchConditions=[{"name": "may-cost-more", "expression": may_cost_more}],
     )
@@ -168,7 +168,7 @@ def _probe(installation: Installation) -> Object:
     own = f"request.dryRun == true && request.name == '{installation.name}'"
     return _webhook(
         _DOMAIN,
-        _rule(["UPDATE"], "", "v1", ["secrets"]),
+        _rule(["UPDATE"], "", "v1", ["secrets"], "Namespaced"),
         failurePolicy="Fail",
         namespaceSelector={"matchLabels": {_NAME_LABEL: installation.namespace}},
         matchConditions=[{"name": "probe", "expression": own}],
@@ -189,13 +189,15 @@ def _webhook(name: str, rule: Object, **fields: object) -> Object:
     }
 
 
-def _rule(operations: list[str], group: str, version: str, resources: list[str]) -> Object:
+def _rule(
+    operations: list[str], group: str, version: str, resources: list[str], scope: str
+) -> Object:
     return {
         "operations": operations,
         "apiGroups": [group],
         "apiVersions": [version],
         "resources": resources,
-        "scope": "*",
+        "scope": scope,
     }
 
 

@@ -71,6 +71,22 @@ async def test_a_meter_is_ready_if_all_clusters_that_report_are(api: Api) -> Non
     assert withdrawn == first
 
 
+async def test_the_status_of_a_changed_meter_is_behind_until_every_cluster_follows(
+    api: Api,
+) -> None:
+    """Helm and Flux wait while `status.observedGeneration` differs from `metadata.generation`."""
+    await api.create(a_meter())
+    for cluster in ("east", "west"):
+        await report(api, cluster, "True")
+
+    changed = await api.request("PATCH", "meters/pods", {"spec": {"action": "Warn"}}, headers=MERGE)
+    one = await report(api, "east", "True", observedGeneration=2)
+    both = await report(api, "west", "True", observedGeneration=2)
+
+    assert changed.body["metadata"]["generation"] == 2
+    assert [each["observedGeneration"] for each in (changed.body["status"], one, both)] == [1, 1, 2]
+
+
 async def test_a_metered_claim_is_charged_and_grows_until_its_meter_is_deleted(
     api: Api, server: ServerProcess, etcd_url: str
 ) -> None:

@@ -46,7 +46,12 @@ def test_a_meter_that_cannot_work_is_refused(meter: Object, fault: str) -> None:
 def test_the_meter_of_nodes_needs_no_field() -> None:
     spec = settle(an_object("Meter", name="nodes", spec={}))["spec"]
 
-    assert spec == {"version": "v1", "action": "Deny", "namespaceSelector": {}}
+    assert spec == {
+        "version": "v1",
+        "action": "Deny",
+        "failurePolicy": "Fail",
+        "namespaceSelector": {},
+    }
 
 
 @pytest.mark.parametrize(
@@ -56,6 +61,7 @@ def test_the_meter_of_nodes_needs_no_field() -> None:
         (a_meter("deployments.v1.apps", action="Warn"), '"v1.apps" is taken for an API group'),
         (a_meter("pods.core", action="Warn"), "no group for core resources"),
         (a_meter(action="Warn"), ""),
+        (a_meter(failurePolicy="Ignore"), ""),
         (a_meter(namespaceSelector=OPT_IN), ""),
     ],
 )
@@ -100,6 +106,7 @@ def test_ready_has_the_oldest_generation_and_changes_its_time_only_with_its_stat
         ]
         derive_ready(meter)
         (ready,) = meter["status"]["conditions"]
+        assert meter["status"]["observedGeneration"] == ready["observedGeneration"]
         return ready["status"], ready["observedGeneration"], ready["lastTransitionTime"]
 
     early, late = "2998-01-01T00:00:00Z", "2999-01-01T00:00:00Z"
