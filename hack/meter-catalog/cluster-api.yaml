@@ -1,6 +1,6 @@
 # The machines of Cluster API. See docs/writing-meters.md.
 #
-# Add your providers to `resources` and to the role, and your machine types to `sizes`, in each Meter.
+# Add your providers to `resources` and to the role, and your machine types to `sizes` and `listed`, in each Meter.
 # Before Cluster API 1.11, set `version: v1beta1`; the expressions read both versions.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
@@ -213,6 +213,7 @@ spec:
         ?references.template.?status.?capacity,
         ?variables.machine.?numCPUs.optMap(n, {'cpu': n, 'memory': quantity('1Mi') * variables.machine.memoryMiB})
       ].filter(k, has(k.cpu))
+      + references.template.?spec.mixedInstancesPolicy.overrides.orValue([]).map(o, variables.sizes[o.instanceType])
   charges:
   - times: object.spec.?replicas.orValue(1)
     metrics: >-
@@ -225,6 +226,85 @@ spec:
       : references.template.kind.startsWith('Docker') ? {'machines': 1}
       : fail('the size of the machine type "' + variables.type + '" is unknown: wait until its template has a '
         + 'status.capacity, or ask for the type to be added to the Meter')
+---
+# Tenants can change the machine type in a provider's pool. With an unlisted type, the MachinePool would lose its price
+# and keep its old charge. So the next four Meters refuse such a type. They charge nothing but their count.
+apiVersion: garden.sapcloud.io/v1beta1
+kind: Meter
+metadata:
+  name: awsmachinepools.infrastructure.cluster.x-k8s.io
+spec:
+  version: v1beta2
+  namespaceSelector:
+    matchLabels:
+      quota.garden.sapcloud.io/metered: "true"
+  variables:
+  - name: listed
+    expression: "['t3.medium', 't3.large', 't3.xlarge', 'm5.large', 'm5.xlarge', 'm5.2xlarge', 'g4dn.xlarge']"
+  - name: used
+    expression: >-
+      [object.spec.awsLaunchTemplate.?instanceType.orValue('')]
+      + object.spec.?mixedInstancesPolicy.overrides.orValue([]).map(o, o.instanceType)
+  charges:
+  - forEach: variables.used
+    metrics: "item in variables.listed ? {} : fail('the machine type must be one of ' + variables.listed.join(', '))"
+---
+apiVersion: garden.sapcloud.io/v1beta1
+kind: Meter
+metadata:
+  name: awsmanagedmachinepools.infrastructure.cluster.x-k8s.io
+spec:
+  version: v1beta2
+  namespaceSelector:
+    matchLabels:
+      quota.garden.sapcloud.io/metered: "true"
+  variables:
+  - name: listed
+    expression: "['t3.medium', 't3.large', 't3.xlarge', 'm5.large', 'm5.xlarge', 'm5.2xlarge', 'g4dn.xlarge']"
+  - name: used
+    expression: >-
+      [object.spec.?instanceType.or(object.spec.?awsLaunchTemplate.instanceType).orValue('')]
+  charges:
+  - forEach: variables.used
+    metrics: "item in variables.listed ? {} : fail('the machine type must be one of ' + variables.listed.join(', '))"
+---
+apiVersion: garden.sapcloud.io/v1beta1
+kind: Meter
+metadata:
+  name: azuremachinepools.infrastructure.cluster.x-k8s.io
+spec:
+  version: v1beta1
+  namespaceSelector:
+    matchLabels:
+      quota.garden.sapcloud.io/metered: "true"
+  variables:
+  - name: listed
+    expression: "['Standard_D2s_v3', 'Standard_D4s_v3']"
+  - name: used
+    expression: >-
+      [object.spec.template.vmSize]
+  charges:
+  - forEach: variables.used
+    metrics: "item in variables.listed ? {} : fail('the machine type must be one of ' + variables.listed.join(', '))"
+---
+apiVersion: garden.sapcloud.io/v1beta1
+kind: Meter
+metadata:
+  name: azuremanagedmachinepools.infrastructure.cluster.x-k8s.io
+spec:
+  version: v1beta1
+  namespaceSelector:
+    matchLabels:
+      quota.garden.sapcloud.io/metered: "true"
+  variables:
+  - name: listed
+    expression: "['Standard_D2s_v3', 'Standard_D4s_v3']"
+  - name: used
+    expression: >-
+      [object.spec.sku]
+  charges:
+  - forEach: variables.used
+    metrics: "item in variables.listed ? {} : fail('the machine type must be one of ' + variables.listed.join(', '))"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -1,6 +1,9 @@
 # The virtual machines of KubeVirt. See docs/writing-meters.md.
 #
 # A machine counts whether or not it runs, since a start may be a write of its status, which no meter can refuse.
+#
+# A VirtualMachineInstancetype is not read: tenants can enlarge theirs, which no meter can refuse either. The instance
+# pays for that size when it is created.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
 metadata:
@@ -13,17 +16,11 @@ spec:
   references:
   - name: instancetype
     resources:
-    - kind: virtualmachineinstancetype
-      apiVersion: instancetype.kubevirt.io/v1beta1
-      resource: virtualmachineinstancetypes
-    - kind: virtualmachineclusterinstancetype
-      apiVersion: instancetype.kubevirt.io/v1beta1
-      resource: virtualmachineclusterinstancetypes
+    - {apiVersion: instancetype.kubevirt.io/v1beta1, resource: virtualmachineclusterinstancetypes}
     # KubeVirt takes the kind in any case, and also its plural.
-    objectKind: >-
-      object.spec.instancetype.?kind.orValue('').lowerAscii().startsWith('virtualmachineinstancetype')
-      ? 'virtualmachineinstancetype' : 'virtualmachineclusterinstancetype'
-    objectName: object.spec.?instancetype.optMap(matcher, matcher.name)
+    objectName: >-
+      object.spec.?instancetype.?kind.orValue('').lowerAscii().startsWith('virtualmachineinstancetype')
+      ? null : object.spec.?instancetype.optMap(matcher, matcher.name)
   variables:
   - name: domain
     expression: object.spec.template.spec.?domain.orValue({})
@@ -49,7 +46,9 @@ spec:
           ?variables.domain.?memory.?hugepages.?pageSize
         ].max(),
         'gpu': size(variables.domain.?devices.?gpus.orValue([]))
-          + size(references.instancetype.?spec.?gpus.orValue([]))
+          + size(references.instancetype.?spec.?gpus.orValue([])),
+        'kubevirt.io/host-devices': size(variables.domain.?devices.?hostDevices.orValue([]))
+          + size(references.instancetype.?spec.?hostDevices.orValue([]))
       }
   - forEach: object.spec.?dataVolumeTemplates
     metrics: >-
@@ -74,16 +73,10 @@ spec:
     optional: true
   - name: instancetype
     resources:
-    - kind: virtualmachineinstancetype
-      apiVersion: instancetype.kubevirt.io/v1beta1
-      resource: virtualmachineinstancetypes
-    - kind: virtualmachineclusterinstancetype
-      apiVersion: instancetype.kubevirt.io/v1beta1
-      resource: virtualmachineclusterinstancetypes
-    objectKind: >-
-      references.machine.spec.instancetype.?kind.orValue('').lowerAscii().startsWith('virtualmachineinstancetype')
-      ? 'virtualmachineinstancetype' : 'virtualmachineclusterinstancetype'
-    objectName: references.machine.?spec.?instancetype.optMap(matcher, matcher.name)
+    - {apiVersion: instancetype.kubevirt.io/v1beta1, resource: virtualmachineclusterinstancetypes}
+    objectName: >-
+      references.machine.?spec.?instancetype.?kind.orValue('').lowerAscii().startsWith('virtualmachineinstancetype')
+      ? null : references.machine.?spec.?instancetype.optMap(matcher, matcher.name)
     optional: true
   variables:
   # The size of the instance, and that of its machine. They are computed as in the Meter above.
@@ -110,7 +103,9 @@ spec:
           ?each.domain.?resources.?requests.?memory,
           ?each.domain.?memory.?hugepages.?pageSize
         ].max(),
-        'gpu': quantity(size(each.domain.?devices.?gpus.orValue([])) + size(each.type.?gpus.orValue([])))
+        'gpu': quantity(size(each.domain.?devices.?gpus.orValue([])) + size(each.type.?gpus.orValue([]))),
+        'kubevirt.io/host-devices':
+          quantity(size(each.domain.?devices.?hostDevices.orValue([])) + size(each.type.?hostDevices.orValue([])))
       })
   charges:
   - metrics: >-
@@ -128,5 +123,5 @@ rules:
   resources: [virtualmachines, virtualmachineinstances]
   verbs: [get, list, watch]
 - apiGroups: [instancetype.kubevirt.io]
-  resources: [virtualmachineinstancetypes, virtualmachineclusterinstancetypes]
+  resources: [virtualmachineclusterinstancetypes]
   verbs: [get, list, watch]

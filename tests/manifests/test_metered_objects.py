@@ -108,7 +108,8 @@ def test_the_clusters_of_cluster_api(name, control_planes, workers) -> None:
     [
         ("vm-cirros", {"cpu": 1, "memory": "128Mi"}),
         ("vm-alpine-datavolume", {"cpu": 1, "memory": "128Mi", "kubevirt.io/storage": "2Gi"}),
-        ("vm-cirros-clarge", {"cpu": 4, "memory": "2Gi"}),
+        # Its instancetype has a namespace, so the instance pays for that size.
+        ("vm-cirros-clarge", {"cpu": 1, "memory": "128Mi"}),
     ],
 )
 def test_the_machines_of_kubevirt(name, amounts) -> None:

@@ -1,5 +1,7 @@
 """The Meters of hack/meter-catalog, with objects that their real examples do not cover."""
 
+from ast import literal_eval
+
 import pytest
 
 from admission.meter_pricing.expression import Unpriceable
@@ -83,6 +85,52 @@ def test_a_machine_pool_has_the_machine_type_of_the_providers_pool(provider, spe
     found = cost_of(METERS["machinepools.cluster.x-k8s.io"], pool, providers)
 
     assert found == nanos({"machines": 3, "cpu": 6, "memory": "24Gi"})
+    assert cost_of(pool_meter(provider), providers) == {}
+
+
+def pool_meter(provider: str) -> Object:
+    return METERS[f"{provider.lower()}machinepools.infrastructure.cluster.x-k8s.io"]
+
+
+def mixed(instance_type: str) -> Object:
+    policy = {"overrides": [{"instanceType": instance_type}]}
+    return {"awsLaunchTemplate": {"instanceType": "m5.large"}, "mixedInstancesPolicy": policy}
+
+
+@pytest.mark.parametrize(
+    ("provider", "spec"),
+    [
+        ("AWS", {"awsLaunchTemplate": {"instanceType": "p5.48xlarge"}}),
+        ("AWS", mixed("p5.48xlarge")),
+        ("AWSManaged", {"instanceType": "p5.48xlarge"}),
+        ("AWSManaged", {"awsLaunchTemplate": {"instanceType": "p5.48xlarge"}}),
+        ("Azure", {"template": {"vmSize": "Standard_ND96"}}),
+        ("AzureManaged", {"sku": "Standard_ND96"}),
+    ],
+)
+def test_a_providers_pool_cannot_have_a_type_without_a_size(provider, spec) -> None:
+    with pytest.raises(Unpriceable, match="the machine type must be one of"):
+        cost_of(pool_meter(provider), {"spec": spec})
+
+
+@pytest.mark.parametrize("provider", ["AWS", "AWSManaged", "Azure", "AzureManaged"])
+def test_every_type_that_a_providers_pool_may_have_has_a_size(provider) -> None:
+    listed, sizes = (
+        literal_eval(meter["spec"]["variables"][0]["expression"])
+        for meter in (pool_meter(provider), MACHINE_DEPLOYMENTS)
+    )
+
+    assert {*listed} <= sizes.keys()
+
+
+def test_a_pool_of_mixed_types_costs_as_the_largest() -> None:
+    reference = {"kind": "AWSMachinePool", "name": "p"}
+    providers = {"kind": "AWSMachinePool", "metadata": {"name": "p"}, "spec": mixed("g4dn.xlarge")}
+    pool = {"spec": {"template": {"spec": {"infrastructureRef": reference}}}}
+
+    found = cost_of(METERS["machinepools.cluster.x-k8s.io"], pool, providers)
+
+    assert found == nanos({"machines": 1, "cpu": 4, "memory": "16Gi", "gpu": 1})
 
 
 def test_a_machine_of_unknown_size_has_no_price() -> None:
@@ -96,6 +144,7 @@ def test_a_machine_of_unknown_size_has_no_price() -> None:
         ({"cpu": {"sockets": 2, "cores": 3, "threads": 0}, "devices": {"gpus": [{}]}}, {"cpu": 6, "gpu": 1}),
         ({"resources": {"requests": {"cpu": "100m", "memory": "1Gi"}}}, {"cpu": 1, "memory": "1Gi"}),
         ({"resources": {"limits": {"cpu": 4, "memory": "2Gi"}}}, {"cpu": 4, "memory": "2Gi"}),
+        ({"devices": {"hostDevices": [{}, {}]}}, {"cpu": 1, "kubevirt.io/host-devices": 2}),
     ],
 )  # fmt: skip
 def test_a_virtual_machine_costs_the_same_with_and_without_an_instance(domain, amounts) -> None:
@@ -118,22 +167,37 @@ def test_a_virtual_machine_costs_the_same_with_and_without_an_instance(domain, a
 )
 def test_an_instance_pays_for_what_its_machine_has_shrunk_by(size, excess) -> None:
     domain = {"cpu": {"sockets": 8}, "memory": {"guest": "4Gi"}, "devices": {"gpus": [{}]}}
-    metadata, kind = {"namespace": "dev", "name": "vm"}, "VirtualMachineInstancetype"
+    metadata, kind = {"namespace": "dev", "name": "vm"}, "VirtualMachineClusterInstancetype"
     spec = {"instancetype": {"kind": kind, "name": "vm"}, "template": {"spec": {}}}
 
     found = cost_of(
         METERS["virtualmachineinstances.kubevirt.io"],
         {"metadata": metadata, "spec": {"domain": domain}},
         {"kind": "VirtualMachine", "metadata": metadata, "spec": spec},
-        {"kind": kind, "metadata": metadata, "spec": size},
+        {"kind": kind, "metadata": {"name": "vm"}, "spec": size},
     )
 
     assert found == nanos(excess)
 
 
+def test_an_instance_pays_for_the_size_of_a_tenants_own_instancetype() -> None:
+    """An enlarged instancetype cannot be refused, but the create of the instance can."""
+    metadata, kind = {"namespace": "dev", "name": "vm"}, "VirtualMachineInstancetype"
+    spec = {"instancetype": {"kind": kind, "name": "vm"}, "template": {"spec": {}}}
+
+    found = cost_of(
+        METERS["virtualmachineinstances.kubevirt.io"],
+        {"metadata": metadata, "spec": {"domain": {"cpu": {"sockets": 64}}}},
+        {"kind": "VirtualMachine", "metadata": metadata, "spec": spec},
+        {"kind": kind, "metadata": metadata, "spec": {"cpu": {"guest": 64}}},
+    )
+
+    assert found == nanos({"cpu": 63})
+
+
 @pytest.mark.parametrize(
     ("kind", "cpu"),
-    [({}, 8), ({"kind": "VirtualMachineClusterInstancetype"}, 8), ({"kind": "virtualmachineinstancetypes"}, 2)],
+    [({}, 8), ({"kind": "VirtualMachineClusterInstancetype"}, 8), ({"kind": "virtualmachineinstancetypes"}, 1)],
 )  # fmt: skip
 def test_an_instancetype_is_that_of_the_cluster_unless_the_kind_says_otherwise(kind, cpu) -> None:
     types = (
