@@ -10,7 +10,7 @@ from admission.policy.cel.datatypes import type_name
 from admission.policy.cel.evaluation import Frame
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.metric_names import canonical_metric
-from apis.garden.v1beta1.quotaclaim import COUNTED_BY_THE_SERVER, MAX_AMOUNT
+from apis.garden.v1beta1.quotaclaim import COUNTED_BY_THE_SERVER
 from apis.meta.types.quantity import NANOS, text_of
 
 ITEM: Final = "item"
@@ -29,7 +29,7 @@ class Charge:
     metrics: FieldExpression
 
     def add_to(self, usage: Usage, frame: Frame) -> None:
-        """Adds the amounts, under their canonical names. Raises Unpriceable."""
+        """Adds this entry's amounts to `usage`, under their canonical names. Raises Unpriceable."""
         if self.for_each is None:
             self._add_once(usage, frame)
             return
@@ -60,13 +60,8 @@ class Charge:
                 raise self.metrics.error(problem)
             if (amount := plain(amount)) is not None:
                 metric = canonical_metric(name) or name
-                usage[metric] = self._sum(metric, usage.get(metric, 0), amount, times)
-
-    def _sum(self, metric: str, before: int, amount: Any, times: int) -> int:
-        nanos = product(_nanos(self.metrics, metric, amount), times)
-        if before + nanos > MAX_AMOUNT * NANOS:
-            raise self.metrics.error(f"{metric} is too large: the most is {MAX_AMOUNT}")
-        return before + nanos
+                nanos = product(_nanos(self.metrics, metric, amount), times)
+                usage[metric] = usage.get(metric, 0) + nanos
 
 
 def name_problem(name: Any) -> str:

@@ -6,19 +6,24 @@ Every addition is an error in Kubernetes, so an expression that works in a polic
 import operator
 from collections.abc import Callable, Iterator
 from fractions import Fraction
-from math import isfinite
+from math import inf, isfinite
 from typing import Any, Final, NoReturn
 
-from admission.meter_pricing.pod_resources import pod_resources, with_default_requests
+from admission.meter_pricing.pod_resources import (
+    LARGEST,
+    pod_resources,
+    saturating_nanos,
+    with_default_requests,
+)
 from admission.policy.cel.compiler import FUNCTIONS, OVERLOADS, Dialect, functions_of
 from admission.policy.cel.datatypes import NUMBERS, EvaluationError, type_name
 from admission.policy.cel.evaluation import Frame
 from admission.policy.cel.library.overloads import Overload
 from admission.policy.cel.library.quantity_semver_functions import QuantityValue
-from apis.meta.types.quantity import NANOS, nanos_of
+from apis.meta.types.quantity import NANOS
 
-_MAX_BITS: Final = 2048
-"""Bounds the cost of repeated multiplication."""
+_CEILING: Final = 2**2048
+"""Arithmetic on quantities saturates here, which bounds the cost of repeated multiplication."""
 
 _NEEDS_POD_SPEC: Final = "podResources() needs the spec of a pod"
 
@@ -28,6 +33,8 @@ def nanos_of_amount(amount: Any) -> int:
     if type(amount) is QuantityValue:
         return int(amount)
     if type(amount) is float:
+        if amount == inf:
+            return LARGEST
         if not isfinite(amount):
             raise ValueError(f"{amount} is not an amount")
         # The nearest nano, so that 0.1 * 3.0 is 300m.
@@ -37,7 +44,7 @@ def nanos_of_amount(amount: Any) -> int:
     if type(amount) is not str:
         raise ValueError(f"an amount must be a number or a quantity, not {type_name(amount)}")
     try:
-        return nanos_of(amount)
+        return saturating_nanos(amount)
     except ValueError:
         raise ValueError(f"{amount!r:.80} is not a quantity such as 2, 500m or 10Gi") from None
 
@@ -62,9 +69,9 @@ def _operator(name: str, compute: Callable[[int, int], int]) -> Iterator[Overloa
 
     def run(left: Any, right: Any) -> bool | QuantityValue:
         result = compute(nanos_of_amount(left), nanos_of_amount(right))
-        if result.bit_length() > _MAX_BITS:
-            raise ValueError("quantity overflow")
-        return result if isinstance(result, bool) else QuantityValue(result)
+        if isinstance(result, bool):
+            return result
+        return QuantityValue(max(-_CEILING, min(result, _CEILING)))
 
     yield Overload(name, (QuantityValue, object), run, 60)
     yield Overload(name, (object, QuantityValue), run, 60)
@@ -109,7 +116,7 @@ def _fail(message: str) -> NoReturn:
 
 
 _ADDITIONS: Final = (
-    *(Overload("quantity", (kind,), _quantity, 30) for kind in (*NUMBERS, QuantityValue)),
+    *(Overload("quantity", (kind,), _quantity, 30) for kind in (*NUMBERS, str, QuantityValue)),
     *_operator("_+_", operator.add),
     *_operator("_-_", operator.sub),
     *_operator("_*_", product),

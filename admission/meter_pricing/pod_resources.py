@@ -3,13 +3,19 @@
 The behaviour is that of kubernetes `pkg/quota/v1/evaluator/core/pods.go` and component-helpers `resource/helpers.go`.
 """
 
+import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from admission.quota.usage import Usage
-from apis.meta.types.quantity import coerce, nanos_of
+from apis.garden.v1beta1.quotaclaim import MAX_AMOUNT
+from apis.meta.types.quantity import NANOS, coerce, nanos_of
 from apis.meta.values import Object
 
+LARGEST: Final = MAX_AMOUNT * NANOS
+"""The largest amount of a claim, in nanos. Anything larger is charged as this, since it must not be free."""
+
+_QUANTITY: Final = re.compile(r"\+?[0-9]++\.?[0-9]*+([eE][+-]?[0-9]+|[numkMGTPE]|[KMGTPE]i)?")
 _COMPUTE: Final = ("cpu", "memory", "ephemeral-storage")
 _HUGE_PAGES: Final = "hugepages-"
 
@@ -50,10 +56,23 @@ def amounts(resource_list: Mapping[str, Any] | None) -> _Resources:
     """Returns a core/v1 ResourceList in nanos. Raises ValueError for an invalid or negative quantity."""
     if not resource_list:
         return {}
-    found = {name: nanos_of(coerce(amount) or "") for name, amount in resource_list.items()}
+    found = {name: saturating_nanos(coerce(amount) or "") for name, amount in resource_list.items()}
     if min(found.values()) < 0:
         raise ValueError("requests and limits must not be negative")
     return found
+
+
+def saturating_nanos(text: str) -> int:
+    """Parses a quantity into nanos. Raises ValueError if it is malformed.
+
+    Kubernetes stores quantities such as `1e999` that exceed the bounds of our parser. They count as `LARGEST`.
+    """
+    try:
+        return nanos_of(text)
+    except ValueError:
+        if _QUANTITY.fullmatch(text):
+            return LARGEST
+        raise
 
 
 def _is_counted(name: str) -> bool:

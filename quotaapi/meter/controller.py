@@ -86,8 +86,8 @@ class Controller:
         for state in (self._holds, self._retries, self.refused):
             state.pop(key, None)
         found = self._inventory.objects.values.get(key)
-        if found and found.changes_at is not None and self._inventory.is_selected(key):
-            left = found.changes_at - self._context.settings.clock()
+        if found and found.price.changes_at is not None and self._inventory.is_selected(key):
+            left = found.price.changes_at - self._context.settings.clock()
             return max(left, 0) + SETTLE_SECONDS
         return None
 
@@ -155,6 +155,6 @@ class Controller:
                 return {}
         found = await inventory.evaluator.confirmed(obj, now, trust_cache=False)
         limited = context.limited
-        if (found.dynamic & claim.holding.charged.keys()) - limited:
+        if (found.price.dynamic & claim.holding.charged.keys()) - limited:
             limited = await context.read_limited()
         return inventory.cost(found, claim, limited)

@@ -10,8 +10,8 @@ from admission.meter_pricing.references import Lookup
 from admission.quota.usage import Usage
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass
-from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import NotFound
+from quotaapi.meter.context import MeterContext
 from quotaapi.meter.informers import TransformingInformer
 from quotaapi.meter.keys import ApiResource, Key, key_of
 from quotaapi.meter.live_reads import read
@@ -25,30 +25,24 @@ _log = logging.getLogger(__name__)
 class PricedObject:
     """The version and the price of an object, which is all that the meter keeps of it.
 
-    `price` is a text if the object has none, and says why. `references` has the resourceVersion of
+    If the object cannot be priced, `problem` says why, and `price` has only its count and its built-in amounts.
+    `references` has the resourceVersion of
     each reference that was used; it is empty for one that was missing.
     """
 
     version: Version
-    price: Price | str
+    price: Price
+    problem: str
     references: tuple[tuple[ObjectKey, str], ...]
 
     def amounts(self, limited: Container[str]) -> Usage | str:
         """Returns what the object is charged if quotas name the metrics `limited`, or why it has no price."""
-        if isinstance(self.price, str):
-            return self.price
+        if self.problem:
+            return self.problem
         try:
             return self.price.charged(limited)
         except Unpriceable as error:
             return str(error)
-
-    @property
-    def changes_at(self) -> float | None:
-        return None if isinstance(self.price, str) else self.price.changes_at
-
-    @property
-    def dynamic(self) -> frozenset[str]:
-        return frozenset() if isinstance(self.price, str) else self.price.dynamic
 
 
 def version_of(obj: Object) -> Version:
@@ -64,9 +58,10 @@ class Evaluator:
     """Follows the resources that a Meter refers to, and calls `changed` for each object that changes."""
 
     def __init__(
-        self, cluster: KubeClient, pricer: Pricer, changed: Callable[[ObjectKey], None]
+        self, context: MeterContext, pricer: Pricer, changed: Callable[[ObjectKey], None]
     ) -> None:
-        self._cluster, self._pricer, self._changed = cluster, pricer, changed
+        self._context, self._cluster = context, context.cluster
+        self._pricer, self._changed = pricer, changed
         self.informers = {resource: self._informer(resource) for resource in pricer.resources}
 
     def cached(self, obj: Object, now: float) -> PricedObject:
@@ -95,18 +90,19 @@ class Evaluator:
                 known[key] = await self._read(key)
 
     def _evaluate(self, obj: Object, now: float, lookup: Lookup) -> PricedObject:
-        price: Price | str
         try:
-            price = self._pricer.price(obj, now, lookup)
-            used = price.read
-        except Unpriceable as error:
-            price, used = str(error), error.read
+            try:
+                price, problem = self._pricer.price(obj, now, lookup), ""
+                used = price.read
+            except Unpriceable as error:
+                price = self._pricer.least_price(obj, now, self._context.limited)
+                problem, used = str(error), error.read
         # Tenants write these objects. One that trips the pricer must not stop the meter for all.
         except Exception:  # noqa: BLE001
             _log.exception("cannot price %s", key_of(obj))
-            price, used = "the meter has failed; its log says why", frozenset()
+            price, problem, used = Price({}), "the meter has failed; its log says why", frozenset()
         references = tuple((key, _version(lookup(key))) for key in sorted(used))
-        return PricedObject(version_of(obj), price, references)
+        return PricedObject(version_of(obj), price, problem, references)
 
     def _informer(self, resource: ReferencedResource) -> TransformingInformer[Object]:
         return TransformingInformer(

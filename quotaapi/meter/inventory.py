@@ -4,11 +4,13 @@ import asyncio
 import time
 from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Container, Iterator
+from itertools import islice
 from typing import Any, Final
 
 from admission.meter_pricing.keys import ObjectKey
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.meter import OBSERVE, count_metric, fails_closed, group_and_resource
+from apis.garden.v1beta1.quotaclaim import MAX_CLAIMED_METRICS
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
@@ -49,9 +51,7 @@ class Inventory:
         """The uids of deleted objects, each with the monotonic time until which it is kept."""
 
         self.store = ClaimStore(context.server, settings, self.resource, self.shoot)
-        self.evaluator = Evaluator(
-            context.cluster, Pricer(meter, self.shoot), self._reference_changed
-        )
+        self.evaluator = Evaluator(context, Pricer(meter, self.shoot), self._reference_changed)
         self.objects = TransformingInformer(
             context.cluster,
             self.resource.path(),
@@ -101,11 +101,15 @@ class Inventory:
         return self.selects(key.namespace, labels, has_claim=key in self.claims.values)
 
     def cost(self, found: PricedObject, claim: Claim | None, limited: Container[str]) -> Usage:
-        """Returns what a selected object is charged. One without a price keeps what it has."""
+        """Returns what a selected object is charged.
+
+        An object without a price is charged its count and its built-in amounts, and no less than before.
+        """
         amounts = found.amounts(limited)
         if isinstance(amounts, str):
             charged = claim.holding.charged if claim else {}
-            return rule.maximum(charged, {count_metric(self.name): NANOS})
+            least = {count_metric(self.name): NANOS}, found.price.counted(limited)
+            return dict(islice(rule.maximum(*least, charged).items(), MAX_CLAIMED_METRICS))
         return amounts
 
     def cached_cost(self, key: Key) -> Usage:
@@ -172,7 +176,7 @@ class Inventory:
 
     def limits_changed(self) -> None:
         for key, found in self.objects.values.items():
-            if found.dynamic:
+            if found.price.dynamic:
                 self._touch(key)
 
     def _reference_changed(self, reference: ObjectKey) -> None:
@@ -199,5 +203,5 @@ class Inventory:
 
     def _is_stale(self, found: PricedObject) -> bool:
         now = self.context.settings.clock()
-        is_past = found.changes_at is not None and found.changes_at < now
+        is_past = found.price.changes_at is not None and found.price.changes_at < now
         return is_past or not self.evaluator.is_current(found)

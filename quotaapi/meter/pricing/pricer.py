@@ -1,19 +1,21 @@
 """Prices the objects of one Meter: their count, what is built in for their resource, and the Meter's charges."""
 
 from collections.abc import Container
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
 
 from admission.meter_pricing.expression import Unpriceable
 from admission.meter_pricing.keys import ObjectKey
+from admission.meter_pricing.pod_resources import LARGEST
 from admission.meter_pricing.program import COST_LIMIT, Program
 from admission.meter_pricing.references import Lookup
 from admission.meter_pricing.volume_claims import volume_claim_usage
 from admission.quota.usage import Usage
 from apis.garden.v1beta1 import meter as meters
 from apis.garden.v1beta1.metric_names import MAX_NAME_LENGTH, canonical_metric, is_fixed_name
-from apis.garden.v1beta1.quotaclaim import MAX_AMOUNT, MAX_CLAIMED_METRICS
+from apis.garden.v1beta1.quotaclaim import MAX_CLAIMED_METRICS
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from quotaapi.meter.pricing import built_in
@@ -44,11 +46,15 @@ class Price:
 
         `limited` has canonical names. Raises Unpriceable if one claim cannot hold the rest.
         """
-        usage = {m: n for m, n in self.usage.items() if m not in self.dynamic or m in limited}
+        usage = self.counted(limited)
         if len(usage) > MAX_CLAIMED_METRICS:
             problem = f"it uses {len(usage)} metrics, and the most is {MAX_CLAIMED_METRICS}"
             raise Unpriceable(problem, read=self.read)
         return usage
+
+    def counted(self, limited: Container[str]) -> Usage:
+        """Returns the same as `charged`, but does not check the number of metrics."""
+        return {m: n for m, n in self.usage.items() if m not in self.dynamic or m in limited}
 
 
 class Pricer:
@@ -78,14 +84,34 @@ class Pricer:
             usage, changes_at = self._built_in(obj, now)
             for metric, nanos in self._program.evaluate(obj, noting, self._cost_limit).items():
                 usage[metric] = usage.get(metric, 0) + nanos
-            usage = _checked({**usage, self._count: NANOS})
-            dynamic = frozenset(filter(self._is_dynamic, usage))
-            price = Price(usage, dynamic or _NO_NAMES, frozenset(read) or _NO_KEYS, changes_at)
+            _check_names({**usage, self._count: NANOS})
+            price = self._price_of(_chargeable(usage), frozenset(read), changes_at)
             price.charged(_NO_NAMES)
         except Unpriceable as error:
             error.read = frozenset(read)
             raise
         return price
+
+    def least_price(self, obj: Object, now: float, limited: Container[str]) -> Price:
+        """Returns what an object is charged although it has no price: its count and its built-in amounts.
+
+        If those have too many names, the ones that are not `limited` by any quota are dropped first.
+        """
+        usage: Usage = {}
+        changes_at = None
+        with suppress(Unpriceable):
+            usage, changes_at = self._built_in(obj, now)
+        usage = _chargeable(usage)
+        names = sorted(usage, key=lambda name: (self._is_dynamic(name), name not in limited, name))
+        kept = {name: usage[name] for name in names[: MAX_NAMES - 1]}
+        return self._price_of(kept, _NO_KEYS, changes_at)
+
+    def _price_of(
+        self, usage: Usage, read: frozenset[ObjectKey], changes_at: float | None
+    ) -> Price:
+        usage = {**usage, self._count: NANOS}
+        dynamic = frozenset(filter(self._is_dynamic, usage))
+        return Price(usage, dynamic or _NO_NAMES, read or _NO_KEYS, changes_at)
 
     def _built_in(self, obj: Object, now: float) -> tuple[Usage, float | None]:
         try:
@@ -107,17 +133,22 @@ class Pricer:
         return not is_written and not is_fixed_name(metric)
 
 
-def _checked(usage: Usage) -> Usage:
-    """Drops zeros, and names that no quota could have, such as one from an invalid annotation of a claim."""
+def _check_names(usage: Usage) -> None:
     if (count := sum(map(bool, usage.values()))) > MAX_NAMES:
         raise Unpriceable(f"it names {count} metrics, and the most is {MAX_NAMES}")
-    checked = {}
-    for name, nanos in usage.items():
-        if nanos and len(name) <= MAX_NAME_LENGTH and (metric := _shared_name(name)):
-            if nanos > MAX_AMOUNT * NANOS:
-                raise Unpriceable(f"{metric} is too large: the most is {MAX_AMOUNT}")
-            checked[metric] = nanos
-    return checked
+
+
+def _chargeable(usage: Usage) -> Usage:
+    """Returns the amounts that a claim can hold.
+
+    It cuts large amounts to `LARGEST`. It drops zeros, and names that no quota could have, such as one from an
+    invalid annotation of a volume claim.
+    """
+    return {
+        metric: min(nanos, LARGEST)
+        for name, nanos in usage.items()
+        if nanos and len(name) <= MAX_NAME_LENGTH and (metric := _shared_name(name))
+    }
 
 
 @lru_cache(maxsize=1024)

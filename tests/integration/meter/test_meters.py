@@ -108,6 +108,33 @@ async def test_a_metered_claim_is_charged_and_grows_until_its_meter_is_deleted(
     assert "there is no Meter of this name" in (await api.create(a_metered_claim())).message
 
 
+async def test_the_largest_amounts_add_up_in_ledgers_budgets_and_reports(
+    api: Api, etcd_url: str
+) -> None:
+    first, largest = current_revision(etcd_url), 2**63 - 1
+    limits = {"cost": "10", "requests.memory": "1Gi"}
+    quota = a_quota(metrics=limits, scope="project")
+    quota["spec"]["budget"] = {"metrics": limits}
+    await api.have(quota, a_binding(quotas=["quota"]), a_meter())
+    claims = "claim", "other", "third"
+    await api.have(*map(a_metered_claim, claims))
+
+    for name in claims:
+        path = f"namespaces/garden-dev/quotaclaims/{name}/status"
+        patch = {"status": {"observed": dict.fromkeys(limits, str(largest))}}
+        assert (await api.request("PATCH", path, patch, headers=MERGE)).status == 200
+
+    (applied,) = await api.items("AppliedQuota", "garden-dev")
+    assert applied["status"]["used"] == dict.fromkeys(limits, str(3 * largest))
+    table = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
+    for plural in ("quotas", "quotausages", "quotaclaims", "namespaces/garden-dev/appliedquotas"):
+        assert (await api.request("GET", plural, headers=table)).status == 200
+    assert (await api.request("GET", "namespaces/garden-trial/quotas/quota/usage")).status == 200
+    more = await api.request("PATCH", CLAIM, {"spec": {"metrics": {"cost": 1}}}, headers=MERGE)
+    assert more.status == 200
+    assert_exact(etcd_url, "--from-revision", str(first))
+
+
 async def test_a_deleted_shoot_returns_all_that_it_held_and_lets_its_binding_go(
     api: Api, server: ServerProcess
 ) -> None:

@@ -208,10 +208,21 @@ def test_a_pod_cannot_fill_the_meters_memory_with_dynamic_names() -> None:
         price("pods", pod(container("a", **dynamic)))
 
 
-@pytest.mark.parametrize(("cpu", "problem"), [("1e19", "too large"), ("1e999", "exponent")])
-def test_an_absurd_pod_cannot_be_priced(cpu, problem) -> None:
-    with pytest.raises(Unpriceable, match=problem):
-        pod_cost(pod(container(cpu=cpu)))
+def test_invented_names_do_not_crowd_out_those_that_quotas_limit() -> None:
+    invented = {f"a.example.com/n{n}": 1 for n in range(1000)}
+    crowded, limited = pod(container("a", cpu=64, dongle=8, **invented)), {f"requests.{DONGLE}"}
+
+    least = Pricer(a_meter()).least_price(crowded, 0, limited)
+
+    assert least.charged(limited) == running(cpu=64, dongle=8) | nanos({"count/pods": 1})
+    assert len(least.usage) == 64
+
+
+@pytest.mark.parametrize("memory", ["10E", "1e19", "1e999", "9" * 300 + "Ki"], ids=len)
+def test_an_amount_that_is_too_large_is_charged_as_the_largest(memory) -> None:
+    absurd = pod(container("a", cpu=64, memory=memory), container("b", memory=memory))
+
+    assert pod_cost(absurd) == running(cpu=64, memory=2**63 - 1)
 
 
 def volume_claim(size: str, name: str | None = None, allocated: str = "0", **metadata) -> Object:

@@ -60,6 +60,21 @@ def test_amounts_are_exact(charge, amount) -> None:
     assert cost_of(meter(charge), WIDGET) == nanos({"a.io/x": amount} if amount else {})
 
 
+@pytest.mark.parametrize(
+    "charge",
+    [
+        charging("'8Ei'"),
+        charging("'4Ei'", forEach="[1, 2]"),
+        charging("'1e999'", times="2"),
+        charging("quantity('1e999')"),
+        charging("quantity('1e300') * '1e300' * '1e300'"),
+        charging("1e308 * 10.0"),
+    ],
+)
+def test_an_amount_that_is_too_large_is_charged_as_the_largest(charge) -> None:
+    assert cost_of(meter(charge), WIDGET) == nanos({"a.io/x": 2**63 - 1})
+
+
 def test_charges_add_up_under_canonical_names() -> None:
     charges = {"metrics": "{'cpus': 1, 'cpu': 2}"}, {"metrics": "{'cpu': '500m'}"}
 
@@ -82,11 +97,10 @@ def test_only_names_that_are_built_from_the_object_are_dynamic() -> None:
         (charging("-1"), "metrics", "a.io/x must not be negative, but is -1"),
         (charging("-1", times="-1"), "times", "times must not be negative"),
         (charging("1", times="object.spec.?missing"), "times", "add `.orValue(1)`"),
-        (charging("'8Ei'"), "metrics", "a.io/x is too large"),
-        (charging("'4Ei'", forEach="[1, 2]"), "metrics", "item 1 of forEach: a.io/x is too large"),
+        (charging("item", forEach="[1, -2]"), "metrics", "item 1 of forEach: a.io/x must not be"),
         (charging("'10 GB'"), "metrics", "'10 GB' is not a quantity"),
         (charging("true"), "metrics", "must be a number or a quantity, not bool"),
-        (charging("1.0 / 0.0"), "metrics", "inf is not an amount"),
+        (charging("-1.0 / 0.0"), "metrics", "-inf is not an amount"),
         (charging("quantity(1) / 0"), "metrics", "division by zero"),
         (charging("fail('ask ' + object.spec.class)"), "metrics", "ask fast"),
         (charging("1", forEach="object.spec.size"), "forEach", "a list or a map, not string"),
