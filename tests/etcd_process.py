@@ -9,19 +9,23 @@ import urllib.request
 from collections.abc import Mapping
 from pathlib import Path
 
-from storage.etcd.releases import find_binary, installed_binaries, loses_writes
+from storage.etcd.releases import Binary, Version, find_binary, installed_binaries, loses_writes
 from tests.harness.ports import reserved_port
 
 _START_SECONDS = 20.0
 
 
 def binaries() -> Mapping[str, str]:
-    """Returns the path of each installed release of etcd by name, those that keep their writes first."""
-    paths = {each.version: str(each.path) for each in installed_binaries(os.environ)}
-    return {
-        f"etcd-{'.'.join(map(str, version))}": paths[version]
-        for version in sorted(paths, key=loses_writes)
-    }
+    """Returns the path of one installed etcd for each minor release, by name.
+
+    The order is that of the PATH, except that releases that can lose writes come last. Tests that
+    need only one take the first. In CI that is the etcd of the container image.
+    """
+    installed = sorted(installed_binaries(os.environ), key=lambda each: loses_writes(each.version))
+    chosen: dict[Version, Binary] = {}
+    for each in installed:
+        chosen.setdefault(each.version[:2], each)
+    return {f"etcd-{'.'.join(map(str, each.version))}": str(each.path) for each in chosen.values()}
 
 
 BINARIES = binaries()
@@ -122,6 +126,12 @@ class EtcdProcess:
         """Simulate a crash with SIGKILL."""
         assert self._process is not None
         self._process.kill()
+        self._process.wait()
+
+    def terminate(self) -> None:
+        """Stop the process in good order with SIGTERM, as kubelet does."""
+        assert self._process is not None
+        self._process.terminate()
         self._process.wait()
 
     def pause(self) -> None:

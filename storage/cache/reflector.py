@@ -10,7 +10,6 @@
 
 If the event stream is interrupted:
 
-    Unavailable, or the end      pause (with back-off), check etcd's revision, resume
     silence                      check etcd's revision, resume: a watch can die silently
     Expired                      events were lost (compacted), or etcd was restored: load again;
                                  all watches get Expired
@@ -18,6 +17,7 @@ If the event stream is interrupted:
     revision than the cache's
     an unreadable value          *pending* until it has been corrected, since no event may be skipped;
                                  watches end, so that clients turn to other replicas
+    any other error, or the end  pause (with back-off), check etcd's revision, resume
 """
 
 import asyncio
@@ -29,7 +29,7 @@ from enum import StrEnum
 from apis.garden.storage_keys import HISTORY
 from apis.meta.backoff import Backoff
 from apis.meta.storage.record import Record
-from apis.meta.storage.transaction import Unavailable
+from apis.meta.storage.transaction import TransactionError
 from storage.cache.fanout import Fanout
 from storage.cache.watch_cache import SnapshotBuilder, WatchCache
 from storage.interface import (
@@ -131,7 +131,7 @@ class Reflector:
                     self._invalidate()
                     self.fault = str(error)
                     self._fanout.stop(self.fault)
-                except Unavailable as error:
+                except TransactionError as error:
                     _log.log(
                         logging.DEBUG if self._backoff.failures else logging.WARNING,
                         "etcd's events cannot be followed: %s",

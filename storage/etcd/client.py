@@ -24,6 +24,7 @@ from storage.etcd.errors import (
     Unanswered,
     Unreachable,
     connection_error,
+    decode_answer,
     describe,
     response_error,
 )
@@ -209,13 +210,11 @@ class Client:
             async with asyncio.timeout(timeout_seconds or self._timeout_seconds):
                 async with await self._post(endpoint, method, body) as response:
                     data = await response.read()
-        if response.status == 200:
-            message: wire.Message = wire.decode(data)
-            return message
-        failure = response_error(response.status, data)
-        if isinstance(failure, Unanswered):
+        try:
+            return decode_answer(response.status, data)
+        except Unanswered:
             self._avoid(endpoint)
-        raise failure
+            raise
 
     async def _open(self, endpoint: _Endpoint, method: str, body: bytes) -> "Stream":
         """Opens a stream on one endpoint. Raises the same errors as `_request`."""
@@ -261,12 +260,16 @@ class Stream:
         """Call it if the stream misbehaves, so that the next one is opened on another endpoint."""
 
     async def next(self) -> wire.Message:
-        """Returns the next message. A cancelled call loses nothing. Raises Unavailable at the end."""
-        message = wire.decode(await self._line())
-        if "error" in message:
-            details = message["error"]
-            raise response_error(int(details.get("http_code", 500)), wire.encode(details))
-        result: wire.Message = message["result"]
+        """Returns the next message. A cancelled call loses nothing.
+
+        Raises Unavailable at the end, and the definite errors of `response_error`.
+        """
+        try:
+            result: wire.Message = decode_answer(200, await self._line()).get("result", {})
+        except Unanswered as error:
+            # A member of etcd 3.5 that stops ends its streams like this. No stream writes anything.
+            self.avoid_endpoint()
+            raise Unavailable(str(error)) from error
         return result
 
     def close(self) -> None:

@@ -61,7 +61,23 @@ _MEANINGS: Mapping[type[Exception], type[Exception]] = {
 _TOO_LARGE_FOR_GRPC = "message larger than max"
 
 
-def response_error(status: int, data: bytes) -> Exception:
+def decode_answer(status: int, data: bytes | bytearray) -> wire.Message:
+    """Decodes a response, or one line of a stream. Raises Unanswered and the errors of `response_error`."""
+    if status != HTTPStatus.OK:
+        raise response_error(status, data)
+    try:
+        message = wire.decode(data)
+    except ValueError:
+        message = None
+    if not isinstance(message, dict):
+        # Also the renewal of a lease, which is a stream, if an error follows its result.
+        raise Unanswered(f"etcd's answer cannot be read: {_beginning(data)}")
+    if "error" in message:
+        raise response_error(HTTPStatus.INTERNAL_SERVER_ERROR, wire.encode(message["error"]))
+    return message
+
+
+def response_error(status: int, data: bytes | bytearray) -> Exception:
     """Returns the exception for a response whose status is not 200."""
     try:
         error = wire.decode(data)
@@ -70,7 +86,7 @@ def response_error(status: int, data: bytes) -> Exception:
             int(error.get("code") or error.get("grpc_code") or GRPCCode.Unknown),
         )
     except (ValueError, AttributeError, TypeError):
-        text = data[:200].decode(errors="replace").strip()
+        text = _beginning(data)
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             # A proxy also answers this if it has passed the request on and lost etcd's answer.
             return Unanswered(f"a proxy in front of etcd answers {status}: {text}")
@@ -83,6 +99,10 @@ def response_error(status: int, data: bytes) -> Exception:
     if meaning is None:
         meaning = Unanswered if code in _UNCERTAIN else Unavailable
     return meaning(f"etcd: {message}")
+
+
+def _beginning(data: bytes | bytearray) -> str:
+    return data[:200].decode(errors="replace").strip()
 
 
 def connection_error(url: str, error: Exception) -> TransactionError:

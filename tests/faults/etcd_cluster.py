@@ -44,6 +44,11 @@ class Member:
         assert self.process is not None
         self.process.send_signal(number)
 
+    def terminate(self) -> None:
+        assert self.process is not None
+        self.process.terminate()
+        self.process.wait()
+
     def kill(self) -> None:
         if self.process is not None and self.process.poll() is None:
             self.process.kill()

@@ -46,6 +46,7 @@ SCENARIOS: Mapping[str, Scenario] = {
         network.etcd_is_slow,
         network.etcd_is_cut_off_in_the_middle_of_answers,
         network.etcd_answers_after_its_client_gave_up,
+        cluster.members_are_restarted_in_turn,
         cluster.leader_is_killed,
         cluster.leader_stands_still,
         cluster.leader_is_cut_off,

@@ -1,16 +1,28 @@
-"""Three etcd members under load. The leader is killed, paused, or partitioned from the others."""
+"""Three etcd members under load. They are restarted, or the leader is killed, paused, or partitioned."""
 
 import asyncio
 import signal
 import tempfile
-from collections.abc import Callable
-from contextlib import AsyncExitStack
+from collections.abc import AsyncIterator, Callable
+from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 
 from tests.faults.etcd_cluster import Cluster, Member, three_members
 from tests.faults.rig import Bounds, Rig, rig
 
 Fault = Callable[[Cluster, Member], None]
+
+
+async def members_are_restarted_in_turn(bounds: Bounds) -> None:
+    """As in a rolling update, each gets SIGTERM, with which etcd 3.5 ends its watches by an error."""
+    async with _installation(bounds) as (cluster, running), running.load() as load:
+        for member in cluster.members * bounds.rounds:
+            await load.some_answers(40)
+            await asyncio.to_thread(member.terminate)
+            await load.some_answers(40)  # while it is away
+            cluster.launch(member)
+            await cluster.leader()
+        await load.some_answers(40)
 
 
 async def leader_is_killed(bounds: Bounds) -> None:
@@ -45,7 +57,8 @@ async def leader_is_cut_off(bounds: Bounds) -> None:
     await _leader(bounds, fault, end)
 
 
-async def _leader(bounds: Bounds, fault: Fault, end: Fault) -> None:
+@asynccontextmanager
+async def _installation(bounds: Bounds) -> AsyncIterator[tuple[Cluster, Rig]]:
     async with AsyncExitStack() as ending:
         directory = ending.enter_context(tempfile.TemporaryDirectory(prefix="faults-members-"))
         cluster = await ending.enter_async_context(three_members(Path(directory), bounds.seed))
@@ -57,11 +70,11 @@ async def _leader(bounds: Bounds, fault: Fault, end: Fault) -> None:
                 etcd_servers=(cluster.endpoints, ",".join(reversed(cluster.endpoints.split(",")))),
             )
         )
-        await _rounds(bounds, cluster, running, fault, end)
+        yield cluster, running
 
 
-async def _rounds(bounds: Bounds, cluster: Cluster, running: Rig, fault: Fault, end: Fault) -> None:
-    async with running.load() as load:
+async def _leader(bounds: Bounds, fault: Fault, end: Fault) -> None:
+    async with _installation(bounds) as (cluster, running), running.load() as load:
         for _ in range(bounds.rounds):
             await load.some_answers(40)
             leader = await cluster.leader()

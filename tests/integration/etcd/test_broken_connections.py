@@ -7,12 +7,14 @@ from dataclasses import dataclass, field
 
 import pytest
 
+from apis.meta.storage.transaction import Unavailable
 from storage.etcd.client import Client
 from storage.etcd.errors import Unanswered, Unreachable
 from tests.harness.ports import reserved_port
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"
 PROXY_ERROR = b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 14\r\n\r\nupstream reset"
+STOPPING = b'{"error":{"grpc_code":14,"http_code":503,"message":"transport is closing"}}\n'
 HANG_UP = None
 SILENCE = b""
 
@@ -101,3 +103,24 @@ async def test_a_stream_keeps_half_a_message_when_its_reader_times_out() -> None
         server.writers[0].write(b'{"n":2}}\n')
 
         assert await stream.next() == {"n": 2}
+
+
+@pytest.mark.parametrize(
+    "body", [STOPPING, b'{"result":{}}\n' + STOPPING, b'{"error":"stopped"}', b"<html>", b"[]", b""]
+)
+async def test_a_200_that_is_an_error_or_cannot_be_read_is_unanswered(body: bytes) -> None:
+    answer = b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body)
+    async with scripted(answer) as (_, client):
+        with pytest.raises(Unanswered):
+            await client.call("/lease/keepalive", b"{}")
+
+
+@pytest.mark.parametrize("line", [STOPPING, b'{"error":"stopped"}\n', b"<html>\n"])
+async def test_a_stream_that_ends_with_an_error_is_unavailable_and_avoids_its_endpoint(
+    line: bytes,
+) -> None:
+    head = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n"
+    async with scripted(head + line) as (_, client), client.stream("/watch", b"{}") as stream:
+        with pytest.raises(Unavailable):
+            await stream.next()
+        assert client.statistics().endpoints_aside == 1

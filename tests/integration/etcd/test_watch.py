@@ -168,6 +168,16 @@ async def test_a_broken_watch_raises_unavailable(etcd_process: EtcdProcess, pref
                 await anext(events)
 
 
+async def test_a_watch_raises_unavailable_when_its_member_is_stopped(own_etcd: EtcdProcess) -> None:
+    async with etcd_stack(own_etcd.endpoint) as stack:
+        revision = (await stack.commits.commit(create("a"))).revision
+        async with watching(stack.store, revision - 1) as events:
+            await anext(events)
+            await asyncio.to_thread(own_etcd.terminate)
+            with pytest.raises(Unavailable):
+                await read_on(events)
+
+
 async def test_revisions_longer_than_a_line_limit_arrive_whole(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:
