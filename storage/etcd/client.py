@@ -29,6 +29,7 @@ from storage.etcd.errors import (
     response_error,
 )
 from storage.etcd.gateway import UNIX, Gateway, SocketPath, new_connector, normal_url
+from storage.etcd.resolver import LastKnownResolver
 
 _T = TypeVar("_T")
 
@@ -99,8 +100,9 @@ class Client:
             raise ValueError("a socket of etcd must be its only endpoint")
         self._socket = SocketPath(sockets[0]) if sockets else None
         path = self._socket.path if self._socket is not None else ""
+        self._resolver = LastKnownResolver()
         self._session = aiohttp.ClientSession(
-            connector=new_connector(path, tls),
+            connector=new_connector(path, tls, self._resolver),
             cookie_jar=aiohttp.DummyCookieJar(),
             auto_decompress=False,
         )
@@ -113,6 +115,7 @@ class Client:
     async def close(self) -> None:
         """Closes all connections."""
         await self._session.close()
+        await self._resolver.close()
         if self._socket is not None:
             self._socket.close()
 

@@ -13,6 +13,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 import aiohttp
+from aiohttp.abc import AbstractResolver
 from etcd3 import AioClient
 
 UNIX: Final = "unix://"
@@ -62,10 +63,14 @@ class Gateway(AioClient):  # type: ignore[misc]  # etcd3-py is untyped
         self.user_agent = "quotaapi"
 
 
-def new_connector(socket_path: str, tls: ssl.SSLContext | None) -> aiohttp.BaseConnector:
+def new_connector(
+    socket_path: str, tls: ssl.SSLContext | None, resolver: AbstractResolver
+) -> aiohttp.BaseConnector:
     if socket_path:
         return aiohttp.UnixConnector(socket_path, limit=_CONNECTIONS)
-    return aiohttp.TCPConnector(ssl=tls if tls is not None else True, limit=_CONNECTIONS)
+    return aiohttp.TCPConnector(
+        ssl=tls if tls is not None else True, limit=_CONNECTIONS, resolver=resolver
+    )
 
 
 def normal_url(url: str, has_tls: bool) -> str:

@@ -1,0 +1,93 @@
+"""The client while DNS fails, is silent, or changes its answer. Only the system's lookup is replaced."""
+
+import asyncio
+import socket
+from collections.abc import AsyncIterator
+from functools import partial
+
+import aiohttp
+import pytest
+
+from apis.meta.storage.transaction import Unavailable
+from storage.etcd import wire
+from storage.etcd.client import Client
+from storage.etcd.resolver import LastKnownResolver
+from tests.etcd_process import EtcdProcess
+
+pytestmark = pytest.mark.integration
+
+NAME = "etcd.invalid"
+READ = wire.encode(wire.range_request(b"x"))
+
+
+class Dns:
+    """Gives `answer`, an address or an error number, as soon as `responds` is set."""
+
+    def __init__(self) -> None:
+        self.answer: str | int = "127.0.0.1"
+        self.lookups = 0
+        self.responds = asyncio.Event()
+        self.responds.set()
+
+    async def getaddrinfo(self, _host: str, port: int, **_options: object) -> list[object]:
+        self.lookups += 1
+        await self.responds.wait()
+        if isinstance(self.answer, int):
+            raise socket.gaierror(self.answer, "no address")
+        return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (self.answer, port))]
+
+
+@pytest.fixture
+async def dns(monkeypatch: pytest.MonkeyPatch) -> Dns:
+    dns = Dns()
+    monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", dns.getaddrinfo)
+    return dns
+
+
+@pytest.fixture
+async def client(
+    etcd_process: EtcdProcess, monkeypatch: pytest.MonkeyPatch
+) -> AsyncIterator[Client]:
+    """Resolves the name for every request, which otherwise takes an idle time of 15 seconds."""
+    forgetful = partial(aiohttp.TCPConnector, force_close=True, use_dns_cache=False)
+    monkeypatch.setattr(aiohttp, "TCPConnector", forgetful)
+    client = Client([f"{NAME}:{etcd_process.port}"], connect_seconds=60, timeout_seconds=60)
+    yield client
+    await client.close()
+
+
+async def test_requests_are_answered_while_dns_fails_or_is_silent(dns: Dns, client: Client) -> None:
+    await client.call("/kv/range", READ)
+
+    dns.answer = socket.EAI_AGAIN
+    await client.call("/kv/range", READ)
+    dns.responds.clear()
+    await client.call("/kv/range", READ)
+    await client.call("/kv/range", READ)
+
+    assert dns.lookups == 3, "a lookup that hangs is not started again"
+
+
+async def test_a_name_that_no_longer_exists_is_forgotten(dns: Dns, client: Client) -> None:
+    await client.call("/kv/range", READ)
+
+    for dns.answer in (socket.EAI_NONAME, socket.EAI_AGAIN):
+        with pytest.raises(Unavailable, match="no address"):
+            await client.call("/kv/range", READ)
+
+
+async def test_a_dns_that_is_always_slow_still_updates_the_address(dns: Dns) -> None:
+    resolver = LastKnownResolver()
+
+    async def address() -> str:
+        return (await resolver.resolve(NAME))[0]["host"]
+
+    await address()
+    dns.answer = "127.0.0.2"
+    dns.responds.clear()
+    assert await address() == "127.0.0.1"
+    dns.responds.set()
+    dns.responds.clear()
+
+    assert await address() == "127.0.0.2"
+    await resolver.close()
