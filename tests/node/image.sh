@@ -1,0 +1,65 @@
+#!/usr/bin/env bash
+# Builds the Dockerfile without a registry, on a stand-in for its base image. Needs root, buildah, debootstrap and micromamba.
+#
+#   image.sh build NAME ARCHIVE    builds the image from the present source, and writes it to a new file, as `docker save` does
+#   image.sh etcd                  prints a folder with the image's etcd, etcdctl and etcdutl, which also run outside it
+#
+# The stand-in has the base image's name, release of Debian and version of Python, the latter from conda-forge. It and the
+# layers are kept in ~/.cache/quotaapi/image, so that a change of the source repeats only the Dockerfile's last steps.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/quotaapi/image
+base=$(sed -n 's/^FROM \(.*\) AS base$/\1/p' Dockerfile)
+[[ $base =~ ^python:([0-9.]+)-slim-([a-z]+)$ ]] || { echo "$0: no stand-in for the base image '$base'" >&2; exit 1; }
+python_version=${BASH_REMATCH[1]} debian_release=${BASH_REMATCH[2]}
+
+# In a mount namespace of its own, nothing stays mounted, however the script ends.
+[[ -n ${IMAGE_UNSHARED:-} ]] || IMAGE_UNSHARED=1 exec unshare --mount --propagation private tests/node/image.sh "$@"
+mkdir -p "$cache"
+exec 9>"$cache/lock"
+flock 9
+
+# Without CAP_SYS_RESOURCE, buildah cannot raise the limits to its defaults.
+limits=(--ulimit "nofile=$(ulimit -Hn):$(ulimit -Hn)" --ulimit nproc=4096:4096)
+export BUILDAH_ISOLATION=chroot
+buildah() { command buildah --root "$cache/storage" --runroot "$cache/run" --storage-driver overlay "$@"; }
+# Shows the output of a command only if it fails.
+quietly() { "$@" >"$cache/log" 2>&1 || { cat "$cache/log" >&2; exit 1; }; }
+build() { quietly buildah build --layers --pull-never --network host "${limits[@]}" "$@" .; }
+
+create_stand_in() {
+    local container root
+    container=$(buildah from scratch)
+    root=$(buildah mount "$container")
+    quietly debootstrap --variant=minbase "$debian_release" "$root"
+    micromamba create --quiet --yes --prefix "$cache/python" --relocate-prefix /usr/local --always-copy \
+        --channel conda-forge "python=$python_version"
+    cp --archive --remove-destination "$cache/python"/{bin,lib,ssl} "$root/usr/local"
+    rm -r "$cache/python" "$root"/var/cache/apt/archives/*.deb
+    # As in Debian's images, installing a package starts no service.
+    printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
+    # pip trusts whom this machine trusts, such as a proxy.
+    install -D --mode 644 {,"$root"}/etc/ssl/certs/ca-certificates.crt
+    printf '[global]\ncert = /etc/ssl/certs/ca-certificates.crt\n' >"$root/etc/pip.conf"
+    buildah config --env PATH=/usr/local/bin:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin "$container"
+    buildah commit --quiet --rm "$container" "$base"
+}
+buildah inspect --type image "$base" >/dev/null 2>&1 || create_stand_in >&2
+
+case ${1:-} in
+build)
+    build --tag "$2"
+    buildah push --quiet "$2" "docker-archive:$3:$2"
+    ;;
+etcd)
+    build --target base --tag base
+    container=$(buildah from --pull-never base)
+    install -D --target-directory "$cache/etcd" "$(buildah mount "$container")"/usr/bin/etcd{,ctl,utl}
+    buildah rm "$container" >/dev/null
+    echo "$cache/etcd"
+    ;;
+*)
+    echo "usage: $0 build NAME ARCHIVE | etcd" >&2
+    exit 2
+    ;;
+esac
