@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import time
 from collections.abc import Awaitable, Callable
 
 _LONGEST_PAUSE_SECONDS = 0.2
@@ -26,6 +27,16 @@ async def until(
                 return
             # Short pauses at first catch brief states; longer ones later leave the CPU to servers.
             await asyncio.sleep(min((loop.time() - began) / 10, _LONGEST_PAUSE_SECONDS))
+
+
+def wait_until(condition: Callable[[], object], *, seconds: float = 60) -> None:
+    """`until` for tests without an event loop."""
+    began = time.monotonic()
+    while not condition():
+        waited = time.monotonic() - began
+        if waited > seconds:
+            raise TimeoutError
+        time.sleep(min(waited / 10, _LONGEST_PAUSE_SECONDS))
 
 
 async def idle() -> None:

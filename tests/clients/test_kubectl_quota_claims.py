@@ -10,7 +10,7 @@ from apis.meta.encoding.codec import decode_json, encode_yaml
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import DOES_NOT_FIT, main
 from tests.builders import a_binding, a_claim, a_profile, a_quota, a_shoot
-from tests.harness.api import path_of
+from tests.harness.api import have
 from tests.harness.server import ServerProcess
 
 pytestmark = pytest.mark.integration
@@ -28,7 +28,8 @@ def claim(name: str, licenses: int) -> Object:
 def claimed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
     """A server on which `build` holds 2 of 5 licences. Only a shoot is charged to the quota `bound`."""
     with ServerProcess(tmp_path_factory.mktemp("server") / "data") as server:
-        for obj in (
+        have(
+            server.request,
             a_profile(),
             a_quota(
                 name="team", scope="shared", metrics={LICENSES: "5", DISK: "10Gi"}, selects=HERE
@@ -38,8 +39,7 @@ def claimed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]
             a_binding(quotas=["bound"]),
             a_shoot(name="demo"),
             claim("build", 2),
-        ):
-            server.request("POST", path_of(obj), obj)
+        )
         yield server
 
 

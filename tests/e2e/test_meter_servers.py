@@ -8,6 +8,7 @@ from apis.meta.encoding.codec import encode
 from tests.builders import a_core, a_meter, a_quota
 from tests.e2e.cluster import Object
 from tests.e2e.people import refusal
+from tests.harness.api import have
 from tests.harness.server import ServerProcess
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
@@ -30,8 +31,7 @@ def test_a_stand_alone_server_limits_the_objects_of_a_cluster(
     meter = a_meter("podtemplates", namespaceSelector={"matchLabels": here})
     with ServerProcess(tmp_path / "data") as server:
         config = server.data_dir / "admin.kubeconfig"
-        for obj in (quota, meter):
-            cluster.kubectl(*CREATE, config=config, stdin=encode(obj))
+        have(server.request, quota, meter)
         metering.start(f"--quota-kubeconfig={config}", "--hold=1s")
         cluster.kubectl(*READY, config=config)
 

@@ -87,7 +87,6 @@ async def test_a_namespace_that_joins_a_full_quota_is_counted_and_nothing_is_evi
     cluster: RealCluster, team: Team
 ) -> None:
     await team.api.have(team.a_quota("shared", 2))
-    cluster.kubectl("wait", "-n", team.home, f"{QUOTAS}/team", "--for=condition=Ready")
     inside, outside = await team.new_project(), await team.new_project(labelled=False)
     assert await team.fill(inside, 3) == [201, 201, 403]
     assert await team.fill(outside, 3) == [201, 201, 201]

@@ -1,15 +1,17 @@
 """A client of the API that uses plain HTTP and JSON."""
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 import aiohttp
+import requests
 
 from apis.meta.encoding.codec import decode_json
 from tests.harness.server import GROUP_PATH
-from tests.waiting import until
+from tests.waiting import until, wait_until
 
 Object = dict[str, Any]
 
@@ -52,13 +54,34 @@ def path_of(obj: Object) -> str:
     return f"namespaces/{namespace}/{plural}" if namespace else plural
 
 
-def has_selector(obj: Object) -> bool:
-    return obj["kind"] == "Quota" and "namespaceSelector" in obj["spec"]
+def selecting(objects: Iterable[Object]) -> list[str]:
+    """Returns the paths of the quotas with a selector."""
+    return [
+        f"{path_of(obj)}/{obj['metadata']['name']}"
+        for obj in objects
+        if obj["kind"] == "Quota" and "namespaceSelector" in obj["spec"]
+    ]
 
 
-def is_ready(obj: Object) -> bool:
-    conditions = obj["status"].get("conditions", ())
-    return any((each["type"], each["status"]) == ("Ready", "True") for each in conditions)
+def is_settled(quota: Object) -> bool:
+    """Returns whether a quota is Ready, or has found out why it cannot be. Until then it may limit nothing."""
+    return any(
+        each["type"] == "Ready" and each["reason"] != "Progressing"
+        for each in quota["status"]["conditions"]
+    )
+
+
+def have(request: Callable[[str, str, Object | None], requests.Response], *objects: Object) -> None:
+    """`Api.have` for tests without an event loop. `request` takes a method, a path and a body."""
+
+    def has_settled(path: str) -> bool:
+        return is_settled(request("GET", path, None).json())
+
+    for obj in objects:
+        response = request("POST", path_of(obj), obj)
+        assert response.status_code == 201, response.text
+    for path in selecting(objects):
+        wait_until(partial(has_settled, path))
 
 
 class Api:
@@ -84,16 +107,11 @@ class Api:
         for obj in objects:
             answer = await self.create(obj)
             assert answer.status == 201, (obj["kind"], obj["metadata"]["name"], answer)
-        for obj in filter(has_selector, objects):
-            await self.until_ready(obj["metadata"]["namespace"], obj["metadata"]["name"])
+        for path in selecting(objects):
+            await until(partial(self.has_settled, path))
 
-    async def until_ready(self, namespace: str, quota: str) -> None:
-        """Waits for a quota's new selector. Until then, the quota may not limit its namespaces."""
-
-        async def applies() -> bool:
-            return is_ready((await self.get("Quota", namespace, quota)).body)
-
-        await until(applies)
+    async def has_settled(self, path: str) -> bool:
+        return is_settled((await self.request("GET", path)).body)
 
     @asynccontextmanager
     async def watch(self, kind: str, namespace: str) -> AsyncIterator[AsyncIterator[Object]]:

@@ -18,7 +18,7 @@ from quotaapi.cli.register.roles import roles
 from tests.frontproxy.cluster import Cluster, Object
 from tests.frontproxy.proxy import Proxy
 from tests.frontproxy.scene import Authorities, BehindCluster, kubeconfig
-from tests.harness.api import path_of
+from tests.harness.api import have
 from tests.harness.etcd import running_etcd
 from tests.harness.ports import bound
 from tests.harness.server import GROUP_PATH, ROOT, STOP_SECONDS
@@ -156,8 +156,7 @@ class Installation:
                 self.cluster.add_namespace(namespace)
             if secret := obj.get("secretRef"):
                 self.cluster.secrets.add((secret["namespace"], secret["name"]))
-            answer = self.api("POST", path_of(obj), obj)
-            assert answer.status_code == 201, answer.text
+        have(self.api, *objects)
 
 
 @contextmanager

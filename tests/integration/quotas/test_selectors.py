@@ -17,16 +17,12 @@ from tests.waiting import until
 
 BLUE = {"team": "blue"}
 NAMESPACES = [f"ns-{number}" for number in range(6)]
+TOTAL = "namespaces/garden-trial/quotas/total"
 TEAMS = ("blue", "red")
 
 
 def a_namespace(name: str, labels: Mapping[str, str]) -> Object:
     return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}}
-
-
-async def is_ready(api: Api, name: str) -> bool:
-    status = (await api.get("Quota", "garden-trial", name)).body["status"]
-    return any((each["type"], each["status"]) == ("Ready", "True") for each in status["conditions"])
 
 
 async def test_everything_that_shows_quotas_shows_those_with_a_selector(
@@ -53,7 +49,6 @@ async def test_everything_that_shows_quotas_shows_those_with_a_selector(
             assert "put labels under matchLabels" in (await api.create(mistaken)).message
             assert (await api.create(a_shoot(namespace="unlisted"))).status == 403
             assert "garden-trial/each" in (await api.create(a_shoot())).warnings[0]
-            await until(partial(is_ready, api, "each"))
 
             applied = await api.items("AppliedQuota", "empty")
             assert [(each["spec"]["scope"], each["status"]["used"]) for each in applied] == [
@@ -163,10 +158,10 @@ async def test_every_revision_is_exact_while_labels_and_selectors_change_and_the
                 clients = [tasks.create_task(chaos.write_shoots()) for _ in range(12)]
                 for _ in range(3):
                     await chaos.churn(api, 2)
-                    await until(partial(is_ready, api, "total"))
+                    await until(partial(api.has_settled, TOTAL))
                 while not chaos.statuses[403]:
                     await chaos.churn(api, 1)
-                    await until(partial(is_ready, api, "total"))
+                    await until(partial(api.has_settled, TOTAL))
                     await chaos.more_creates(20)
                 await chaos.churn(api, 1)
                 leader.kill9()
@@ -181,7 +176,7 @@ async def test_every_revision_is_exact_while_labels_and_selectors_change_and_the
                 teams = [chaos.teams[s["metadata"]["namespace"]] for s in await api.items("Shoot")]
                 return bool(quota["status"]["used"]["shoots"] == str(teams.count(team)))
 
-            await until(partial(is_ready, api, "total"))
+            await until(partial(api.has_settled, TOTAL))
             await until(follows_the_labels)
     assert chaos.statuses.keys() == {200, 201, 403, 404, 409}, chaos.statuses
     assert_exact(own_etcd_url)
