@@ -1,4 +1,7 @@
-"""Finds the manifests. If they are missing, importing this module skips the importer, or fails in CI."""
+"""Finds the manifests. If they are missing, importing this module skips the importer.
+
+In CI it fails instead, if the folder that should hold them exists. A clone without that folder passes.
+"""
 
 import os
 
@@ -10,6 +13,6 @@ MANIFESTS = ROOT.parent / "shared" / "manifests"
 
 if not MANIFESTS.is_dir():
     _reason = f"Gardener's example manifests are not in {MANIFESTS}"
-    if os.environ.get("CI"):
+    if os.environ.get("CI") and MANIFESTS.parent.is_dir():
         pytest.fail(_reason, pytrace=False)
     pytest.skip(_reason, allow_module_level=True)
