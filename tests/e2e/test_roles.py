@@ -70,7 +70,7 @@ def shoot(cluster: RealCluster, namespace: str) -> Object:
 def test_every_member_reads_all_of_the_namespace(cluster, namespace, shoot, role) -> None:
     may = hands(cluster, namespace, role)
     base = f"/apis/garden.sapcloud.io/v1beta1/namespaces/{namespace}"
-    below = ("quotas/quota/status", "shoots/shoot/status", "shoots/shoot/resourcequota")
+    below = ("quotas/quota/status", "shoots/shoot/status")
 
     assert may("get", ",".join(READ_IN_A_NAMESPACE)) == ""
     assert [may("get", "--raw", f"{base}/{path}") for path in below] == [""] * len(below)

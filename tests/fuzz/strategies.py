@@ -215,7 +215,7 @@ def _target(draw: st.DrawFn, obj: Object, method: str) -> str:
         case 3:
             name = draw(st.one_of(st.sampled_from(NAMES), text))
         case 4:
-            below = draw(st.sampled_from(("/resourcequota", "/scale", "/a/b", "/status/")))
+            below = draw(st.sampled_from(("/usage", "/scale", "/a/b", "/status/")))
         case 5:
             return f"{GROUP_PATH}/watch/{plural}"
         case 6 | 7:

@@ -1,1 +1,1 @@
-"""Computes what a shoot is charged, and what its quotas leave, from objects and price lists."""
+"""Computes what a shoot is charged, from objects and price lists."""

@@ -256,19 +256,6 @@ async def test_decisions_expiries_and_creates_at_once_end_exact(
     assert_exact(own_etcd_url)
 
 
-async def test_what_is_left_inside_a_cluster_includes_grants(api: Api) -> None:
-    share = a_quota(name="share", scope="project", metrics={"pvc.fast": "10Gi"})
-    request = a_request(name="more", quota="share", metrics={"pvc.fast": "500Gi"})
-    await api.have(a_profile(), share, a_binding(quotas=["share"]), shoot("one", 1), request)
-    await decide(api, "more", decision="Grant")
-
-    left = await api.request("GET", f"namespaces/{NAMESPACE}/shoots/one/resourcequota")
-
-    assert left.body["spec"]["hard"] == {
-        "fast.storageclass.storage.k8s.io/requests.storage": "510Gi"
-    }
-
-
 async def test_all_of_many_projects_show_a_lowered_limit_without_a_resync(
     api: Api, etcd_url: str
 ) -> None:

@@ -57,8 +57,6 @@ async def test_everything_that_shows_quotas_shows_those_with_a_selector(
             ]
             assert "namespaceSelector" not in str(applied)
             assert len(await api.items("AppliedQuota")) == 5
-            inside = await api.request("GET", "namespaces/garden-dev/shoots/shoot/resourcequota")
-            assert inside.body["spec"]["hard"] == {"services.loadbalancers": "2"}
             review = {"apiVersion": a_quota()["apiVersion"], "kind": "QuotaReview"}
             review |= {"metadata": {"namespace": "garden-dev"}, "spec": {"shoot": a_shoot("next")}}
             verdict = (await api.create(review)).body["status"]

@@ -17,7 +17,7 @@ from quotaapi.cli.verify.sources import open_backend
 from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
 from quotaapi.cli.verify.verifier import Verifier
 from quotaapi.controllers.leader_election import TTL_SECONDS
-from tests.builders import MACHINES, a_binding, a_profile, a_quota, a_shoot, a_worker
+from tests.builders import MACHINES, a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api
 from tests.harness.burst import burst, split
 from tests.harness.etcd import assert_exact, counters
@@ -216,47 +216,3 @@ async def test_a_leader_that_was_paused_beyond_its_lease_cannot_act(
                 assert metric(one, "quotaapi_ledger_repaired_total") == 0
                 assert metric(two, "quotaapi_leader") == 1
     assert_exact(own_etcd_url, "--from-revision", str(counters(own_etcd_url).revision))
-
-
-async def test_what_the_quotas_leave_inside_a_cluster(api: Api) -> None:
-    await api.have(
-        a_profile(),
-        a_quota(name="secret", metrics={"loadbalancers": "10", "storage.standard": "100Gi"}),
-        a_quota(name="project", scope="project", metrics={"pvc.premium": "5Gi"}),
-        a_binding(name="binding", quotas=["secret", "project"]),
-        a_shoot(name="shoot", nginx=True, workers=[a_worker(maximum=3)]),
-        a_shoot(name="neighbour"),
-    )
-    path = "namespaces/garden-dev/shoots/shoot/resourcequota"
-
-    found = await api.request("GET", path)
-
-    assert found.status == 200
-    assert found.body == {
-        "apiVersion": "v1",
-        "kind": "ResourceQuota",
-        "metadata": {"name": "shoot"},
-        "spec": {
-            "hard": {
-                "services.loadbalancers": "8",
-                "standard.storageclass.storage.k8s.io/requests.storage": "70Gi",
-                "premium.storageclass.storage.k8s.io/requests.storage": "5Gi",
-            }
-        },
-    }
-    assert (await api.request("PUT", path, {})).status == 405
-    assert (await api.request("GET", path.replace("shoot/", "none/"))).status == 404
-    assert (await api.request("GET", path.replace("resourcequota", "scale"))).status == 404
-
-
-async def test_discovery_names_the_resourcequota_of_shoots(api: Api) -> None:
-    listed = (await api.request("GET", "/apis/garden.sapcloud.io/v1beta1")).body["resources"]
-
-    assert {
-        "name": "shoots/resourcequota",
-        "singularName": "",
-        "namespaced": True,
-        "version": "v1",
-        "kind": "ResourceQuota",
-        "verbs": ["get"],
-    } in listed

@@ -20,7 +20,7 @@ from apis.meta.openapi import builder, gnostic
 from apis.meta.openapi.builder import OpenAPIConfig
 from apis.meta.openapi.operations import OpenAPISubresource
 from apis.meta.resource import Resource
-from apis.meta.schema.structural import MapOf, QuantityText, Struct
+from apis.meta.schema.structural import Struct
 from quotaapi import __version__
 from quotaapi.apiserver.endpoints.documents import static_document
 from quotaapi.apiserver.endpoints.documents.static_document import Document
@@ -40,20 +40,6 @@ _PROTOBUF_V2: Final = (
 """The media type, and the older one that kubectl requests although Go cannot parse it."""
 
 _KINDS: Final[Mapping[str, Struct]] = {
-    "ResourceQuota": Struct(
-        doc="What may be used within the cluster, as a ResourceQuota to be applied there.",
-        fields={
-            "spec": Struct(
-                doc="The limits.",
-                fields={
-                    "hard": MapOf(
-                        doc="The most that may be used, by resource.",
-                        values=QuantityText(doc="An amount of the resource."),
-                    )
-                },
-            )
-        },
-    ),
     quotadecision.KIND: quotadecision.DECISION.declaration,
     usagereport.KIND: usagereport.USAGE_REPORT,
 }
