@@ -36,7 +36,7 @@ class FieldOwners:
 class _Common:
     """The attributes that all operations have.
 
-    `subresource` is "", "status" or "approval". A `dry_run` is decided, but not stored.
+    `subresource` is "", "status" or the name of another one. A `dry_run` is decided, but not stored.
 
     `obj` is the object as it would be stored, `old` the stored one. Only mutating plugins change
     `obj`, in place; nothing changes `old`.
@@ -45,7 +45,7 @@ class _Common:
     `defaulted` maps field paths to the source of a value that admission filled in, so that refusals
     do not blame the client for it.
     `relied_on` has what a plugin read of other objects before they were guarded, under a key that the
-    plugin defines. Quota admission compares it with what is stored when it decides.
+    plugin defines. The final admission compares it with what is stored when it decides.
     `sent` is a shallow copy of the client's object, from before the server overwrote the fields that
     it controls. Only mutating webhooks see it.
     `owners` is None for a write that leaves managedFields as they are.

@@ -3,7 +3,7 @@
     mutating    fills in what a request left open, before schema validation
     validating  checks the object as it would be stored, after schema validation
 
-Quota admission comes last and is no plugin: see `admission.interface.QuotaAdmission`.
+The step that commits the write comes last and is no plugin: see `admission.interface.FinalAdmission`.
 """
 
 import time
@@ -14,9 +14,9 @@ from typing import Any
 from admission.attributes import Attributes
 from admission.interface import (
     DeletePlugin,
+    FinalAdmission,
     MutatingPlugin,
     ObjectWrite,
-    QuotaAdmission,
     ScopedPlugin,
     ValidatingPlugin,
 )
@@ -131,10 +131,11 @@ class _Step:
         self._accepted.observe(before - started)
 
 
-class MeasuredQuotaAdmission:
-    """Times quota admission as if it were the last validating plugin."""
+class MeasuredAdmission:
+    """Times the final admission as if it were the last validating plugin, called `name`."""
 
-    def __init__(self, inner: QuotaAdmission) -> None:
+    def __init__(self, name: str, inner: FinalAdmission) -> None:
+        self._name = name
         self._inner = inner
 
     async def admit(self, write: ObjectWrite) -> Committed | None:
@@ -145,5 +146,5 @@ class MeasuredQuotaAdmission:
             rejected = "true"
             raise
         finally:
-            labels = "QuotaAdmission", "validate", write.attributes.operation, rejected
+            labels = self._name, "validate", write.attributes.operation, rejected
             _PLUGIN_DURATION.labels(*labels).observe(time.monotonic() - started)

@@ -1,10 +1,8 @@
-"""The interfaces of admission: plugins, and the quota admission that commits a write."""
+"""The interfaces of admission: plugins, and the final admission that commits a write."""
 
 from typing import Protocol, runtime_checkable
 
 from admission.attributes import Attributes, WriteAttributes
-from apis.garden.v1beta1.common import IN_USE
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import errors
 from apis.meta.resource import Resource
 from apis.meta.storage.record import Record
@@ -77,23 +75,24 @@ class ObjectWrite:
 class InUseError(errors.StatusError):
     """A 409 for a write that would give up an object in use. `warning` is the answer to a DELETE."""
 
-    def __init__(self, attributes: Attributes, used_by: str) -> None:
-        why = f"it is used by {used_by}; the server removes the finalizer {IN_USE} after the last user"
+    def __init__(self, attributes: Attributes, used_by: str, *, meanwhile: str) -> None:
+        """Takes the users in words, and what the object does until they are gone, such as "stays in force"."""
+        finalizer = attributes.resource.in_use_finalizer
+        why = f"it is used by {used_by}; the server removes the finalizer {finalizer} after the last user"
         conflict = errors.conflict(attributes.resource, attributes.name, why)
         super().__init__(conflict.code, conflict.reason, conflict.message, details=conflict.details)
         kind = attributes.resource.kind
-        meanwhile = "admits nothing new" if kind in BINDING_PLURALS else "stays in force"
         self.warning = (
             f"{kind} {attributes.namespace}/{attributes.name} {meanwhile}, "
             f"and is removed after its last user: it is used by {used_by}"
         )
 
 
-class QuotaAdmission(Protocol):
-    """The last step of admission, which also commits the write; see `admission.quota.evaluator`."""
+class FinalAdmission(Protocol):
+    """The last step of admission, which also commits the write. `admission.quota.evaluator` implements it."""
 
     async def admit(self, write: ObjectWrite) -> Committed | None:
-        """Checks the quotas, and stores the object together with its charge.
+        """Decides, and stores the object in one transaction with all that the decision changes.
 
         The caller has locked the object and has done everything else: metadata,
         defaults, schema, plugins. Returns None for a dry run that would succeed.

@@ -52,8 +52,7 @@ def build(
     settings: ReflectorSettings = DEFAULT_SETTINGS,
     timeouts: ReadTimeouts = READ_TIMEOUTS,
 ) -> Stack:
-    """Creates and connects the parts, and starts nothing. `extracts` is keyed by plural resource
-    name."""
+    """Creates and connects the parts, and starts nothing. `extracts` is keyed by resource prefix."""
     cache = WatchCache(extracts, window=limits.window_events)
     fanout = Fanout(cache, queue_events=limits.queue_events)
 

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from admission.attributes import CreateAttributes, DeleteAttributes, UpdateAttributes
-from admission.plugins.lookups import NamespacePhase
+from admission.cluster_lookups import NamespacePhase
 from admission.quota.views import BindingView, QuotaLifetime, binding_view, lifetime_of
 from admission.shoots.prices.charges import ShootCharge, charge
 from apis.garden.storage_keys import object_key
@@ -183,7 +183,7 @@ class FakeLookups:
         self.quotas: list[Object] = []
         self.bound: Object | None = None
         self.prices: Mapping[str, Any] | None = None
-        self.confirming: dict[str, bool] = {}
+        self.namespace_annotations: dict[tuple[str, str], str] = {}
         self.sponsors: set[tuple[str, str]] = set()
         self.unreadable: set[tuple[str, str, str]] = set()
         self.missing_secrets: set[tuple[str, str]] = set()
@@ -223,5 +223,5 @@ class FakeLookups:
     async def phase(self, name: str) -> NamespacePhase | None:
         return self.phases.get(name, NamespacePhase.UNKNOWN)
 
-    async def confirms_deletion(self, name: str) -> bool | None:
-        return self.confirming.get(name)
+    async def annotation(self, name: str, key: str) -> str | None:
+        return self.namespace_annotations.get((name, key))

@@ -4,6 +4,8 @@ import random
 
 from admission.policy.expression import COST_LIMIT, AccessChecker, Runtime
 from admission.policy.plugin import ValidatingAdmissionPolicy
+from apis.garden.v1beta1.register import RESOURCES
+from apis.group import GROUP
 from apis.meta.encoding.codec import encode
 from apis.meta.values import Object
 from quotaapi.apiserver.admission_sources.manifest_folder import ManifestSource
@@ -19,8 +21,10 @@ def a_runtime(authorizer: AccessChecker | None = None, cost_limit: int = COST_LI
 
 def policy_plugin(*objects: Object, runtime: Runtime | None = None) -> ValidatingAdmissionPolicy:
     source = ManifestSource()
-    source.replace(parse_manifests({f"{n}.json": encode(obj) for n, obj in enumerate(objects)}))
-    return ValidatingAdmissionPolicy(source, source, runtime or a_runtime())
+    source.replace(
+        parse_manifests({f"{n}.json": encode(obj) for n, obj in enumerate(objects)}, RESOURCES)
+    )
+    return ValidatingAdmissionPolicy(GROUP, source, source, runtime or a_runtime())
 
 
 def a_large_shoot() -> Object:

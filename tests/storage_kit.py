@@ -31,7 +31,9 @@ def facts(key: str, obj: Object) -> Facts:
     )
 
 
-EXTRACTS: Mapping[str, Extract] = {"shoots": facts, "quotas": facts, "cloudprofiles": facts}
+EXTRACTS: Mapping[str, Extract] = {
+    resource_prefix(plural): facts for plural in ("shoots", "quotas", "cloudprofiles")
+}
 
 
 def shoot_key(name: str, namespace: str = "garden-core") -> str:

@@ -2,7 +2,7 @@
 
 from admission.attributes import Attributes
 from admission.claims import FOR_OBSERVATION
-from admission.plugins.lookups import NamespaceLookup, NamespacePhase, Rights
+from admission.cluster_lookups import NamespaceLookup, NamespacePhase, Rights
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, charged_of
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource

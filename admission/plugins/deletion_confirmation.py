@@ -1,12 +1,22 @@
 """Refuses to delete a Shoot without an annotation, if its namespace or the server requires one."""
 
+from typing import Final
+
 from admission.attributes import Attributes, DeleteAttributes, is_terminating
-from admission.plugins.lookups import SHOOTS, NamespaceLookup
+from admission.cluster_lookups import NamespaceLookup
+from admission.plugins.lookups import SHOOTS
 from apis.garden.v1beta1.shoot import CONFIRMATION
+from apis.group import GROUP
 from apis.meta.field_errors import go_quote
-from apis.meta.go_format import is_true
+from apis.meta.go_format import is_false, is_true
 from apis.meta.resource import Resource
 from apis.meta.values import Object
+
+CONFIRMS_DELETION: Final = f"{GROUP}/require-deletion-confirmation"
+"""The namespace annotation that requires Shoots to be annotated before they are deleted.
+
+It is on the namespace because the cluster's default roles do not let project members change namespaces.
+"""
 
 EXEMPT = frozenset(
     {
@@ -37,8 +47,9 @@ class DeletionConfirmation:
             return
         if is_terminating(attributes.old) or _is_confirmed(attributes.old):
             return
-        asked = await self._namespaces.confirms_deletion(attributes.namespace)
-        if self._required if asked is None else asked:
+        asked = await self._namespaces.annotation(attributes.namespace, CONFIRMS_DELETION)
+        # A value that is neither true nor false protects: the annotation was set for a reason.
+        if self._required if asked is None else not is_false(asked):
             why = f'must have a {go_quote(CONFIRMATION)} annotation to delete (value "true")'
             raise attributes.forbidden(why)
 

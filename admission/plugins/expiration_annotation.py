@@ -4,7 +4,8 @@ from collections.abc import Callable, Sequence
 from datetime import datetime
 
 from admission.attributes import CreateAttributes, UpdateAttributes, WriteAttributes, is_terminating
-from admission.plugins.lookups import SHOOTS, Lifetimes, Rights
+from admission.cluster_lookups import Rights
+from admission.plugins.lookups import SHOOTS, Lifetimes
 from admission.quota.views import QuotaLifetime
 from admission.shoots.lifetimes import (
     LIFETIMES,

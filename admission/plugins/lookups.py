@@ -1,18 +1,15 @@
-"""The lookups of plugins. The server implements them with the newest records and the cluster.
+"""The lookups of stored objects that plugins need. The server implements them with the newest records.
 
 All are called on the request path, possibly several times for one request. They raise StatusError or
-storage's Unavailable if they cannot answer: what cannot be checked is refused. If an installation has
-no namespaces or no secrets, the answer says so.
+storage's Unavailable if they cannot answer: what cannot be checked is refused.
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from enum import StrEnum
 from typing import Any, Protocol
 
 from admission.quota.views import BindingView, QuotaLifetime, QuotaView
 from apis.garden.v1beta1.claim_owners import Owner
 from apis.meta.storage.record import Record
-from apis.meta.user import UserInfo
 from apis.meta.values import Object
 
 SHOOTS = "shoots"
@@ -77,39 +74,3 @@ class Meters(Protocol):
 class Owners(Protocol):
     async def exists(self, owner: Owner) -> bool:
         """Returns whether a Meter or Shoot exists. Only the answer False is confirmed with etcd."""
-
-
-class Rights(Protocol):
-    async def may(
-        self, user: UserInfo, verb: str, group: str, resource: str, namespace: str, name: str
-    ) -> bool:
-        """Returns whether the user may `verb` this object, which need not exist.
-
-        A subresource is named as in RBAC: `shoots/status`.
-        """
-
-
-class ReferenceChecker(Rights, Protocol):
-    async def secret_exists(
-        self, namespace: str, name: str, *, cached: bool = False
-    ) -> bool | None:
-        """Returns None on a stand-alone server, which knows no secrets. A `cached` answer may be outdated."""
-
-
-class NamespacePhase(StrEnum):
-    """The phase of a namespace. It is UNKNOWN on a stand-alone server."""
-
-    ACTIVE = "Active"
-    TERMINATING = "Terminating"
-    UNKNOWN = "Unknown"
-
-
-class NamespaceLookup(Protocol):
-    async def phase(self, name: str) -> NamespacePhase | None:
-        """Returns None if the namespace does not exist."""
-
-    async def confirms_deletion(self, name: str) -> bool | None:
-        """Returns whether Shoots must be annotated before they can be deleted.
-
-        None if the namespace does not say, does not exist or is unknown.
-        """

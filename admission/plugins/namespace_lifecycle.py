@@ -2,7 +2,7 @@
 
 from admission.attributes import Attributes, CreateAttributes, DeleteAttributes, UpdateAttributes
 from admission.claims import FOR_OBSERVATION
-from admission.plugins.lookups import NamespaceLookup, NamespacePhase
+from admission.cluster_lookups import NamespaceLookup, NamespacePhase
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
 from apis.meta import errors
 from apis.meta.errors import StatusError

@@ -5,7 +5,7 @@ were enough, any sponsor could block any project, and learn what it uses.
 """
 
 from admission.attributes import Attributes
-from admission.plugins.lookups import Rights
+from admission.cluster_lookups import Rights
 from apis.garden.v1beta1.quota import QUOTA, selector_of
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource

@@ -7,7 +7,7 @@ machines would run on.
 from collections.abc import Collection
 
 from admission.attributes import Attributes, UpdateAttributes
-from admission.plugins.lookups import Rights
+from admission.cluster_lookups import Rights
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
 

@@ -5,7 +5,8 @@ A project may request more of the quotas that select it or that its own bindings
 """
 
 from admission.attributes import Attributes, CreateAttributes
-from admission.plugins.lookups import NamespaceQuotas, Rights
+from admission.cluster_lookups import Rights
+from admission.plugins.lookups import NamespaceQuotas
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST, unlimited_errors
 from apis.group import GROUP

@@ -12,7 +12,8 @@ answer will do.
 
 from admission.attributes import Attributes
 from admission.claims import CLAIM_KIND, FOR_OBSERVATION
-from admission.plugins.lookups import SHOOTS, Bindings, Profiles, ReferenceChecker
+from admission.cluster_lookups import ReferenceChecker
+from admission.plugins.lookups import SHOOTS, Bindings, Profiles
 from admission.quota.usage import decode, difference
 from admission.quota.write_rules.charged_change import CHECKED_BINDINGS
 from admission.shoots.kind import SHOOT_KIND

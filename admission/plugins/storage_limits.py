@@ -12,7 +12,8 @@ from dataclasses import replace
 from typing import Final
 
 from admission.attributes import Attributes, CreateAttributes, DeleteAttributes
-from admission.plugins.lookups import SHOOTS, Bindings, Rights
+from admission.cluster_lookups import Rights
+from admission.plugins.lookups import SHOOTS, Bindings
 from admission.quota.write_rules.object_counts import COUNT_LIMITS, Count, CountLimits
 from admission.shoots.kind import SHOOT_KIND
 from apis.garden.storage_keys import resource_prefix, split_object_key

@@ -28,7 +28,7 @@ from admission.policy.registration.configuration_source import (
     ConfigurationSource,
     Namespaces,
 )
-from admission.policy.registration.match_criteria import is_for_this_group
+from admission.policy.registration.match_criteria import is_for_group
 from admission.policy.validator import PolicyValidator
 from apis.meta import errors
 from apis.meta.values import Object
@@ -45,10 +45,12 @@ class ValidatingAdmissionPolicy:
 
     def __init__(
         self,
+        group: str,
         source: ConfigurationSource,
         namespaces: Namespaces,
         runtime: Runtime,
     ) -> None:
+        self._group = group
         self._source, self._namespaces, self._runtime = source, namespaces, runtime
         self._policies: dict[str, _CompiledPolicy] | None = None
         self._bindings: dict[str, list[PolicyBinding]] | None = None
@@ -59,7 +61,7 @@ class ValidatingAdmissionPolicy:
         self._policies = {
             obj["metadata"]["name"]: self._compile(AdmissionPolicy(obj))
             for obj in objects
-            if is_for_this_group(obj["spec"]["matchConstraints"]["resourceRules"])
+            if is_for_group(self._group, obj["spec"]["matchConstraints"]["resourceRules"])
         }
 
     def _compile(self, policy: AdmissionPolicy) -> _CompiledPolicy:

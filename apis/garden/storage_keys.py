@@ -1,61 +1,38 @@
-"""Storage keys, relative to the server's etcd prefix. No other module builds or parses them.
+"""The storage keys of this group's objects and hidden records. `apis.meta.storage.keys` has their general form.
 
-    {group}/{resource}/{namespace}/{name}     a namespaced object
-    {group}/{resource}/{name}                 a cluster-scoped object
-    .ledger/bindings/{resource}/{namespace}/{name}    a binding's ledger
-    .ledger/quotas/{namespace}/{name}                 the number of bindings and grants that refer to a quota
-    .ledger/namespaces/{namespace}/all                a namespace's ledger, with the quotas that select it
-    .spending/idle/{namespace}/{usage}                the spending of a QuotaUsage that does not exist now
-    ~history/{usage}/{namespace}/{date}               what a QuotaUsage has spent on days until that date
-    .internal/selectors                               written by each change of a quota's selector
-    .internal/lifetimes/{namespace}/{name}            work: a quota's lifetime has to reach its clusters
-    .internal/lifetimes/{namespace}/{name}/{resource}/{namespace}/{name}    the same for one binding's clusters
-    .internal/counts/{resource}/{number}              written by each create that a core ResourceQuota counts
-
-Names and namespaces have been validated: they are not empty and contain no slash.
+.ledger/bindings/{resource}/{namespace}/{name}    a binding's ledger
+.ledger/quotas/{namespace}/{name}                 the number of bindings and grants that refer to a quota
+.ledger/namespaces/{namespace}/all                a namespace's ledger, with the quotas that select it
+.spending/idle/{namespace}/{usage}                the spending of a QuotaUsage that does not exist now
+~history/{usage}/{namespace}/{date}               what a QuotaUsage has spent on days until that date
+.internal/selectors                               written by each change of a quota's selector
+.internal/lifetimes/{namespace}/{name}            work: a quota's lifetime has to reach its clusters
+.internal/lifetimes/{namespace}/{name}/{resource}/{namespace}/{name}    the same for one binding's clusters
+.internal/counts/{resource}/{number}              written by each create that a core ResourceQuota counts
 """
 
 from zlib import crc32
 
 from apis.group import GROUP
+from apis.meta.storage import keys
+from apis.meta.storage.keys import INTERNAL, UNCACHED
 
 LEDGERS = ".ledger/"
-INTERNAL = ".internal/"
-"""Markers and leases of the server: neither objects nor ledgers."""
 NAMESPACE_LEDGERS = f"{LEDGERS}namespaces/"
 SELECTORS = f"{INTERNAL}selectors"
 PENDING_LIFETIMES = f"{INTERNAL}lifetimes/"
 IDLE_SPENDING = ".spending/idle/"
-HISTORY = "~history/"
-"""Sorts after all other keys, so that the watch cache is loaded without reading it."""
+HISTORY = f"{UNCACHED}history/"
 
 
 def object_key(resource: str, namespace: str, name: str) -> str:
     """Return an object's key; `namespace` is empty for cluster-scoped objects."""
-    if namespace:
-        return f"{GROUP}/{resource}/{namespace}/{name}"
-    return f"{GROUP}/{resource}/{name}"
+    return keys.object_key(GROUP, resource, namespace, name)
 
 
 def resource_prefix(resource: str, namespace: str = "") -> str:
     """Return the common prefix of a resource's keys, in one namespace if given. It ends in a slash."""
-    return f"{GROUP}/{resource}/{namespace}/" if namespace else f"{GROUP}/{resource}/"
-
-
-def resource_prefix_of(key: str) -> str:
-    """Return the `resource_prefix` that a key or a longer prefix starts with; empty if there is none."""
-    return key[: key.find("/", len(GROUP) + 1) + 1] if key.startswith(f"{GROUP}/") else ""
-
-
-def group_resource_of(key: str) -> tuple[str, str]:
-    """Return the group and resource of a key or prefix; both are empty if it is not an object's."""
-    group, _, resource = resource_prefix_of(key).removesuffix("/").partition("/")
-    return group, resource
-
-
-def namespace_prefix_of(key: str) -> str:
-    """Return the `resource_prefix` of an object's key, including the namespace if the object has one."""
-    return key[: key.rfind("/") + 1]
+    return keys.resource_prefix(GROUP, resource, namespace)
 
 
 def binding_ledger_key(resource: str, namespace: str, name: str) -> str:

@@ -51,6 +51,7 @@ class Resource:
     * `readers` and `writers` are the least privileged users with that access. The RBAC roles are derived from them.
     * `server_status` names the top-level fields of `status` that only the server writes.
     * `initial_status` returns the status of a new object, given its creator's name and its creationTimestamp.
+    * `in_use_finalizer` keeps a deleted object for as long as the final admission raises `InUseError` for it.
     * `watch_instead` tells a client what to watch if the kind can be listed but not watched.
     * `stable_part` returns an object without the fields that change when other objects are written. Every write
       computes those fields anew.
@@ -78,6 +79,7 @@ class Resource:
     writers: Writers = "operator"
     server_status: frozenset[str] = frozenset()
     initial_status: Callable[[str, str], Object] | None = None
+    in_use_finalizer: str = ""
     watch_instead: str = ""
     stable_part: Callable[[Object], Object] | None = None
     defaults: Callable[[Object], None] = lambda _obj: None

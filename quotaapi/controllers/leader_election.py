@@ -20,9 +20,9 @@ from contextlib import suppress
 from typing import Any, Final, Protocol
 
 from admission.interface import FencingToken
-from apis.garden.storage_keys import INTERNAL
 from apis.meta import errors, metrics
 from apis.meta.encoding import codec
+from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.transaction import TransactionError
 from storage.interface import StorageError
 

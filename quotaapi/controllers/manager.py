@@ -5,10 +5,9 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from admission.interface import FencingToken, ObjectWrite, QuotaAdmission
+from admission.interface import FencingToken, FinalAdmission, ObjectWrite
 from apis.garden.v1beta1.register import QUOTA, QUOTA_CLAIM, QUOTA_REQUEST, QUOTA_USAGE, SHOOT
 from apis.meta.storage.transaction import Committed
-from quotaapi.apiserver.composition.server import Server
 from quotaapi.apiserver.registry.metadata import new_uid
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.controllers.budget_deadlines import BudgetDeadlineController
@@ -31,6 +30,7 @@ from quotaapi.controllers.request_cleanup import RequestCleanupController
 from quotaapi.controllers.resync import ResyncController
 from quotaapi.controllers.usage_refresh import UsageRefreshController
 from quotaapi.kube.events import EventRecorder
+from quotaapi.quotaserver.server import QuotaServer
 from storage.etcd.leases import EtcdLeases
 
 
@@ -38,7 +38,7 @@ from storage.etcd.leases import EtcdLeases
 class FencedAdmission:
     """Quota admission in which every write proves that this replica is still the leader."""
 
-    admission: QuotaAdmission
+    admission: FinalAdmission
     fencing_token: Callable[[], FencingToken]
 
     async def admit(self, write: ObjectWrite) -> Committed | None:
@@ -46,11 +46,11 @@ class FencedAdmission:
         return await self.admission.admit(replace(write, fencing_token=self.fencing_token()))
 
 
-async def run_controllers(server: Server) -> None:
+async def run_controllers(server: QuotaServer) -> None:
     """Takes part in leader election, and runs the controllers during each term, until cancelled."""
-    stack = server.storage.stack
+    stack = server.generic.storage.stack
     leader = LeaderElector(
-        EtcdLeases(server.storage.store),
+        EtcdLeases(server.generic.storage.store),
         stack.transactor.confirm,
         name=new_uid(),
         clock=time.monotonic,
@@ -58,15 +58,15 @@ async def run_controllers(server: Server) -> None:
         unfit=lambda: stack.reflector.fault,
     )
     token, stores = leader.fencing_token, {}
-    for plural, options in server.registry.for_controllers.items():
-        fenced = FencedAdmission(options.quota_admission, token)
-        stores[plural] = Store(replace(options, quota_admission=fenced))
+    for plural, options in server.for_controllers.items():
+        fenced = FencedAdmission(options.final_admission, token)
+        stores[plural] = Store(replace(options, final_admission=fenced))
     deadlines = BudgetDeadlineController(
         stores[SHOOT.plural].options,
-        server.registry.evaluator,
+        server.evaluator,
         fencing_token=token,
-        run_write=server.controller_writes.run,
-        clock=server.clock,
+        run_write=server.generic.controller_writes.run,
+        clock=server.generic.clock,
         grace_seconds=server.config.lifetime_grace_seconds,
     )
     await leader.run(
@@ -75,11 +75,11 @@ async def run_controllers(server: Server) -> None:
 
 
 def _quota_controllers(
-    server: Server, stores: Mapping[str, Store], token: Callable[[], FencingToken]
+    server: QuotaServer, stores: Mapping[str, Store], token: Callable[[], FencingToken]
 ) -> Iterator[Controller]:
     """Yields the controllers that write without the registry."""
-    config, etcd, evaluator = server.config, server.storage.store, server.registry.evaluator
-    shoots, run_write = stores[SHOOT.plural].options, server.controller_writes.run
+    config, etcd, evaluator = server.config, server.generic.storage.store, server.evaluator
+    shoots, run_write = stores[SHOOT.plural].options, server.generic.controller_writes.run
     interval = config.resync_interval_seconds
     yield ResyncController(
         etcd, evaluator, fencing_token=token, run_write=run_write, interval_seconds=interval
@@ -90,19 +90,23 @@ def _quota_controllers(
         shoots.transactor,
         fencing_token=token,
         run_write=run_write,
-        clock=server.clock,
+        clock=server.generic.clock,
     ).run
     yield UsageRefreshController(
         shoots.reader, evaluator, fencing_token=token, run_write=run_write
     ).run
     yield BudgetRefreshController(
-        shoots.reader, evaluator, fencing_token=token, run_write=run_write, clock=server.clock
+        shoots.reader,
+        evaluator,
+        fencing_token=token,
+        run_write=run_write,
+        clock=server.generic.clock,
     ).run
     yield NamespaceSelectionController(
         shoots.reader,
         evaluator,
-        server.registry.resolver,
-        server.sources.namespaces,
+        server.resolver,
+        server.generic.sources.namespaces,
         fencing_token=token,
         run_write=run_write,
     ).run
@@ -115,40 +119,46 @@ def _quota_controllers(
         evaluator,
         fencing_token=token,
         run_write=run_write,
-        clock=server.clock,
+        clock=server.generic.clock,
         grace_seconds=config.lifetime_grace_seconds,
     ).run
 
 
 def _other_controllers(
-    server: Server, stores: Mapping[str, Store], deadlines: BudgetDeadlineController
+    server: QuotaServer, stores: Mapping[str, Store], deadlines: BudgetDeadlineController
 ) -> Iterator[Controller]:
-    reader, run_write = server.storage.stack.reader, server.controller_writes.run
+    reader, run_write = server.generic.storage.stack.reader, server.generic.controller_writes.run
     recorder = None
-    if (cluster := server.serving.access.cluster) is None:
+    if (cluster := server.generic.serving.access.cluster) is None:
         # In a cluster, kube-controller-manager does this.
         yield GarbageCollector(stores, run_write).run
     else:
-        recorder = EventRecorder(cluster, server.clock, monotonic=time.monotonic)
+        recorder = EventRecorder(cluster, server.generic.clock, monotonic=time.monotonic)
         yield recorder.run
-        namespaces = server.serving.access.namespaces
+        namespaces = server.generic.serving.access.namespaces
         yield OrphanedObjects(reader, namespaces, server.config.resync_interval_seconds).run
         for kind in (QUOTA, QUOTA_USAGE):
-            yield ConditionEvents(reader, kind.plural, limit_event, recorder, server.clock).run
+            yield ConditionEvents(
+                reader, kind.plural, limit_event, recorder, server.generic.clock
+            ).run
         yield ConditionEvents(
-            reader, QUOTA_REQUEST.plural, request_event, recorder, server.clock
+            reader, QUOTA_REQUEST.plural, request_event, recorder, server.generic.clock
         ).run
-    yield RequestCleanupController(stores[QUOTA_REQUEST.plural], run_write, server.clock).run
+    yield RequestCleanupController(
+        stores[QUOTA_REQUEST.plural], run_write, server.generic.clock
+    ).run
     yield deadlines.run
     yield ExpirationController(
-        stores[SHOOT.plural], run_write, server.clock, recorder, deadlines.recheck
+        stores[SHOOT.plural], run_write, server.generic.clock, recorder, deadlines.recheck
     ).run
-    yield ClaimExpirationController(stores[QUOTA_CLAIM.plural], run_write, server.clock).run
+    yield ClaimExpirationController(stores[QUOTA_CLAIM.plural], run_write, server.generic.clock).run
     yield ClaimReleaseController(reader, stores, run_write).run
-    grants = GrantExpirationController(stores[QUOTA_REQUEST.plural], run_write, server.clock)
+    grants = GrantExpirationController(
+        stores[QUOTA_REQUEST.plural], run_write, server.generic.clock
+    )
     yield grants.run
     yield ProtectionController(reader, stores, run_write, grants.end_with_quota).run
-    if (delegated := server.serving.delegated) and (quotas := server.sources.resource_quotas):
+    if (delegated := server.generic.serving.delegated) and (quotas := server.resource_quotas):
         # Imported here, so that a stand-alone server does not load the kubernetes client.
         from quotaapi.controllers.resource_quota_status import ResourceQuotaStatusController
 

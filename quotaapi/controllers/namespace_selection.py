@@ -26,11 +26,9 @@ from apis.garden.v1beta1.quota import NOT_READY, QUOTA, READY, SELECTOR_INDEX
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Record
 from apis.meta.values import Object
+from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
 from quotaapi.controllers.controller import FAILURES, UNREADABLE, WriteRunner, repeat
-from quotaapi.quotaserver.namespace_resolver import (
-    NamespaceSource,
-    SelectionResolver,
-)
+from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from storage.interface import Reader
 
 _log = logging.getLogger(__name__)

@@ -8,7 +8,7 @@ import logging
 from collections import Counter
 from typing import Final
 
-from admission.plugins.lookups import NamespaceLookup
+from admission.cluster_lookups import NamespaceLookup
 from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta import metrics

@@ -1,12 +1,11 @@
 """Wires the admission plugins, in their order. Quota admission follows them, since it commits the write.
 
-A plugin's name is that of its class; `quotaapi.apiserver.options.config` lists the names for the command line.
+A plugin's name is that of its class; `quotaapi.quotaserver.config` lists the names for the command line.
 """
 
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Final, TypeVar
 
 from cachetools import TTLCache
@@ -37,15 +36,18 @@ from admission.policy.registration.configuration_source import (
     MUTATING_WEBHOOKS,
     VALIDATING_WEBHOOKS,
 )
+from apis.group import GROUP
 from apis.meta import metrics
 from apis.meta.errors import StatusError
 from quotaapi.apiserver.auth.interface import AccessControl
 from quotaapi.apiserver.composition.configuration_sources import Sources
-from quotaapi.apiserver.options.config import Config
+from quotaapi.apiserver.composition.server import Server
 from quotaapi.apiserver.webhooks.caller import WebhookCaller
 from quotaapi.apiserver.webhooks.configured import ConfiguredWebhooks
 from quotaapi.apiserver.webhooks.plugins import MutatingAdmissionWebhook, ValidatingAdmissionWebhook
+from quotaapi.quotaserver.config import QuotaConfig
 from quotaapi.quotaserver.lookups import NewestRecords
+from quotaapi.quotaserver.resource_quotas import ClusterResourceQuotas
 
 _log = logging.getLogger(__name__)
 
@@ -93,17 +95,16 @@ class AdmissionPlugins:
 
 
 def build_plugins(
-    config: Config,
+    config: QuotaConfig,
+    server: Server,
     newest: NewestRecords,
-    access: AccessControl,
-    sources: Sources,
-    caller: WebhookCaller,
-    clock: Callable[[], datetime],
+    resource_quotas: ClusterResourceQuotas | None,
 ) -> AdmissionPlugins:
     """Returns the chains of the plugins that `config` enables."""
+    access, sources, caller = server.serving.access, server.sources, server.registry.webhooks
     ranges = LimitRanger(newest, newest, newest)
     mutating: list[MutatingPlugin] = _enabled(
-        config, CreatedBy(), ranges, ExpirationAnnotation(newest, access.references, clock)
+        config, CreatedBy(), ranges, ExpirationAnnotation(newest, access.references, server.clock)
     )
     validating: list[ValidatingPlugin] = _enabled(
         config,
@@ -118,10 +119,12 @@ def build_plugins(
     runtime = Runtime(access.authorizer, caller.offload)
     webhooks: list[MutatingAdmissionWebhook] = []
     if sources.exist:
-        validating += _configured(config, newest, runtime, sources, caller)
+        validating += _configured(config, runtime, sources, caller)
         if config.enables("MutatingAdmissionWebhook"):
             configured = _webhooks(MUTATING_WEBHOOKS, runtime, sources)
             webhooks.append(MutatingAdmissionWebhook(configured, caller, mutating))
+    if resource_quotas is not None:
+        validating.append(ResourceQuota(resource_quotas, newest.count))
     # It follows ResourceQuota, to whose limits it adds its own.
     limits = StorageLimits(
         access.references, newest, newest.count, max_objects=config.max_objects_per_namespace
@@ -140,7 +143,7 @@ def build_plugins(
 
 
 def _clients_only(
-    config: Config, newest: NewestRecords, access: AccessControl
+    config: QuotaConfig, newest: NewestRecords, access: AccessControl
 ) -> list[ValidatingPlugin]:
     """Returns the validating plugins that do not apply to controllers."""
     return _enabled(
@@ -154,24 +157,18 @@ def _clients_only(
 
 
 def _configured(
-    config: Config,
-    newest: NewestRecords,
-    runtime: Runtime,
-    sources: Sources,
-    caller: WebhookCaller,
+    config: QuotaConfig, runtime: Runtime, sources: Sources, caller: WebhookCaller
 ) -> Iterator[ValidatingPlugin]:
     """Yields the validating plugins that operators configure. Each starts to watch its configuration."""
     if config.enables("ValidatingAdmissionPolicy"):
-        yield ValidatingAdmissionPolicy(sources.configuration, sources.namespaces, runtime)
+        yield ValidatingAdmissionPolicy(GROUP, sources.configuration, sources.namespaces, runtime)
     if config.enables("ValidatingAdmissionWebhook"):
         yield ValidatingAdmissionWebhook(_webhooks(VALIDATING_WEBHOOKS, runtime, sources), caller)
-    if sources.resource_quotas is not None:
-        yield ResourceQuota(sources.resource_quotas, newest.count)
 
 
 def _webhooks(kind: str, runtime: Runtime, sources: Sources) -> ConfiguredWebhooks:
-    return ConfiguredWebhooks(kind, sources.configuration, sources.namespaces, runtime)
+    return ConfiguredWebhooks(GROUP, kind, sources.configuration, sources.namespaces, runtime)
 
 
-def _enabled(config: Config, *plugins: T) -> list[T]:
+def _enabled(config: QuotaConfig, *plugins: T) -> list[T]:
     return [plugin for plugin in plugins if config.enables(type(plugin).__name__)]

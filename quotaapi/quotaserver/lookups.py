@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from admission.interface import ObjectWrite, QuotaAdmission
+from admission.interface import FinalAdmission, ObjectWrite
 from admission.parsed_records import ParsedRecords
 from admission.plugins.lookups import SHOOTS
 from admission.quota.charge_targets import usage_key
@@ -185,7 +185,7 @@ class NewestRecords:
 class LimitRangeTracker:
     """Quota admission that tells `NewestRecords` which limit ranges this server has written."""
 
-    def __init__(self, admission: QuotaAdmission, newest: NewestRecords) -> None:
+    def __init__(self, admission: FinalAdmission, newest: NewestRecords) -> None:
         self._admission = admission
         self._newest = newest
 

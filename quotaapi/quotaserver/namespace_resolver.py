@@ -1,9 +1,7 @@
 """Reads the labels and selectors from which a namespace's selection follows (`admission.quota.selection`)."""
 
-from collections.abc import Mapping, Sequence
-from typing import Protocol
+from collections.abc import Sequence
 
-from admission.policy.registration.configuration_source import Namespaces
 from admission.quota.selection import Resolution, Selection, Selectors
 from admission.quota.view_cache import ViewCache
 from apis.garden.storage_keys import (
@@ -17,18 +15,8 @@ from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
 from apis.meta.storage.transactor import Transactor
-from apis.meta.values import Object
+from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
 from storage.interface import Facts, ListOptions, Reader, StorageError
-
-
-class NamespaceSource(Namespaces, Protocol):
-    """The Namespaces of the cluster, or of `--admission-manifests-dir`."""
-
-    async def live_namespace(self, name: str) -> Object | None:
-        """Returns what `namespace` does, but not older than this call."""
-
-    def known_namespaces(self) -> Mapping[str, Object] | None:
-        """Returns the Namespaces by name, or None while changes may be missed."""
 
 
 class SelectionResolver:

@@ -17,7 +17,7 @@ import asyncio
 from collections import deque
 from collections.abc import Iterable, Sequence
 
-from apis.garden.storage_keys import namespace_prefix_of, resource_prefix_of
+from apis.meta.storage.keys import namespace_prefix_of, resource_prefix_of
 from apis.meta.storage.transaction import Unavailable
 from storage.cache.watch_cache import WatchCache, matches
 from storage.interface import Event, Expired, Predicate, StorageError

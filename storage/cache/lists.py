@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from weakref import WeakValueDictionary
 
-from apis.garden.storage_keys import group_resource_of
 from apis.meta import metrics
+from apis.meta.storage.keys import group_resource_of, resource_prefix_of
 from apis.meta.storage.record import Record
 from storage.cache.continuation import token_after
 from storage.cache.watch_cache import WatchCache
@@ -165,8 +165,7 @@ class EtcdLists:
         return cached if cached == record else record
 
     def _facts(self, record: Record) -> Facts:
-        _, resource = group_resource_of(record.key)
-        extract = self._extracts.get(resource)
+        extract = self._extracts.get(resource_prefix_of(record.key))
         return extract(record.key, record.object()) if extract is not None else Facts()
 
 

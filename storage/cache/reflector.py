@@ -26,8 +26,8 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from apis.garden.storage_keys import HISTORY
 from apis.meta.backoff import Backoff
+from apis.meta.storage.keys import UNCACHED
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import TransactionError
 from storage.cache.fanout import Fanout
@@ -189,7 +189,7 @@ class Reflector:
         max_keys = self._settings.page_keys
         async for records in read_pages(self._backend, "", revision=revision, max_keys=max_keys):
             await self._add(snapshot, records)
-            if records and records[-1].key >= HISTORY:
+            if records and records[-1].key >= UNCACHED:
                 break
         self._fanout.expire_all()
         self._on_reloaded()

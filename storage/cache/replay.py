@@ -42,7 +42,7 @@ from typing import Final
 
 from cachetools import LRUCache
 
-from apis.garden.storage_keys import resource_prefix, resource_prefix_of
+from apis.meta.storage.keys import resource_prefix_of
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
 from storage.cache.watch_cache import deletion
@@ -99,7 +99,7 @@ class Replay:
 
     def __init__(self, backend: Backend, extracts: Mapping[str, Extract]) -> None:
         self._backend = backend
-        self._extracts = {resource_prefix(name): extract for name, extract in extracts.items()}
+        self._extracts = extracts
         self._reading = asyncio.Lock()
         # By (after, until). An oversized segment evicts all others.
         self._segments: LRUCache[tuple[int, int], Segment] = LRUCache(

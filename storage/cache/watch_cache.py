@@ -7,7 +7,7 @@ nothing.
 
 Objects of registered resources are listed, indexed and sent to watches. All other keys (ledgers,
 the server's own keys, resources of another release of the server) are hidden: they are kept since
-writers need their newest value, but never sent to watches. The history of spending is not kept at all.
+writers need their newest value, but never sent to watches. Keys under `UNCACHED` are not kept at all.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -17,7 +17,7 @@ from operator import attrgetter
 
 from sortedcontainers import SortedDict
 
-from apis.garden.storage_keys import HISTORY, resource_prefix, resource_prefix_of
+from apis.meta.storage.keys import UNCACHED, group_resource_of, resource_prefix_of
 from apis.meta.storage.record import Record
 from storage.cache.resource_store import CachedObject, ResourceStore
 from storage.cache.window import Window
@@ -41,8 +41,9 @@ class WatchCache:
     """The objects, hidden keys and event windows at `revision`, which is 0 until the first load."""
 
     def __init__(self, extracts: Mapping[str, Extract], *, window: int = WINDOW_EVENTS) -> None:
-        """Creates an empty cache of the resources in `extracts`, which is keyed by plural name."""
-        self._extracts = {resource_prefix(name): extract for name, extract in extracts.items()}
+        """Creates an empty cache of the resources in `extracts`, which is keyed by resource prefix."""
+        self._extracts = extracts
+        self._prefixes = {group_resource_of(prefix)[1]: prefix for prefix in extracts}
         self._window_size = window
         self._window_bytes = max(window * BYTES_PER_EVENT, _MIN_WINDOW_BYTES)
         self.revision = 0
@@ -99,7 +100,7 @@ class WatchCache:
     def _apply_hidden(self, raw: RawEvent) -> None:
         if raw.record is None:
             self._hidden.pop(raw.key, None)
-        elif not raw.key.startswith(HISTORY):
+        elif not raw.key.startswith(UNCACHED):
             self._hidden[raw.key] = raw.record
 
     @staticmethod
@@ -145,11 +146,11 @@ class WatchCache:
         return [CachedObject(self._hidden[key], _NO_FACTS) for key in keys if key > start_after]
 
     def by_index(self, resource: str, index: str, value: str, *, limit: int = 0) -> list[Record]:
-        store = self._stores.get(resource_prefix(resource))
+        store = self._stores.get(self._prefixes.get(resource, ""))
         return store.by_index(index, value, limit=limit) if store is not None else []
 
     def index_values(self, resource: str, index: str) -> list[str]:
-        store = self._stores.get(resource_prefix(resource))
+        store = self._stores.get(self._prefixes.get(resource, ""))
         return store.index_values(index) if store is not None else []
 
     def events_after(
@@ -224,7 +225,7 @@ class SnapshotBuilder:
             store = self._stores.get(prefix)
             if store is not None:
                 self._entries[prefix].append(CachedObject(record, store.facts_of(record)))
-            elif not record.key.startswith(HISTORY):
+            elif not record.key.startswith(UNCACHED):
                 self._hidden[record.key] = record
 
     def build(self) -> tuple[dict[str, ResourceStore], dict[str, Record]]:

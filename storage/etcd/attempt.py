@@ -5,8 +5,8 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 
-from apis.garden.storage_keys import INTERNAL
 from apis.meta.backoff import Backoff
+from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.transaction import (
     Conflict,
     NoSpace,

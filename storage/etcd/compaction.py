@@ -13,7 +13,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 
-from apis.garden.storage_keys import INTERNAL
+from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.transaction import Committed, Conflict, Put, Transaction, TransactionError
 from storage.etcd.store import EtcdStore
 from storage.interface import StorageError

@@ -7,8 +7,8 @@ from typing import TypeVar
 
 from prometheus_client import Counter, Histogram
 
-from apis.garden.storage_keys import group_resource_of
 from apis.meta import metrics
+from apis.meta.storage.keys import group_resource_of
 from apis.meta.storage.transaction import Put, Transaction
 
 T = TypeVar("T")

@@ -3,7 +3,7 @@
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import aclosing, suppress
 
-from apis.garden.storage_keys import INTERNAL
+from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.record import NO_HEADER, Record
 from apis.meta.storage.transaction import NoSpace, Snapshot, TransactionError, Unavailable
 from storage import versioner

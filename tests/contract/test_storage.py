@@ -6,7 +6,7 @@ from contextlib import aclosing
 
 import pytest
 
-from apis.garden.storage_keys import INTERNAL
+from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.record import Header, Record
 from apis.meta.storage.transaction import Committed, Conflict, Delete, Put, Transaction, Write
 from storage.interface import Expired, HistoryEvent, RawEvent, TooLargeResourceVersion

@@ -13,7 +13,12 @@ from random import Random
 import aiohttp
 from prometheus_client import CollectorRegistry
 
-from apis.garden.v1beta1.register import BY_PLURAL, CLOUD_PROFILE, QUOTA, QUOTA_USAGE, RESOURCES
+from apis.garden.v1beta1.register import (
+    API_GROUP,
+    CLOUD_PROFILE,
+    QUOTA,
+    QUOTA_USAGE,
+)
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.auth.interface import Authorizer, authenticated
 from quotaapi.apiserver.auth.peer_certificates import ClientCertificateAuthenticator, PeerVerifier
@@ -37,8 +42,6 @@ from quotaapi.apiserver.serving.dynamic_certificates import server_context
 from quotaapi.https.connection import mark_authenticated
 from quotaapi.https.listener import Listener
 from quotaapi.https.unauthenticated import UnauthenticatedConnections
-from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
-from tests.fakes.quota_simulator import QuotaSimulator
 from tests.fakes.registry_rig import Rig
 
 GROUP_PATH = "/apis/garden.sapcloud.io/v1beta1"
@@ -101,20 +104,18 @@ async def http_server(
     reads, ids, faults = InFlightLimit(max_reads), count(1), list[str]()
     async with asyncio.TaskGroup() as tasks:
         mutations = Mutations(tasks, max_writes)
-        quotas = rigs[QUOTA.plural]
-        usage = UsageReporter(quotas.storage.reader, quotas.backend, QuotaSimulator().dependencies)
-        api = Api({plural: rig.store for plural, rig in rigs.items()}, mutations, watches, usage)
+        api = Api(
+            API_GROUP, {plural: rig.store for plural, rig in rigs.items()}, {}, mutations, watches
+        )
         state: list[HttpServer] = []
         checks = {
             "livez": {"ping": alive},
             "readyz": {"ping": alive, "etcd": lambda: state[0].ready_fault},
         }
         health = Health(checks, faults.append)
-        request_metrics = RequestMetrics(
-            (QUOTA, CLOUD_PROFILE, QUOTA_USAGE), health.paths, asyncio.get_running_loop().time
-        )
+        request_metrics = RequestMetrics(API_GROUP, health.paths, asyncio.get_running_loop().time)
         pages = {
-            **discovery.pages(RESOURCES, health.paths),
+            **discovery.pages(API_GROUP, health.paths),
             "/metrics": metrics.page(CollectorRegistry(), list),
         }
         filters = Filters(
@@ -124,7 +125,7 @@ async def http_server(
                 TokenFileAuthenticator(_hashed(USERS)),
             ),
             authorizer=authorizer or AllowAuthenticated(),
-            resources=BY_PLURAL,
+            group=API_GROUP,
             request_metrics=request_metrics,
             reads=reads,
             mutations=mutations,

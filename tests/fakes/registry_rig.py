@@ -26,7 +26,7 @@ from quotaapi.apiserver.registry.request_options import (
     Written,
 )
 from quotaapi.apiserver.registry.rest import ListQuery
-from quotaapi.apiserver.registry.selection import extract
+from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.apiserver.registry.store_options import StoreOptions
 from tests.fakes.memory_backend import MemoryBackend
@@ -77,10 +77,8 @@ class Rig:
 
     def __post_init__(self) -> None:
         uids, suffixes = count(1), count(1)
-        self.storage = MemoryStorage(
-            self.backend, more_extracts={self.resource.plural: extract(self.resource)}
-        )
-        self.quota_admission = AdmitAll(self.storage.transactor)
+        self.storage = MemoryStorage(self.backend, more_extracts=extracts([self.resource]))
+        self.final_admission = AdmitAll(self.storage.transactor)
         self.now = NOW
         self.users: list[UserInfo] = []
         """The users of the writes that have reached validating admission."""
@@ -93,7 +91,7 @@ class Rig:
                 transactor=self.storage.transactor,
                 mutate=self._mutate,
                 validate=self._validate,
-                quota_admission=self.quota_admission,
+                final_admission=self.final_admission,
                 clock=lambda: self.now,
                 new_uid=lambda: f"uid-{next(uids)}",
                 random_suffix=lambda: f"{next(suffixes):05d}",

@@ -13,7 +13,6 @@ from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.view_cache import ViewCache
 from apis.garden.v1beta1.register import RESOURCES, SHOOT
-from quotaapi.apiserver.composition.registry import computed_kinds
 from quotaapi.apiserver.offload import ThreadOffload
 from quotaapi.apiserver.registry.metadata import new_uid, random_suffix
 from quotaapi.apiserver.registry.rest import Rest
@@ -22,6 +21,7 @@ from quotaapi.apiserver.registry.store import Store
 from quotaapi.apiserver.registry.store_options import StoreOptions, Validate
 from quotaapi.quotaserver.lookups import CacheReferenceIndex, NewestRecords
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
+from quotaapi.quotaserver.server import computed_kinds
 from storage.interface import Reader
 from storage.stack import build
 from tests.fakes.memory_backend import MemoryBackend
@@ -79,7 +79,7 @@ async def a_stored_registry(
                 transactor=stack.transactor,
                 mutate=_nothing,
                 validate=validate,
-                quota_admission=evaluator,
+                final_admission=evaluator,
                 clock=clock,
                 new_uid=new_uid,
                 random_suffix=random_suffix,

@@ -15,13 +15,10 @@ from admission.policy.registration.configuration_source import (
 from apis.garden.v1beta1.register import SHOOT
 from apis.meta.errors import StatusError
 from quotaapi.apiserver.admission_sources import cluster_params
-from quotaapi.apiserver.admission_sources.cluster_source import (
-    RESOURCE_QUOTAS,
-    ClusterResourceQuotas,
-    ClusterSource,
-)
+from quotaapi.apiserver.admission_sources.cluster_source import ClusterSource
 from quotaapi.apiserver.composition.secure_serving import ClusterTasks
 from quotaapi.kube.api_client import KubeClient
+from quotaapi.quotaserver.resource_quotas import RESOURCE_QUOTAS, ClusterResourceQuotas
 from tests.admission_configurations import a_policy, a_resource_quota, an_object
 from tests.frontproxy.cluster import Cluster
 from tests.frontproxy.scene import kubeconfig

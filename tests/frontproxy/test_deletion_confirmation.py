@@ -2,8 +2,8 @@
 
 import pytest
 
+from admission.plugins.deletion_confirmation import CONFIRMS_DELETION
 from apis.garden.v1beta1.shoot import CONFIRMATION
-from quotaapi.apiserver.admission_sources.namespaces import CONFIRMS_DELETION
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 
 pytestmark = pytest.mark.integration

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.encoding import codec
 from quotaapi.apiserver.admission_sources.manifest_folder import FolderContent
 from tests.harness.server import READY_SECONDS, ServerProcess
@@ -29,7 +30,7 @@ class AdmissionFolder:
         """Replace all objects, and return when they apply. Raises ManifestError if they are invalid."""
         self.write(*objects)
         content = FolderContent.read(self.path)
-        content.parse()
+        content.parse(RESOURCES)
         series = f'quotaapi_admission_manifests_loaded{{hash="{content.digest()}"}}'
         wait_for_metric(server, series, 1)
 

@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.attributes import Attributes
-from admission.policy.registration.match_criteria import MatchCriteria, is_for_this_group
+from admission.policy.registration.match_criteria import MatchCriteria, is_for_group
 from apis.garden.v1beta1.register import CLOUD_PROFILE, SHOOT
 from apis.meta.values import Object
 from tests.admission_examples import creating, removing, updating
@@ -96,7 +96,7 @@ def test_excluded_rules_win(
 
 @given(st.lists(named_rules, max_size=2), requests())
 def test_rules_that_match_are_for_this_group(listed: list[Object], request: Attributes) -> None:
-    assert is_for_this_group(listed) or not any(matches(rule, request) for rule in listed)
+    assert is_for_group(GROUP, listed) or not any(matches(rule, request) for rule in listed)
 
 
 @given(LABELS, requests())

@@ -15,7 +15,7 @@ from storage.interface import Event, Expired, ListOptions, Predicate, RawEvent
 from storage.stack import CacheLimits, Stack
 from storage.versioner import list_version, revision_of
 from tests.fakes.memory_backend import MemoryBackend
-from tests.storage_kit import EXTRACTS, a_put, a_record, running, shoot_key, take
+from tests.storage_kit import EXTRACTS, SHOOTS, a_put, a_record, running, shoot_key, take
 
 NAMESPACES = ("garden-a", "garden-ab", "garden-b")
 KEYS = [shoot_key(name, namespace) for namespace in NAMESPACES for name in ("x", "y", "z")] + [
@@ -170,7 +170,7 @@ def _types(model: Model, prefix: str, since: int, team: str | None) -> list[tupl
     def is_in(record: Record | None) -> bool:
         if record is None:
             return False
-        return selected is None or selected(EXTRACTS["shoots"](record.key, record.object()))
+        return selected is None or selected(EXTRACTS[SHOOTS](record.key, record.object()))
 
     names = {(False, True): "ADDED", (True, True): "MODIFIED", (True, False): "DELETED"}
     return [

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from admission.attributes import Attributes
-from apis.group import GROUP
 from apis.meta.resource import Resource
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
@@ -117,9 +116,9 @@ class MatchCriteria:
         return _has_labels(namespace, self.namespaces)
 
 
-def is_for_this_group(rules: Iterable[Object] | None) -> bool:
-    """Reports whether any rule names this API group. Most rules of a cluster do not, and can be ignored."""
-    return any(_lists(rule.groups, GROUP) for rule in _rules(rules))
+def is_for_group(group: str, rules: Iterable[Object] | None) -> bool:
+    """Reports whether any rule names the API group. Most rules of a cluster do not, and can be ignored."""
+    return any(_lists(rule.groups, group) for rule in _rules(rules))
 
 
 def _rules(listed: Iterable[Object] | None) -> tuple[RuleWithOperations, ...]:

@@ -126,7 +126,11 @@ class BindingChange(ObjectChange):
             n for kind in kinds for n in index.users_of(self.key, kind.plural, MAX_NAMED_USERS)
         ]
         noun = kinds[0].kind.lower() if len(kinds) == 1 else "object"
-        raise InUseError(self._attributes, describe_users(ledger.count, noun, names))
+        raise InUseError(
+            self._attributes,
+            describe_users(ledger.count, noun, names),
+            meanwhile="admits nothing new",
+        )
 
     def _move(self, balances: Balances, *, enter: bool) -> None:
         added = _charged_quotas(balances, self._added)

@@ -110,7 +110,9 @@ class QuotaChange(ObjectChange):
         grants = self._reference_index.grants_of(namespace, name, MAX_NAMED_USERS)
         names = [*bindings, *(f"{grant} (QuotaRequest, ends with the quota)" for grant in grants)]
         noun = "object" if grants else "binding"
-        raise InUseError(self._attributes, describe_users(count, noun, names))
+        raise InUseError(
+            self._attributes, describe_users(count, noun, names), meanwhile="stays in force"
+        )
 
     def _store_quota(self, balances: Balances, obj: Object) -> None:
         view = quota_view(self.key, obj)

@@ -14,6 +14,7 @@ from apis.garden.v1beta1.budget import (
 )
 from apis.garden.v1beta1.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
 from apis.garden.v1beta1.common import (
+    IN_USE,
     NEAR_LIMIT,
     PROTECTED,
     STATUS,
@@ -272,6 +273,7 @@ QUOTA = Resource(
     # that singular or plural, so `kubectl get quota` would no longer list ResourceQuotas.
     singular="",
     short_names=("squota",),
+    in_use_finalizer=IN_USE,
     schema=Schema(
         Struct(
             doc="Limits for clusters and claims: how much they may use, and how long clusters may live.",

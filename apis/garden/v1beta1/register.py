@@ -1,5 +1,6 @@
 """The kinds of the group. To serve a new kind, add its Resource to RESOURCES."""
 
+from apis.garden.v1beta1 import quotadecision, usagereport
 from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA as APPLIED_QUOTA
 from apis.garden.v1beta1.cloudprofile import CLOUD_PROFILE as CLOUD_PROFILE
 from apis.garden.v1beta1.meter import METER as METER
@@ -13,6 +14,7 @@ from apis.garden.v1beta1.secretbindings import PRIVATE_SECRET_BINDING as PRIVATE
 from apis.garden.v1beta1.secretbindings import SECRET_BINDING as SECRET_BINDING
 from apis.garden.v1beta1.shoot import SHOOT as SHOOT
 from apis.garden.v1beta1.shootlimitrange import SHOOT_LIMIT_RANGE as SHOOT_LIMIT_RANGE
+from apis.meta.api_group import ApiGroup, Subresource
 from apis.meta.resource import Resource
 
 RESOURCES: tuple[Resource, ...] = (
@@ -34,3 +36,18 @@ RESOURCES: tuple[Resource, ...] = (
 
 BY_PLURAL: dict[str, Resource] = {resource.plural: resource for resource in RESOURCES}
 BY_KIND: dict[str, Resource] = {resource.kind: resource for resource in RESOURCES}
+
+_USAGE = Subresource(
+    usagereport.SUBRESOURCE,
+    usagereport.KIND,
+    usagereport.USAGE_REPORT,
+    query=usagereport.PARAMETERS,
+)
+_APPROVAL = Subresource(
+    "approval", quotadecision.KIND, quotadecision.DECISION.declaration, ("update", "patch")
+)
+
+API_GROUP = ApiGroup(
+    RESOURCES,
+    {APPLIED_QUOTA.plural: (_USAGE,), QUOTA.plural: (_USAGE,), QUOTA_REQUEST.plural: (_APPROVAL,)},
+)

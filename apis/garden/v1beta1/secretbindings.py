@@ -7,7 +7,13 @@ a secret in another namespace may only name quotas of that namespace.
 
 from collections.abc import Callable, Iterator, Mapping
 
-from apis.garden.v1beta1.common import PROTECTED, STATUS, protection_index, reference_namespace
+from apis.garden.v1beta1.common import (
+    IN_USE,
+    PROTECTED,
+    STATUS,
+    protection_index,
+    reference_namespace,
+)
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta import field_errors
 from apis.meta.columns import AGE
@@ -187,6 +193,7 @@ def _binding(
         ),
         max_bytes=256 * 1024,
         writers=writers,
+        in_use_finalizer=IN_USE,
         defaults=defaults,
         rules=bounded(rules),
         indexes={"quota": _quota_keys, "secret": _secret_keys, PROTECTED: protection_index},

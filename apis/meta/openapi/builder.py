@@ -4,12 +4,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from apis.meta.api_group import Subresource
 from apis.meta.openapi import metav1, operations, parameters
 from apis.meta.openapi.operations import (
     JSON,
     YAML,
     OpenAPIOperation,
-    OpenAPISubresource,
     definition_name,
 )
 from apis.meta.openapi.schemas import (
@@ -44,7 +44,7 @@ class OpenAPIConfig:
     resources: Sequence[Resource]
     version: str
     patch_types: Sequence[str]
-    subresources: Mapping[str, Sequence[OpenAPISubresource]] = field(default_factory=dict)
+    subresources: Mapping[str, Sequence[Subresource]] = field(default_factory=dict)
 
 
 def build_v2(config: OpenAPIConfig) -> Object:

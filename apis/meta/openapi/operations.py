@@ -1,13 +1,13 @@
 """The operations of a kind, independent of the version of OpenAPI."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from apis.meta.openapi.parameters import PATH, Table
+from apis.meta.api_group import Subresource
+from apis.meta.openapi.parameters import PATH
 from apis.meta.openapi.schemas import META
 from apis.meta.resource import Resource
-from apis.meta.schema.structural import Struct
 
 JSON: Final = "application/json"
 YAML: Final = "application/yaml"
@@ -35,23 +35,6 @@ _ACTIONS: Final = {
 """The keys are the values of `x-kubernetes-action`; `verb` is the name in discovery."""
 
 
-@dataclass(frozen=True, slots=True)
-class OpenAPISubresource:
-    """A subresource other than /status. It has a kind and a schema of its own.
-
-    Of its `actions`, `get` returns this kind. `put` and `patch` take it as the body, and return the resource.
-    `query` has its own query parameters.
-    """
-
-    name: str
-    group: str
-    version: str
-    kind: str
-    declaration: Struct
-    actions: tuple[str, ...] = ("get",)
-    query: Table = field(default_factory=dict)
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OpenAPIOperation:
     """One method of one path. `body` and the values of `responses` are names of definitions."""
@@ -67,13 +50,14 @@ class OpenAPIOperation:
     body: str = ""
     body_required: bool = True
     resource: Resource | None = None
-    subresource: OpenAPISubresource | None = None
+    subresource: Subresource | None = None
 
     @property
     def group_version_kind(self) -> tuple[str, str, str]:
         """The group, version and kind of the object in the request or response."""
-        subject = self.subresource or self.resource
-        return (subject.group, subject.version, subject.kind) if subject else ("", "", "")
+        if self.resource is None:
+            return "", "", ""
+        return self.resource.group, self.resource.version, (self.subresource or self.resource).kind
 
     @property
     def path_parameters(self) -> list[str]:
@@ -118,13 +102,15 @@ def operations_of(resource: Resource, patch_types: Sequence[str]) -> Iterator[Op
 
 
 def subresource_operations(
-    resource: Resource, subresource: OpenAPISubresource
+    resource: Resource, subresource: Subresource
 ) -> Iterator[OpenAPIOperation]:
-    """Yields an operation for every action of the subresource."""
+    """Yields an operation for every verb of the subresource."""
     scope = "namespaces/{namespace}/" if resource.namespaced else ""
     word = f"{'Namespaced' if scope else ''}{resource.kind}{subresource.name.capitalize()}"
     kind = definition_name(resource, subresource.kind)
-    for action in subresource.actions:
+    for action in ("get", "put", "patch"):
+        if _ACTIONS[action].verb not in subresource.verbs:
+            continue
         reads = action == "get"
         verb = "Read" if reads else "Set"
         yield OpenAPIOperation(

@@ -1,11 +1,10 @@
-"""Reads admission configuration and ResourceQuotas from the cluster, for a server behind kube-apiserver.
+"""Reads admission configuration from the cluster, for a server behind kube-apiserver.
 
 Only what a plugin follows is watched, so a disabled plugin needs no rights. While kube-apiserver is unreachable, the
 last known configuration applies.
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Final
 
 from prometheus_client import Metric
 
@@ -18,9 +17,7 @@ from admission.policy.registration.configuration_source import (
     ParamKind,
     Params,
 )
-from admission.quota.write_rules.object_counts import hard_counts
-from apis.meta import errors, metrics
-from apis.meta.resource import Resource
+from apis.meta import metrics
 from apis.meta.values import Object
 from quotaapi.apiserver.admission_sources.cluster_params import ClusterParams, Spawn
 from quotaapi.kube.api_client import KubeClient
@@ -31,8 +28,6 @@ _WATCH_UP = metrics.sampled(
     "1 while the cluster's admission configuration at this path can be read.",
     ("path",),
 )
-
-RESOURCE_QUOTAS: Final = "/api/v1/resourcequotas"
 
 
 class ClusterSource:
@@ -77,23 +72,3 @@ class ClusterSource:
     def _forget_unused_params(self, policies: Sequence[Object]) -> None:
         named = (policy["spec"].get("paramKind") for policy in policies)
         self._params.keep_only({ParamKind(k["apiVersion"], k["kind"]) for k in named if k})
-
-
-class ClusterResourceQuotas:
-    """Provides the object count limits of the cluster's ResourceQuotas to the ResourceQuota plugin.
-
-    `cluster_fault` returns why other requests to kube-apiserver fail, if they do: a watch is slow to notice an outage.
-    """
-
-    def __init__(self, quotas: Informer, cluster_fault: Callable[[], str]) -> None:
-        self.informer = quotas
-        self._cluster_fault = cluster_fault
-
-    def limits(self, namespace: str, resource: Resource) -> Sequence[tuple[str, str]]:
-        quotas = self.informer
-        hard = hard_counts(quotas.in_namespace(namespace), resource)
-        if not quotas.synced or (hard and (quotas.fault or self._cluster_fault())):
-            raise errors.service_unavailable(
-                f"the ResourceQuotas of namespace {namespace} cannot be read from kube-apiserver"
-            )
-        return hard

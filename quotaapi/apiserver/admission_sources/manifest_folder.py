@@ -6,7 +6,7 @@ two reads in a row agree, so that files which are being written are left alone. 
 
 import asyncio
 import logging
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 from os import fsencode
@@ -24,6 +24,7 @@ from admission.policy.registration.configuration_source import (
     unknown_param_kind,
 )
 from apis.meta import metrics
+from apis.meta.resource import Resource
 from apis.meta.values import Object
 from quotaapi.apiserver.admission_sources.manifests import (
     NAMESPACE,
@@ -116,23 +117,24 @@ class FolderContent:
         lines = (f"{sha256(data).hexdigest()}  {name}\n" for name, data in self.files.items())
         return sha256(fsencode("".join(lines))).hexdigest()
 
-    def parse(self) -> Manifests:
+    def parse(self, served: Sequence[Resource]) -> Manifests:
         """Parses and validates the files. Raises ManifestError."""
         if self.fault:
             raise ManifestError(self.fault)
-        return parse_manifests(self.files)
+        return parse_manifests(self.files, served)
 
 
 class ManifestFolder:
     """Polls a folder, loads its changes into a source, and collects the metrics about that."""
 
-    def __init__(self, path: Path, source: ManifestSource) -> None:
+    def __init__(self, path: Path, source: ManifestSource, served: Sequence[Resource]) -> None:
         """Loads the folder. Raises ConfigFileError."""
         self._path = path
         self._source = source
+        self._served = served
         self._seen = self._tried = FolderContent.read(path)
         try:
-            self._load(self._seen, self._seen.parse())
+            self._load(self._seen, self._seen.parse(served))
         except ManifestError as error:
             raise ConfigFileError(f"--admission-manifests-dir {path}: {error}") from None
 
@@ -148,7 +150,7 @@ class ManifestFolder:
             return
         self._tried = content
         try:
-            self._load(content, await asyncio.to_thread(content.parse))
+            self._load(content, await asyncio.to_thread(content.parse, self._served))
         except ManifestError as error:
             self._valid = False
             _log.error("%s: the previous admission manifests still apply: %s", self._path, error)

@@ -17,13 +17,13 @@ from admission.policy.registration.configuration_source import (
     POLICY_BINDINGS,
     ParamKind,
 )
-from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.encoding import codec
+from apis.meta.resource import Resource
 from apis.meta.schema.object_meta import OBJECT_META
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Anything, Boolean, MapOf, String, Struct
 from apis.meta.values import Object
-from quotaapi.apiserver.admission_sources.stored_params import stored_resource
+from quotaapi.apiserver.admission_sources.stored_params import stored_kinds
 from quotaapi.apiserver.options.config_file import schema_faults
 
 NAMESPACE: Final = ParamKind("v1", "Namespace")
@@ -65,8 +65,11 @@ class Manifests:
         return kind == CONFIG_MAP if kind in _BUILT_IN else any(self.objects[kind])
 
 
-def parse_manifests(files: Mapping[str, bytes]) -> Manifests:
-    """Parses files, given by name, and applies kube-apiserver's defaults. Raises ManifestError."""
+def parse_manifests(files: Mapping[str, bytes], served: Sequence[Resource]) -> Manifests:
+    """Parses files, given by name, for a server of the kinds `served`.
+
+    Applies kube-apiserver's defaults. Raises ManifestError.
+    """
     found = [(name, obj) for name, data in files.items() for obj in _objects(name, data)]
     found = [(f'{name}: {o["kind"]} "{o["metadata"].get("name", "")}"', o) for name, o in found]
     _refuse([f"{where}: {fault}" for where, obj in found for fault in _faults(obj)])
@@ -77,9 +80,15 @@ def parse_manifests(files: Mapping[str, bytes]) -> Manifests:
         named = namespaces.setdefault(metadata.get("namespace", ""), {})
         if named.setdefault(metadata["name"], obj) is not obj:
             raise ManifestError(f"{where}: is defined twice")
-    _refuse([f"{where}: {fault}" for where, obj in found for fault in _conflicts(obj, manifests)])
+    _refuse(
+        [
+            f"{where}: {fault}"
+            for where, obj in found
+            for fault in _conflicts(obj, manifests, served)
+        ]
+    )
     for where, obj in found:
-        manifests.warnings.extend(f"{where}: {each}" for each in _warnings(obj, manifests))
+        manifests.warnings.extend(f"{where}: {each}" for each in _warnings(obj, manifests, served))
     return manifests
 
 
@@ -131,7 +140,7 @@ def _faults(obj: Object) -> list[str]:
     return faults
 
 
-def _conflicts(obj: Object, manifests: Manifests) -> Iterator[str]:
+def _conflicts(obj: Object, manifests: Manifests, served: Sequence[Resource]) -> Iterator[str]:
     """Yields an object's conflicts with the other objects."""
     kind, policies = _kind(obj), manifests.named(_POLICY)
     namespaced = manifests.is_namespaced(kind)
@@ -139,7 +148,7 @@ def _conflicts(obj: Object, manifests: Manifests) -> Iterator[str]:
         yield f"metadata.namespace {'must' if namespaced else 'must not'} be set for this kind"
     if kind == _BINDING and obj["spec"]["policyName"] not in policies:
         yield f'spec.policyName: there is no policy "{obj["spec"]["policyName"]}" in the folder'
-    if stored_resource(kind) is not None:
+    if kind in stored_kinds(served):
         yield "params of this kind are read from the server: create the object there"
     elif kind not in _BUILT_IN and kind not in map(_param_kind, policies.values()):
         yield (
@@ -152,13 +161,13 @@ def _param_kind(policy: Object) -> ParamKind | None:
     return _kind(policy["spec"]["paramKind"]) if "paramKind" in policy["spec"] else None
 
 
-def _warnings(obj: Object, manifests: Manifests) -> Iterator[str]:
+def _warnings(obj: Object, manifests: Manifests, served: Sequence[Resource]) -> Iterator[str]:
     if _kind(obj) in _CONFIGURATIONS:
-        yield from unmatched_rules(obj, RESOURCES)
+        yield from unmatched_rules(obj, served)
     if _kind(obj) == _POLICY:
         bound = (each["spec"]["policyName"] for each in manifests.named(_BINDING).values())
         if obj["metadata"]["name"] not in bound:
             yield "has no effect, because no binding names it"
         kind = _param_kind(obj)
-        if kind is not None and not manifests.knows(kind) and stored_resource(kind) is None:
+        if kind is not None and not manifests.knows(kind) and kind not in stored_kinds(served):
             yield "spec.paramKind: there is no object of this kind in the folder"

@@ -5,14 +5,14 @@ is not in the cache, or if one that recently terminated seems to be active again
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from cachetools import TTLCache
 
-from admission.plugins.lookups import NamespacePhase
-from apis.group import GROUP
-from apis.meta.go_format import is_false
+from admission.cluster_lookups import NamespacePhase
+from admission.policy.registration.configuration_source import Namespaces
 from apis.meta.types.names import dns1123_label
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.kube_api import KubeApi
 from quotaapi.kube.review_cache import ReviewCache
@@ -23,19 +23,22 @@ FORCE_LIVE_LOOKUP_SECONDS: Final = 30.0
 """How long the cache is not trusted to say that a terminated namespace is active, as in kube-apiserver."""
 MAX_TERMINATED: Final = 1000
 
-CONFIRMS_DELETION: Final = f"{GROUP}/require-deletion-confirmation"
-"""The namespace annotation that requires Shoots to be annotated before they are deleted.
 
-It is on the namespace because the cluster's default roles do not let project members change namespaces.
-"""
+class NamespaceSource(Namespaces, Protocol):
+    """The Namespaces of the cluster, or of `--admission-manifests-dir`."""
+
+    async def live_namespace(self, name: str) -> Object | None:
+        """Returns what `namespace` does, but not older than this call."""
+
+    def known_namespaces(self) -> Mapping[str, Object] | None:
+        """Returns the Namespaces by name, or None while changes may be missed."""
 
 
 @valueclass
 class Namespace:
-    """A cached namespace. `confirms_deletion` is None without the annotation; `obj` lacks managedFields."""
+    """A cached namespace. `obj` lacks managedFields."""
 
     phase: NamespacePhase
-    confirms_deletion: bool | None
     obj: Object
 
 
@@ -70,9 +73,9 @@ class ClusterNamespaces:
         found = await self._find(name)
         return None if found is None else found.phase
 
-    async def confirms_deletion(self, name: str) -> bool | None:
+    async def annotation(self, name: str, key: str) -> str | None:
         found = await self._find(name)
-        return None if found is None else found.confirms_deletion
+        return None if found is None else dict_at(found.obj, "metadata", "annotations").get(key)
 
     async def namespace(self, name: str) -> Object | None:
         found = await self._find(name)
@@ -135,9 +138,7 @@ def _namespace(item: Mapping[str, Any]) -> Namespace:
         "spec": item.get("spec", {}),
         "status": {**item.get("status", {}), "phase": phase.value},
     }
-    value = (metadata.get("annotations") or {}).get(CONFIRMS_DELETION)
-    # A value that is neither true nor false protects: the annotation was set for a reason.
-    return Namespace(phase, None if value is None else not is_false(value), obj)
+    return Namespace(phase, obj)
 
 
 def _phase(namespace: Mapping[str, Any]) -> NamespacePhase:

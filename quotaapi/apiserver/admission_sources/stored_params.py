@@ -1,7 +1,9 @@
-"""Serves policy params of this server's own kinds, such as CloudProfile, from the watch cache.
+"""Serves policy params of this server's own kinds from the watch cache.
 
 If it read them through kube-apiserver, the server would watch itself.
 """
+
+from collections.abc import Iterable, Mapping
 
 from admission.parsed_records import ParsedRecords
 from admission.policy.registration.configuration_source import (
@@ -10,24 +12,23 @@ from admission.policy.registration.configuration_source import (
     ParamKind,
     Params,
 )
-from apis.garden.storage_keys import resource_prefix
-from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.resource import Resource
+from apis.meta.storage.keys import resource_prefix
 from apis.meta.values import Object
 from storage.interface import ListOptions, Reader
 
 
-def stored_resource(kind: ParamKind) -> Resource | None:
-    resource = BY_KIND.get(kind.kind)
-    if resource is not None and resource.api_version == kind.api_version and resource.is_stored:
-        return resource
-    return None
+def stored_kinds(resources: Iterable[Resource]) -> Mapping[ParamKind, Resource]:
+    return {ParamKind(each.api_version, each.kind): each for each in resources if each.is_stored}
 
 
 class WithStoredParams:
     """A ConfigurationSource that serves params of stored kinds, and delegates everything else."""
 
-    def __init__(self, source: ConfigurationSource, reader: Reader) -> None:
+    def __init__(
+        self, source: ConfigurationSource, reader: Reader, resources: Iterable[Resource]
+    ) -> None:
+        self._stored = stored_kinds(resources)
         self._source = source
         self._reader = reader
         self._objects: ParsedRecords[Object] = ParsedRecords(lambda obj: obj)
@@ -36,12 +37,14 @@ class WithStoredParams:
         self._source.follow(kind, changed)
 
     async def params(self, kind: ParamKind, namespace: str) -> Params:
-        resource = stored_resource(kind)
+        resource = self._stored.get(kind)
         if resource is None:
             return await self._source.params(kind, namespace)
         if resource.namespaced and not namespace:
             return Params((), namespaced=True)
-        prefix = resource_prefix(resource.plural, namespace if resource.namespaced else "")
+        prefix = resource_prefix(
+            resource.group, resource.plural, namespace if resource.namespaced else ""
+        )
         records = self._reader.cached(prefix)
         if records is None:
             records = (await self._reader.list(prefix, ListOptions())).records

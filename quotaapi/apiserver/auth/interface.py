@@ -7,7 +7,7 @@ from typing import Any, Protocol
 from aiohttp import web
 from multidict import MultiMapping
 
-from admission.plugins.lookups import NamespaceLookup, ReferenceChecker
+from admission.cluster_lookups import NamespaceLookup, ReferenceChecker
 from apis.meta.user import ANONYMOUS, UserInfo
 from apis.meta.values import valueclass
 from quotaapi.kube.kube_api import KubeApi

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from admission.plugins.lookups import NamespacePhase
+from admission.cluster_lookups import NamespacePhase
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.auth.interface import (
     ALLOWED,
@@ -62,6 +62,6 @@ class UnknownNamespaces:
         del name
         return NamespacePhase.UNKNOWN
 
-    async def confirms_deletion(self, name: str) -> bool | None:
-        del name
+    async def annotation(self, name: str, key: str) -> str | None:
+        del name, key
         return None

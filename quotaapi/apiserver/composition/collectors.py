@@ -6,8 +6,6 @@ from dataclasses import dataclass
 from prometheus_client import Metric
 
 import quotaapi
-from admission.quota.evaluator import QuotaEvaluator
-from admission.quota.scheduler import QUEUE_NAME
 from apis.meta import metrics
 from quotaapi.apiserver.composition.secure_serving import SecureServing
 from quotaapi.apiserver.composition.storage_backend import Storage
@@ -20,12 +18,6 @@ _BUILD_INFO = metrics.sampled(
 _READY = metrics.sampled("quotaapi_ready", "1 if /readyz succeeds.", stability="BETA")
 _WRITES_RUNNING = metrics.sampled(
     "quotaapi_writes_running", "Writes in progress, including those whose client has disconnected."
-)
-_QUEUE_DEPTH = metrics.sampled(
-    "workqueue_depth",
-    "Writes that wait for a batch of quota admission.",
-    ("name",),
-    stability="BETA",
 )
 _CERTIFICATE_EXPIRES = metrics.sampled(
     "quotaapi_serving_certificate_expiration_timestamp_seconds",
@@ -103,14 +95,12 @@ class ServerCollector:
     """Reports the release, readiness, and the writes in progress."""
 
     mutations: Mutations
-    evaluator: QuotaEvaluator
     ready: Callable[[], bool]
 
     def collect(self) -> Iterable[Metric]:
         yield _BUILD_INFO.by({(quotaapi.__version__,): 1})
         yield _READY.of(self.ready())
         yield _WRITES_RUNNING.of(self.mutations.running)
-        yield _QUEUE_DEPTH.by({(QUEUE_NAME,): self.evaluator.waiting})
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -14,18 +14,18 @@ Shutdown has this order, so that no write that was accepted is lost:
 
 import asyncio
 import logging
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from contextlib import AsyncExitStack
 from datetime import datetime
-from typing import Any
 
+from apis.meta.api_group import ApiGroup
 from quotaapi.apiserver.composition.registry import utc_now
 from quotaapi.apiserver.composition.secure_serving import (
     ClusterTasks,
     keep_renewing,
     write_admin_kubeconfig,
 )
-from quotaapi.apiserver.composition.server import Server, build, build_handler
+from quotaapi.apiserver.composition.server import Implementation, Server, build, build_handler
 from quotaapi.apiserver.composition.storage_backend import Storage, build_storage
 from quotaapi.apiserver.options.config import Config
 from quotaapi.apiserver.serving.dynamic_certificates import keep_reloading
@@ -37,14 +37,18 @@ _log = logging.getLogger(__name__)
 
 _ETCD_DIRECTORY = "etcd"
 
-PostStartHook = Callable[[Server, int], Coroutine[Any, Any, None]]
-"""A task that starts once the port is open, and gets its number. A shutdown cancels it first."""
-
 
 async def serve(
-    config: Config, stop: asyncio.Event, post_start: PostStartHook, clock: Callable[[], datetime]
+    config: Config,
+    group: ApiGroup,
+    implement: Callable[[Server], Implementation],
+    stop: asyncio.Event,
+    clock: Callable[[], datetime],
 ) -> None:
-    """Serves until `stop` is set, or until one of the server's tasks fails. `clock` is the time of objects and ledgers."""
+    """Serves an API group until `stop` is set, or until one of the server's tasks fails.
+
+    `implement` is called once, before the port opens. `clock` gives the time that objects state.
+    """
     async with AsyncExitStack() as at_exit:
         endpoints, etcd = config.etcd_servers, None
         if config.embedded_etcd:
@@ -52,33 +56,37 @@ async def serve(
             await etcd.start()
             at_exit.push_async_callback(etcd.stop)
             endpoints = (etcd.endpoint,)
-        storage = build_storage(config, endpoints)
+        storage = build_storage(config, group.resources, endpoints)
         at_exit.push_async_callback(storage.client.close)
         if not stop.is_set():
-            await _run_server(config, storage, etcd, stop, post_start, clock)
+            await _run_server(config, group, implement, storage, etcd, stop, clock)
     _log.info("stopped")
 
 
 async def _run_server(
     config: Config,
+    group: ApiGroup,
+    implement: Callable[[Server], Implementation],
     storage: Storage,
     etcd: EmbeddedEtcd | None,
     stop: asyncio.Event,
-    post_start: PostStartHook,
     clock: Callable[[], datetime],
 ) -> None:
     async with AsyncExitStack() as at_exit, asyncio.TaskGroup() as tasks:
         cluster_tasks = ClusterTasks(tasks)
-        server = await build(config, storage, tasks, cluster_tasks, at_exit, clock)
-        listener = Listener(build_handler(server), server.serving.certificate.context)
+        server = await build(config, group, storage, tasks, cluster_tasks, at_exit, clock)
+        implementation = implement(server)
+        listener = Listener(
+            build_handler(server, implementation), server.serving.certificate.context
+        )
         background, hooks = _start_background(tasks, server, etcd), []
-        admission = tasks.create_task(server.registry.evaluator.run(), name="admission")
+        admission = tasks.create_task(implementation.admission(), name="admission")
         try:
             port = await listener.start(config.bind_address, config.secure_port)
             write_admin_kubeconfig(config, port)
             renewal = keep_renewing(config, port, utc_now)
             background.append(tasks.create_task(renewal, name="certificate renewal"))
-            hooks.append(tasks.create_task(post_start(server, port), name="post-start hook"))
+            hooks.append(tasks.create_task(implementation.post_start(port), name="post-start hook"))
             await stop.wait()
         finally:
             # This also runs if a background task failed: accepted writes are completed if possible.
@@ -87,7 +95,7 @@ async def _run_server(
             for hook in hooks:
                 hook.cancel()
             await _finish_requests(server, listener, config.shutdown_grace_seconds)
-            server.registry.evaluator.close()
+            implementation.close_admission()
             await asyncio.wait((admission,), timeout=config.admission_timeout_seconds)
             cluster_tasks.cancel()
             for task in (admission, *background):

@@ -1,11 +1,14 @@
-"""The composition root: constructs the parts of a server and connects them. `lifecycle` runs them.
+"""Constructs the parts of a generic server and connects them. `lifecycle` runs them.
+
+The server is built for an `ApiGroup`. From the finished `Server`, the group's owner builds the `Implementation` that
+serves it, as a Go program builds the storages that it passes to InstallAPIGroup.
 
 A create takes this path to etcd:
 
-1. `component.listener` reads the request and calls the filters (`filters.handler_chain`).
+1. `quotaapi.https.listener` reads the request and calls the filters (`filters.handler_chain`).
 2. `endpoints.routes` finds its handler, which calls the registry store of the kind.
-3. The store runs the admission plugins. Quota admission comes last: it makes one transaction of the object and its
-   charges, which `storage` writes to etcd.
+3. The store runs the admission plugins. The final admission comes last: it makes one transaction of the object and
+   all that depends on it, which `storage` writes to etcd.
 
 The event comes back through one watch of etcd, which feeds the watch cache and through it `endpoints.watch`.
 """
@@ -13,15 +16,17 @@ The event comes back through one watch of etcd, which feeds the watch cache and 
 import asyncio
 import logging
 import random
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
+from typing import Any
 
-from prometheus_client import CollectorRegistry
+from prometheus_client import CollectorRegistry, Metric
+from prometheus_client.registry import Collector
 
-from apis.garden.v1beta1.register import BY_PLURAL, RESOURCES
+from apis.meta.api_group import ApiGroup
 from quotaapi.apiserver.composition.collectors import (
     EtcdCollector,
     ServerCollector,
@@ -43,7 +48,7 @@ from quotaapi.apiserver.endpoints.builtin_apis import core
 from quotaapi.apiserver.endpoints.documents import aggregated_discovery, discovery, openapi
 from quotaapi.apiserver.endpoints.documents.health import Health
 from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
-from quotaapi.apiserver.endpoints.handlers.verbs import Api
+from quotaapi.apiserver.endpoints.handlers.verbs import Api, Verb
 from quotaapi.apiserver.endpoints.request.exchange import Handler
 from quotaapi.apiserver.endpoints.routes import dispatcher
 from quotaapi.apiserver.endpoints.watch.open_watches import OpenWatches
@@ -53,9 +58,9 @@ from quotaapi.apiserver.filters.request_metrics import RequestMetrics
 from quotaapi.apiserver.observability.event_loop import EventLoopMonitor
 from quotaapi.apiserver.options.config import Config
 from quotaapi.apiserver.registry.metadata import new_uid
+from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.https.connection import mark_authenticated
 from quotaapi.https.listener import WebHandler
-from quotaapi.quotaserver.quota_metrics import quota_metrics
 
 _log = logging.getLogger(__name__)
 
@@ -65,6 +70,7 @@ class Server:
     """The parts of a server. Writes run in tasks of their own, which continue if their clients disconnect."""
 
     config: Config
+    group: ApiGroup
     clock: Callable[[], datetime]
     storage: Storage
     serving: SecureServing
@@ -80,8 +86,29 @@ class Server:
     shutting_down: asyncio.Event = field(default_factory=asyncio.Event)
 
 
+@dataclass(frozen=True, slots=True)
+class Implementation:
+    """What an API group hands to the server.
+
+    * `rests` and `subresources` serve the requests; see `Api`.
+    * `post_start` runs once the port is open, and gets its number. A shutdown cancels it first.
+    * `admission` runs the final admission, if that needs a task. It must return soon after `close_admission`,
+      which a shutdown calls when the requests have ended.
+    * `collectors` are read on the event loop for each scrape. The result of `slow_metrics` is iterated in a thread.
+    """
+
+    rests: Mapping[str, Rest]
+    post_start: Callable[[int], Coroutine[Any, Any, None]]
+    subresources: Mapping[str, Verb] = field(default_factory=dict)
+    admission: Callable[[], Coroutine[Any, Any, None]] = lambda: asyncio.sleep(0)
+    close_admission: Callable[[], None] = lambda: None
+    collectors: Sequence[Collector] = ()
+    slow_metrics: Callable[[], Iterable[Metric]] = tuple
+
+
 async def build(
     config: Config,
+    group: ApiGroup,
     storage: Storage,
     tasks: asyncio.TaskGroup,
     cluster_tasks: ClusterTasks,
@@ -91,11 +118,14 @@ async def build(
     """Builds everything above etcd. `tasks` owns the writes, and `at_exit` closes files, threads and connections."""
     recorders = build_recorders(config, utc_now, at_exit)
     serving = await build_secure_serving(config, utc_now, cluster_tasks, at_exit)
-    sources = build_sources(config, storage.stack.reader, serving.delegated, cluster_tasks)
-    registry = build_registry(config, storage, serving.access, sources, at_exit, clock)
+    sources = build_sources(
+        config, group.resources, storage.stack.reader, serving.delegated, cluster_tasks
+    )
+    registry = build_registry(config, group.resources, storage.stack, at_exit, clock)
     max_writes = config.max_mutating_requests_inflight
     return Server(
         config=config,
+        group=group,
         clock=clock,
         storage=storage,
         serving=serving,
@@ -112,20 +142,24 @@ async def build(
     )
 
 
-def build_handler(server: Server) -> WebHandler:
+def build_handler(server: Server, implementation: Implementation) -> WebHandler:
     """Returns the handler of all requests: the filters, and behind them the endpoints."""
     config, access = server.config, server.serving.access
     checks = {**access.checks, **server.sources.checks}
     groups = health_checks(server.storage, server.etcd_health, checks, server.shutting_down)
     health = Health(groups, lambda why: _log.warning("%s", why))
     collectors = _collectors(server, health)
-    quotas = partial(
-        quota_metrics, server.storage.stack.reader, config.metrics_per_project, server.clock
+    pages = _pages(server.group, health, metrics.page(collectors, implementation.slow_metrics))
+    request_metrics = RequestMetrics(server.group, (*health.paths, *pages))
+    for collector in (request_metrics, *implementation.collectors):
+        collectors.register(collector)
+    api = Api(
+        server.group,
+        implementation.rests,
+        implementation.subresources,
+        server.mutations,
+        server.watches,
     )
-    pages = _pages(health, metrics.page(collectors, quotas))
-    request_metrics = RequestMetrics(RESOURCES, (*health.paths, *pages))
-    collectors.register(request_metrics)
-    api = Api(server.registry.for_clients, server.mutations, server.watches, server.registry.usage)
     core_group = core.nothing if config.delegated else core.finder(access.authorizer)
     filters = _filters(server, health, request_metrics)
     return build_handler_chain(filters, dispatcher(api, pages, core_group))
@@ -137,7 +171,7 @@ def _filters(server: Server, health: Health, request_metrics: RequestMetrics) ->
         health=health,
         authenticators=access.authenticators,
         authorizer=access.authorizer,
-        resources=BY_PLURAL,
+        group=server.group,
         request_metrics=request_metrics,
         reads=InFlightLimit(config.max_requests_inflight),
         mutations=server.mutations,
@@ -158,7 +192,7 @@ def _filters(server: Server, health: Health, request_metrics: RequestMetrics) ->
 def _collectors(server: Server, health: Health) -> CollectorRegistry:
     collectors, storage = CollectorRegistry(), server.storage
     ready = partial(health.passes, "readyz")
-    collectors.register(ServerCollector(server.mutations, server.registry.evaluator, ready))
+    collectors.register(ServerCollector(server.mutations, ready))
     collectors.register(TlsCollector(server.serving, storage.certificate))
     collectors.register(EtcdCollector(storage))
     collectors.register(WatchCacheCollector(storage))
@@ -170,12 +204,12 @@ def _collectors(server: Server, health: Health) -> CollectorRegistry:
     return collectors
 
 
-def _pages(health: Health, metrics_page: Handler) -> Mapping[str, Handler]:
+def _pages(group: ApiGroup, health: Health, metrics_page: Handler) -> Mapping[str, Handler]:
     """Returns the handlers of OpenAPI, discovery and metrics by path. The root path lists them all."""
-    described = openapi.pages(RESOURCES)
-    listed = discovery.pages(RESOURCES, (*health.paths, "/metrics", *described))
+    described = openapi.pages(group)
+    listed = discovery.pages(group, (*health.paths, "/metrics", *described))
     return {
-        **aggregated_discovery.wrap(listed, RESOURCES),
+        **aggregated_discovery.wrap(listed, group),
         **described,
         "/metrics": metrics_page,
     }

@@ -2,9 +2,10 @@
 
 import random
 import time
+from collections.abc import Sequence
 from dataclasses import dataclass
 
-from apis.garden.v1beta1.register import RESOURCES
+from apis.meta.resource import Resource
 from quotaapi.apiserver.options.config import Config
 from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.apiserver.serving.dynamic_certificates import DynamicEtcdCertificate
@@ -34,7 +35,9 @@ class Storage:
     stack: stack.Stack
 
 
-def build_storage(config: Config, endpoints: tuple[str, ...]) -> Storage:
+def build_storage(
+    config: Config, resources: Sequence[Resource], endpoints: tuple[str, ...]
+) -> Storage:
     """Builds the layers. This needs a running event loop."""
     uses_tls = any(endpoint.startswith("https://") for endpoint in endpoints)
     certificate = DynamicEtcdCertificate(config) if uses_tls else None
@@ -51,7 +54,7 @@ def build_storage(config: Config, endpoints: tuple[str, ...]) -> Storage:
         backend=store,
         commit=group_commit.commit,
         max_operations=group_commit.max_operations,
-        extracts=extracts(RESOURCES),
+        extracts=extracts(resources),
         monotonic=time.monotonic,
         jitter=random.random,
         limits=stack.CacheLimits(window_events=config.watch_cache_size),

@@ -11,12 +11,12 @@ from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.endpoints.response import respond
 
 
-def page(state: CollectorRegistry, quotas: Callable[[], Iterable[Metric]]) -> Handler:
-    """Returns a handler that reports the metrics of the process, the state of one server, and its quotas."""
+def page(state: CollectorRegistry, slow: Callable[[], Iterable[Metric]]) -> Handler:
+    """Returns a handler that reports the metrics of the process, the state of one server, and what `slow` yields."""
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
-        # The state is read on the event loop, which owns it. All else takes long with many quotas, and runs in a thread.
-        families = chain(REGISTRY.collect(), list(state.collect()), quotas())
+        # The state is read on the event loop, which owns it. All else may take long, and runs in a thread.
+        families = chain(REGISTRY.collect(), list(state.collect()), slow())
         body = await exchange.offload.run(0, exposition, families)
         return respond.raw(exchange, body, content_type=CONTENT_TYPE)
 

@@ -9,7 +9,6 @@ from apis.meta import errors, trace
 from apis.meta.resource import Resource
 from quotaapi.apiserver.endpoints.builtin_apis.core import Find, nothing
 from quotaapi.apiserver.endpoints.handlers.patch import patch
-from quotaapi.apiserver.endpoints.handlers.subresources import SUBRESOURCES, subresource
 from quotaapi.apiserver.endpoints.handlers.verbs import (
     Api,
     Verb,
@@ -62,7 +61,7 @@ def dispatcher(api: Api, pages: Mapping[str, Handler], find: Find = nothing) -> 
         rest = api.rests.get(info.resource)
         if rest is None or not _has_path(rest.resource, info):
             return respond.no_such_page(exchange)
-        return await _verb(rest.resource, info)(api, rest, exchange)
+        return await _verb(api, rest.resource, info)(api, rest, exchange)
 
     return dispatch
 
@@ -80,10 +79,10 @@ def _has_path(resource: Resource, info: RequestInfo) -> bool:
     return bool(info.namespace) or (info.verb in ("list", "watch") and not info.name)
 
 
-def _verb(resource: Resource, info: RequestInfo) -> Verb:
+def _verb(api: Api, resource: Resource, info: RequestInfo) -> Verb:
     verbs = OBJECT_VERBS
     if info.subresource:
-        verbs = _subresource_verbs(resource, info)
+        verbs = _subresource_verbs(api, resource, info)
     verb = verbs.get(info.verb)
     allowed = "update" if info.subresource and info.verb == "patch" else info.verb
     if verb is None or allowed not in resource.verbs:
@@ -93,13 +92,12 @@ def _verb(resource: Resource, info: RequestInfo) -> Verb:
     return verb
 
 
-def _subresource_verbs(resource: Resource, info: RequestInfo) -> Mapping[str, Verb]:
+def _subresource_verbs(api: Api, resource: Resource, info: RequestInfo) -> Mapping[str, Verb]:
     if info.subresource == "status" and resource.has_status:
         return STATUS_VERBS
-    found = subresource(resource, info.subresource)
-    if found is None:
-        known = [each.name for each in SUBRESOURCES.get(resource.plural, ())]
-        if resource.has_status:
-            known.insert(0, "status")
+    declared = {each.name: each for each in api.group.subresources_of(resource)}
+    if info.subresource not in declared:
+        known = ["status", *declared] if resource.has_status else list(declared)
         raise errors.no_subresource(resource, info.name, info.subresource, known)
-    return found.verbs
+    handler = api.subresources[f"{resource.plural}/{info.subresource}"]
+    return dict.fromkeys(declared[info.subresource].verbs, handler)

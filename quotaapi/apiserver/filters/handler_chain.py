@@ -1,13 +1,13 @@
 """The order in which a request passes the filters, like DefaultBuildHandlerChain in kube-apiserver."""
 
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
 from aiohttp import web
 
-from apis.meta.resource import Resource
+from apis.meta.api_group import ApiGroup
 from quotaapi.apiserver.auth.interface import Authenticator, Authorizer, Identify
 from quotaapi.apiserver.endpoints.documents.health import Health
 from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
@@ -37,7 +37,7 @@ class Filters:
     health: Health
     authenticators: Sequence[Authenticator]
     authorizer: Authorizer
-    resources: Mapping[str, Resource]
+    group: ApiGroup
     request_metrics: RequestMetrics
     reads: InFlightLimit
     mutations: Mutations
@@ -58,12 +58,13 @@ def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
 
     Filters that do nothing after the response are plain functions, which saves a coroutine for each request.
     """
-    handler = endpoints
+    handler, served = endpoints, filters.group.group_version
+    resources = {resource.plural: resource for resource in filters.group.resources}
     # Innermost, so that writing a long response counts towards the request's time and in-flight limits.
     handler = with_long_responses(handler)
     # After authorization: a refusal needs no timer.
     handler = with_timeout(handler, filters.request_timeout_seconds)
-    handler = with_authorization(handler, filters.authorizer, filters.resources)
+    handler = with_authorization(handler, filters.authorizer, resources)
     # After authentication, since system:masters is exempt. Before authorization, since that may cost a
     # request to kube-apiserver.
     handler = with_max_in_flight_limit(handler, filters.reads, filters.mutations)
@@ -89,7 +90,7 @@ def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
 
     def handle(request: web.BaseRequest) -> Awaitable[web.StreamResponse]:
         audit_id = _audit_id_of_proxy(request) or filters.new_id()
-        info = request_info.parse(request.method, request.raw_path)
+        info = request_info.parse(request.method, request.raw_path, served)
         return handler(Exchange(request, info, audit_id, filters.clock, filters.offload))
 
     return handle

@@ -9,11 +9,9 @@ from typing import Final
 from aiohttp import web
 from prometheus_client import Metric
 
-from apis.group import GROUP, VERSION
 from apis.meta import metrics
+from apis.meta.api_group import ApiGroup
 from apis.meta.errors import StatusError
-from apis.meta.resource import Resource
-from quotaapi.apiserver.endpoints.handlers.subresources import SUBRESOURCES
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
@@ -133,12 +131,12 @@ class _InFlight:
 class RequestMetrics:
     """Labels the requests of one server, and collects the number of those in flight.
 
-    Only the given resources and paths become label values: otherwise clients could fill the memory with made-up names.
+    Only the group's resources and the given paths become label values: otherwise clients could fill the memory with made-up names.
     """
 
     def __init__(
         self,
-        resources: Iterable[Resource],
+        group: ApiGroup,
         paths: Iterable[str],
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
@@ -146,9 +144,9 @@ class RequestMetrics:
             resource.plural: {
                 "",
                 "status",
-                *(s.name for s in SUBRESOURCES.get(resource.plural, ())),
+                *(s.name for s in group.subresources_of(resource)),
             }
-            for resource in resources
+            for resource in group.resources
         }
         self._paths = frozenset(paths)
         self._series = cache(_Series)
@@ -161,7 +159,7 @@ class RequestMetrics:
         if verb == "PATCH" and exchange.header("Content-Type").startswith(_APPLY):
             verb = "APPLY"
         if info.subresource in self._subresources.get(info.resource, ()):
-            target = GROUP, VERSION, info.resource, info.subresource, _scope(info)
+            target = info.group, info.version, info.resource, info.subresource, _scope(info)
             return self._series(verb, _dry_run(info), target, "apiserver")
         path = info.path if info.path in self._paths else ""
         return self._series(verb, _dry_run(info), ("", "", "", path, ""), "")

@@ -1,1 +1,1 @@
-"""Metrics of quotas and the event loop, logs, the audit log and traces."""
+"""Metrics of the event loop, logs, the audit log and traces."""

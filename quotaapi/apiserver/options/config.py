@@ -1,38 +1,9 @@
-"""The configuration of `quotaapi serve`: its fields, and the rules for combining them."""
+"""The configuration of a generic server: its fields, and the rules for combining them."""
 
 import ipaddress
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, fields
 from pathlib import Path
-from typing import Final
-
-OPTIONAL_PLUGINS: Final = (
-    "CreatedBy",
-    "DeletionConfirmation",
-    "LimitRanger",
-    "MutatingAdmissionWebhook",
-    "NamespaceLifecycle",
-    "ProtectedFinalizers",
-    "ResourceQuota",
-    "StorageLimits",
-    "UnknownTypeWarnings",
-    "OmittedQuotaWarnings",
-    "UnmeteredMetricWarnings",
-    "ValidatingAdmissionPolicy",
-    "ValidatingAdmissionWebhook",
-)
-"""The admission plugins that --disable-admission-plugins accepts. All are on by default."""
-
-REQUIRED_PLUGINS: Final[Mapping[str, str]] = {
-    "ClaimOwners": "a meter would keep creating the claims that the server releases",
-    "ClaimRights": "a claimant could free what still exists in a cluster",
-    "ExpirationAnnotation": "clusters would outlive what their quotas allow",
-    "NamespaceSelectors": "any sponsor could block any namespace",
-    "QuotaAdmission": "it stores every object together with its charge",
-    "QuotaRequests": "requests could be granted without the right to approve them",
-    "ReferenceManager": "projects could use the quotas and secrets of others",
-}
-"""The plugins that cannot be disabled, each with the reason."""
 
 
 class ConfigError(ValueError):
@@ -41,7 +12,7 @@ class ConfigError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """Everything that an operator can choose. `quotaapi serve --help` explains each option.
+    """What an operator can choose for any API group. `quotaapi serve --help` explains each option.
 
     Without a `kubeconfig`, the server uses the pod's service account if `in_cluster` is set, and otherwise stands alone.
     `stand_alone` records that the operator asked for that explicitly. Without `etcd_servers`, it runs an embedded etcd.
@@ -68,23 +39,15 @@ class Config:
     etcd_max_txn_ops: int = 128
     etcd_max_request_bytes: int = 1536 * 1024
     etcd_compaction_interval_seconds: float = 300.0
-    resync_interval_seconds: float = 300.0
-    lifetime_grace_seconds: float = 24 * 3600.0
     watch_cache_size: int = 10_000
-    quota_workers: int = 5
-    quota_cache_size: int = 100
     admission_timeout_seconds: float = 10.0
     request_timeout_seconds: float = 60.0
     min_request_timeout_seconds: float = 1800.0
     max_requests_inflight: int = 400
     max_mutating_requests_inflight: int = 200
     shutdown_grace_seconds: float = 10.0
-    require_deletion_confirmation: bool = False
-    max_objects_per_namespace: int = 500
-    protected_finalizers: Sequence[str] = ("gardener",)
     enable_admission_plugins: Sequence[str] = ()
     disable_admission_plugins: Sequence[str] = ()
-    metrics_per_project: int = 100
     log_level: str = "INFO"
     logging_format: str = "text"
     log_requests: bool = False
@@ -140,28 +103,6 @@ def validate(config: Config) -> None:
             "objects in the cluster"
         )
     _validate_address(config)
-    _validate_plugins(config)
-
-
-def _validate_plugins(config: Config) -> None:
-    known = sorted((*OPTIONAL_PLUGINS, *REQUIRED_PLUGINS))
-    enabled = list(config.enable_admission_plugins)
-    for name in (*enabled, *config.disable_admission_plugins):
-        if name not in known:
-            raise ConfigError(
-                f"there is no admission plugin {name}; choose from {', '.join(known)}"
-            )
-    if config.require_deletion_confirmation:
-        enabled.append("DeletionConfirmation")
-    for name in config.disable_admission_plugins:
-        if name in REQUIRED_PLUGINS:
-            raise ConfigError(
-                f"admission plugin {name} cannot be disabled: {REQUIRED_PLUGINS[name]}"
-            )
-        if name in enabled:
-            raise ConfigError(
-                f"admission plugin {name} is disabled, but another option asks for it"
-            )
 
 
 def _validate_pairs(config: Config) -> None:

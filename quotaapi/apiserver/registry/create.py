@@ -1,10 +1,10 @@
-"""Creates an object: from the decoded body to quota admission, which commits it.
+"""Creates an object: from the decoded body to the final admission, which commits it.
 
     decode            the object with the server's metadata and defaults; types
     store.mutate      mutating admission
     after_admission   defaults, validation, managedFields
     store.validate    validating admission
-    _store            under the lock: the name is free; quota admission
+    _store            under the lock: the name is free; the final admission
 
 `decode` and `after_admission` are pure and run in a thread for a large object.
 """
@@ -158,7 +158,7 @@ async def _store(store: StoreOptions, key: str, attributes: CreateAttributes) ->
         for _ in range(ATTEMPTS):
             await _check_name(store, key)
             try:
-                committed = await store.quota_admission.admit(ObjectWrite(attributes, key, None))
+                committed = await store.final_admission.admit(ObjectWrite(attributes, key, None))
             except Conflict:
                 continue
             return _created(key, attributes.obj, committed).warned(attributes.warnings)

@@ -7,7 +7,6 @@ from datetime import datetime
 
 from admission.attributes import DeleteAttributes
 from admission.interface import InUseError, ObjectWrite
-from apis.garden.v1beta1.common import IN_USE
 from apis.meta import errors
 from apis.meta.encoding import codec
 from apis.meta.encoding.codec import json_equal
@@ -99,16 +98,17 @@ async def _commit(
 ) -> Written | None:
     """Removes the object, or stores it as terminating. Returns None if the record was outdated.
 
-    Only quota admission can tell whether the object is in use; see `admission.quota.write_rules.protection`.
+    Only the final admission can tell whether the object is in use; see `admission.quota.write_rules.protection`.
     """
     finalizers = finalizers_after(
         attributes.old["metadata"].get("finalizers", ()), options.propagation
     )
+    protection = store.resource.in_use_finalizer
     try:
-        return await _store(store, record, attributes, [f for f in finalizers if f != IN_USE])
+        return await _store(store, record, attributes, [f for f in finalizers if f != protection])
     except InUseError as in_use:
         attributes.warnings.append(in_use.warning)
-    return await _store(store, record, attributes, list(dict.fromkeys((*finalizers, IN_USE))))
+    return await _store(store, record, attributes, list(dict.fromkeys((*finalizers, protection))))
 
 
 async def _store(
@@ -117,12 +117,12 @@ async def _store(
     key, size = record.key, len(record.body)
     new = await store.offload.run_if_large(size, _terminating, store, attributes.old, finalizers)
     if new is None:
-        await store.quota_admission.admit(ObjectWrite(attributes, key, record))
+        await store.final_admission.admit(ObjectWrite(attributes, key, record))
         return Written(record.body, record.resource_version, record.header, removed=True)
     if new is attributes.old:
         return Written.of(record) if await store.is_current(key, record) else None
     kept = ObjectWrite(attributes.as_update(new), key, record)
-    return update.updated(new, record, await store.quota_admission.admit(kept))
+    return update.updated(new, record, await store.final_admission.admit(kept))
 
 
 def _check_preconditions(

@@ -3,8 +3,8 @@
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 
-from apis.garden.storage_keys import resource_prefix
 from apis.meta import errors
+from apis.meta.storage.keys import resource_prefix
 from apis.meta.storage.record import Record
 from quotaapi.apiserver.registry import interpret, selection
 from quotaapi.apiserver.registry.rest import ListQuery
@@ -78,4 +78,4 @@ class _Translated:
 
 
 def _prefix(store: StoreOptions, namespace: str) -> str:
-    return resource_prefix(store.resource.plural, namespace)
+    return resource_prefix(store.resource.group, store.resource.plural, namespace)

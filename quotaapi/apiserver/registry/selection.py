@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Any, Final
 
-from apis.garden.storage_keys import object_key
 from apis.meta.resource import Resource
+from apis.meta.storage.keys import object_key, resource_prefix
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.rest import ListQuery
 from storage.interface import Extract, Facts, Predicate
@@ -46,8 +46,12 @@ def _shared_labels(*labels: tuple[str, str]) -> Mapping[str, str]:
 
 
 def extracts(resources: Iterable[Resource]) -> Mapping[str, Extract]:
-    """Returns the `extract` of each stored kind, by its plural."""
-    return {resource.plural: extract(resource) for resource in resources if resource.is_stored}
+    """Returns the `extract` of each stored kind, by its key prefix."""
+    return {
+        resource_prefix(each.group, each.plural): extract(each)
+        for each in resources
+        if each.is_stored
+    }
 
 
 def predicate(query: ListQuery) -> Predicate | None:
@@ -73,8 +77,8 @@ def single_key(resource: Resource, namespace: str, query: ListQuery) -> str | No
     if not name or "/" in name:
         return None
     if not resource.namespaced:
-        return object_key(resource.plural, "", name)
+        return object_key(resource.group, resource.plural, "", name)
     namespace = namespace or query.fields.exact(NAMESPACE) or ""
     if not namespace or "/" in namespace:
         return None
-    return object_key(resource.plural, namespace, name)
+    return object_key(resource.group, resource.plural, namespace, name)

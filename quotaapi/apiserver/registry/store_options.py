@@ -1,6 +1,6 @@
 """The dependencies of one resource's verbs, put together by the composition root.
 
-The registry does not import what implements admission: it gets the chain as callables, and quota
+The registry does not import what implements admission: it gets the chain as callables, and the final
 admission as the Protocol in `admission.interface`.
 """
 
@@ -11,11 +11,11 @@ from datetime import datetime
 from weakref import WeakValueDictionary
 
 from admission.attributes import Attributes, WriteAttributes
-from admission.interface import QuotaAdmission
-from apis.garden.storage_keys import object_key
+from admission.interface import FinalAdmission
 from apis.meta.fieldmanager.apply import Applier
 from apis.meta.fieldmanager.managed_fields_updater import ManagedFieldsUpdater
 from apis.meta.resource import Resource
+from apis.meta.storage.keys import object_key
 from apis.meta.storage.record import Record
 from apis.meta.storage.transactor import Transactor
 from apis.meta.types.times import format_rfc3339
@@ -41,7 +41,7 @@ class StoreOptions:
     transactor: Transactor
     mutate: Mutate
     validate: Validate
-    quota_admission: QuotaAdmission
+    final_admission: FinalAdmission
     clock: Callable[[], datetime]
     new_uid: Callable[[], str]
     random_suffix: Callable[[], str]
@@ -62,7 +62,7 @@ class StoreOptions:
         return format_rfc3339(self.clock())
 
     def key(self, namespace: str, name: str) -> str:
-        return object_key(self.resource.plural, namespace, name)
+        return object_key(self.resource.group, self.resource.plural, namespace, name)
 
     async def newest(self, key: str) -> Record | None:
         known = self.transactor.known(key)

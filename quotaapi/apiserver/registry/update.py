@@ -5,7 +5,7 @@
     store.mutate     mutating admission
     _finish          defaults, validation, managedFields
     store.validate   validating admission
-    _commit          under the lock: quota admission, which commits the object
+    _commit          under the lock: the final admission, which commits the object
 
 `guaranteed_update` repeats these steps if the object changes meanwhile.
 `_begin` and `_finish` are pure and run in a thread for a large object.
@@ -242,16 +242,16 @@ async def _commit(
     """Stores the object. Returns None if the record turns out to be outdated. Raises Conflict."""
     new, write = attributes.obj, admitted_write(attributes, record)
     if write.attributes.obj is None:
-        await store.quota_admission.admit(write)
+        await store.final_admission.admit(write)
         return removed(new, record)
     if not changed:
         return Written.of(record) if await store.is_current(record.key, record) else None
-    committed = await store.quota_admission.admit(write)
+    committed = await store.final_admission.admit(write)
     return updated(new, record, committed)
 
 
 def admitted_write(attributes: UpdateAttributes, record: Record) -> ObjectWrite:
-    """Returns the write for quota admission: a removal if it takes the last finalizer from a terminating object."""
+    """Returns the write for the final admission: a removal if it takes the last finalizer from a terminating object."""
     finished = _is_finished(attributes.obj, attributes.old)
     return ObjectWrite(attributes.as_delete() if finished else attributes, record.key, record)
 

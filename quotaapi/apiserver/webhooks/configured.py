@@ -12,7 +12,7 @@ from admission.policy.registration.configuration_source import (
     ConfigurationSource,
     Namespaces,
 )
-from admission.policy.registration.match_criteria import MatchCriteria, is_for_this_group
+from admission.policy.registration.match_criteria import MatchCriteria, is_for_group
 from apis.meta import errors
 from apis.meta.field_errors import go_quote
 from apis.meta.values import Object
@@ -45,15 +45,17 @@ class ConfiguredWebhook:
 
 
 class ConfiguredWebhooks:
-    """Follows the mutating or the validating webhook configurations."""
+    """Follows the mutating or the validating webhook configurations, for one API group."""
 
     def __init__(
         self,
+        group: str,
         kind: str,
         source: ConfigurationSource,
         namespaces: Namespaces,
         runtime: Runtime,
     ) -> None:
+        self._group = group
         self._mutating = kind == MUTATING_WEBHOOKS
         self._namespaces = namespaces
         self._runtime = runtime
@@ -109,7 +111,7 @@ class ConfiguredWebhooks:
         self._webhooks = [
             self._parse(name, index, fields)
             for index, (name, fields) in enumerate(listed)
-            if is_for_this_group(fields.get("rules"))
+            if is_for_group(self._group, fields.get("rules"))
         ]
 
     def _parse(self, configuration: str, index: int, fields: Object) -> ConfiguredWebhook:

@@ -17,15 +17,14 @@ from apis.group import GARDEN_V1BETA1
 from apis.meta.encoding import codec
 from apis.meta.unstructured import at
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
-from quotaapi.apiserver.composition import lifecycle
 from quotaapi.apiserver.composition.registry import utc_now
-from quotaapi.apiserver.composition.server import Server
-from quotaapi.apiserver.options.config import Config
 from quotaapi.cli.demo.story import namespaces, story
 from quotaapi.cli.demo.writes import StoryRequest
 from quotaapi.cli.serve.flags import parse
 from quotaapi.controllers.manager import run_controllers
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
+from quotaapi.quotaserver.config import QuotaConfig
+from quotaapi.quotaserver.server import QuotaServer, serve
 
 _TIMEOUT_SECONDS: Final = 60.0
 _POLL_SECONDS: Final = 0.05
@@ -52,9 +51,9 @@ async def serve_demo(
         nonlocal past
         past = moment
 
-    async def post_start(server: Server, bound_port: int) -> None:
+    async def post_start(server: QuotaServer, bound_port: int) -> None:
         admin = AdminAccess.of(config, bound_port)
-        await server.storage.stack.reflector.filled.wait()
+        await server.generic.storage.stack.reflector.filled.wait()
         client = KubeClient.anonymous(admin.url, admin.ca, time.monotonic)
         async with asyncio.TaskGroup() as tasks:
             try:
@@ -67,7 +66,7 @@ async def serve_demo(
                 await client.close()
             await when_ready(admin)
 
-    await lifecycle.serve(config, stop, post_start, lambda: past or clock())
+    await serve(config, stop, post_start, lambda: past or clock())
 
 
 async def play(
@@ -95,7 +94,7 @@ async def play(
             uids[metadata["namespace"], metadata["name"]] = metadata["uid"]
 
 
-def _configure(directory: Path, port: int, tokens: Mapping[str, str]) -> Config:
+def _configure(directory: Path, port: int, tokens: Mapping[str, str]) -> QuotaConfig:
     """Writes the files with the users and the namespaces, and returns the server's configuration."""
     token_file, manifests = directory / "tokens.csv", directory / "namespaces"
     token_file.write_text("".join(f"{token},{user},{user}\n" for user, token in tokens.items()))

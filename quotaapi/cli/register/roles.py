@@ -9,6 +9,7 @@ from typing import Any
 
 from admission.policy.registration.configuration_source import PLURALS
 from apis.garden.v1beta1.register import (
+    API_GROUP,
     APPLIED_QUOTA,
     METER,
     QUOTA,
@@ -19,7 +20,6 @@ from apis.garden.v1beta1.register import (
 )
 from apis.group import GROUP
 from apis.meta.resource import Resource, Writers
-from quotaapi.apiserver.endpoints.handlers.subresources import SUBRESOURCES
 
 Object = dict[str, Any]
 
@@ -64,7 +64,7 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
 def _paths(resource: Resource) -> Sequence[str]:
     """Returns the RBAC names of a resource and its readable subresources."""
     subresources = [
-        each.name for each in SUBRESOURCES.get(resource.plural, ()) if "get" in each.verbs
+        each.name for each in API_GROUP.subresources_of(resource) if "get" in each.verbs
     ]
     if resource.has_status:
         subresources.insert(0, "status")

@@ -14,18 +14,18 @@ from typing import Final
 import uvloop
 
 from quotaapi.apiserver.auth.token_file import TokenFileError
-from quotaapi.apiserver.composition import lifecycle
 from quotaapi.apiserver.composition.registry import utc_now
-from quotaapi.apiserver.composition.server import Server
 from quotaapi.apiserver.observability.event_loop import dump_at_signal
 from quotaapi.apiserver.offload import shorten_switch_interval
-from quotaapi.apiserver.options.config import Config, ConfigError
+from quotaapi.apiserver.options.config import ConfigError
 from quotaapi.apiserver.options.config_file import ConfigFileError
 from quotaapi.cli.log_format import set_up_logging
 from quotaapi.cli.serve.flags import parse
 from quotaapi.cli.serve.startup_message import announce, warn_if_empty
 from quotaapi.controllers.manager import run_controllers
 from quotaapi.kube.kube_api import ClusterAccessError
+from quotaapi.quotaserver.config import QuotaConfig
+from quotaapi.quotaserver.server import QuotaServer, serve
 from storage.etcd.releases import EmbeddedEtcdError
 
 _log = logging.getLogger(__name__)
@@ -67,23 +67,23 @@ def run(arguments: Sequence[str], clock: Callable[[], datetime] = utc_now) -> in
     return code
 
 
-async def _serve(config: Config, clock: Callable[[], datetime]) -> None:
+async def _serve(config: QuotaConfig, clock: Callable[[], datetime]) -> None:
     stop = asyncio.Event()
     for signum in stop_signals():
         asyncio.get_running_loop().add_signal_handler(signum, stop.set)
     dump_at_signal()
     new_store = config.embedded_etcd and not any(config.data_dir.glob("*"))
-    await lifecycle.serve(config, stop, partial(_post_start, new_store=new_store), clock)
+    await serve(config, stop, partial(_post_start, new_store=new_store), clock)
 
 
-async def _post_start(server: Server, port: int, *, new_store: bool) -> None:
+async def _post_start(server: QuotaServer, port: int, *, new_store: bool) -> None:
     announce(server.config, port)
     # The first resync reads all of etcd, too. At the same time, it would delay the server's readiness.
-    await server.storage.stack.reflector.filled.wait()
+    await server.generic.storage.stack.reflector.filled.wait()
     if new_store:
         _log.info("created a new store in %s", server.config.data_dir.resolve())
     else:
-        warn_if_empty(server.config, server.storage.stack.reader)
+        warn_if_empty(server.config, server.generic.storage.stack.reader)
     # Modules and the watch cache are here to stay, so later collections need not scan them.
     gc.collect(1)
     gc.freeze()
@@ -98,7 +98,7 @@ def stop_signals() -> Sequence[signal.Signals]:
     return (*signals, signal.SIGHUP)
 
 
-def _with_options(message: str, config: Config) -> str:
+def _with_options(message: str, config: QuotaConfig) -> str:
     """Adds to each file name the option that it came from."""
     for option, path in config.files:
         message = message.replace(str(path), f"{option} {path}", 1)

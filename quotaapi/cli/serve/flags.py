@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Final
 
 from apis.group import GROUP
-from quotaapi.apiserver.options.config import OPTIONAL_PLUGINS, Config, ConfigError, validate
+from quotaapi.apiserver.options.config import ConfigError, validate
 from quotaapi.cli.etcd_flags import server_urls
 from quotaapi.cli.parser import (
     CommandParser,
@@ -17,6 +17,7 @@ from quotaapi.cli.parser import (
     positive,
     unreadable_files,
 )
+from quotaapi.quotaserver.config import OPTIONAL_PLUGINS, QuotaConfig, validate_plugins
 from storage.etcd.embedded import MAX_TXN_OPERATIONS
 
 _Add = Callable[..., object]
@@ -28,7 +29,7 @@ _LOG_DEBUG: Final = 4
 """The verbosity from which debug messages are logged."""
 
 
-def parse(argv: Sequence[str], environ: Mapping[str, str] | None = None) -> Config:
+def parse(argv: Sequence[str], environ: Mapping[str, str] | None = None) -> QuotaConfig:
     """Returns the configuration. Exits with code 2 if an option cannot be parsed, and raises ConfigError for other faults.
 
     `environ` tells whether the process runs in a pod.
@@ -45,7 +46,7 @@ def parse(argv: Sequence[str], environ: Mapping[str, str] | None = None) -> Conf
     return config
 
 
-def config_of(options: argparse.Namespace, *, in_pod: bool = False) -> Config:
+def config_of(options: argparse.Namespace, *, in_pod: bool = False) -> QuotaConfig:
     """Builds and validates the configuration. `in_pod` says that a service account is available. Raises ConfigError."""
     given = dict(vars(options))
     if given.get("stand_alone", False):
@@ -62,13 +63,14 @@ def config_of(options: argparse.Namespace, *, in_pod: bool = False) -> Config:
     given["log_requests"] = verbosity >= _LOG_REQUESTS or given.get("log_level") == "DEBUG"
     if "etcd_servers" not in given:
         given.setdefault("etcd_max_txn_ops", MAX_TXN_OPERATIONS)
-    config = Config(**given)
+    config = QuotaConfig(**given)
     validate(config)
+    validate_plugins(config)
     return config
 
 
 def add_serve_flags(parser: argparse.ArgumentParser) -> None:
-    """Adds all flags. They have no defaults here, so that those of `Config` apply."""
+    """Adds all flags. They have no defaults here, so that those of `QuotaConfig` apply."""
     parser.argument_default = argparse.SUPPRESS
     _add_serving_flags(parser.add_argument_group("serving").add_argument)
     _add_cluster_flags(parser.add_argument_group("authentication and authorization").add_argument)

@@ -5,7 +5,8 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 
-from apis.garden.storage_keys import HISTORY, INTERNAL
+from apis.garden.storage_keys import HISTORY
+from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.record import Record
 from quotaapi.cli.verify.stored_objects import LedgerViolation
 from quotaapi.cli.verify.verifier import Verifier

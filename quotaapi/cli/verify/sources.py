@@ -7,8 +7,8 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Final
 
-from apis.garden.storage_keys import INTERNAL
 from apis.meta.encoding.codec import decode_json, encode
+from apis.meta.storage.keys import INTERNAL
 from quotaapi.cli.verify.revisions import Unreadable
 from storage.etcd.client import Client
 from storage.etcd.embedded import EmbeddedEtcd, running_endpoint

@@ -1,11 +1,10 @@
-"""The interface between the endpoints and the computation of UsageReports."""
+"""The decoded parameters of a request for a UsageReport."""
 
 from collections.abc import Collection
 from datetime import date, datetime
-from typing import Protocol
 
 from apis.meta.types.selectors import FieldSelector
-from apis.meta.values import Object, valueclass
+from apis.meta.values import valueclass
 
 Position = tuple[str, ...]
 """The place of an item in its list: its project and, unless it is one, its resource and name."""
@@ -29,18 +28,3 @@ class UsageQuery:
     limit: int
     start: str
     after: Position
-
-
-class UsageReports(Protocol):
-    """Returns pages of reports, without their metadata. Its methods raise StatusError."""
-
-    def now(self) -> datetime: ...
-
-    async def of_quota(self, namespace: str, name: str, query: UsageQuery) -> Object:
-        """Reports on all projects of a quota, or on `query.project`."""
-
-    async def of_applied_quota(self, name: str, query: UsageQuery) -> Object:
-        """Reports on `query.project` alone, also if the quota no longer applies to it.
-
-        A quota that the project has never used is not found, so that members cannot probe for quotas.
-        """

@@ -64,7 +64,10 @@ class _Users:
 
 
 class UsageReporter:
-    """Implements `UsageReports`. A page ends once `max_amounts` amounts of history have been read for it."""
+    """Computes pages of UsageReports, without their metadata. Its methods raise StatusError.
+
+    A page ends once `max_amounts` amounts of history have been read for it.
+    """
 
     def __init__(
         self,
@@ -84,6 +87,7 @@ class UsageReporter:
         return self._dependencies.clock()
 
     async def of_quota(self, namespace: str, name: str, query: UsageQuery) -> Object:
+        """Reports on all projects of a quota, or on `query.project`."""
         try:
             quota = await self._reader.get(object_key(QUOTA.plural, namespace, name))
             if quota is None:
@@ -93,6 +97,10 @@ class UsageReporter:
             raise interpret.read_error(error) from error
 
     async def of_applied_quota(self, name: str, query: UsageQuery) -> Object:
+        """Reports on `query.project` alone, also if the quota no longer applies to it.
+
+        A quota that the project has never used is not found, so that members cannot probe for quotas.
+        """
         try:
             quotas = await self._reader.list(resource_prefix(QUOTA.plural), ListOptions())
             for quota in quotas.records:

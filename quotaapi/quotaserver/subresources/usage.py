@@ -33,29 +33,34 @@ from quotaapi.apiserver.endpoints.request.query import Query
 from quotaapi.apiserver.endpoints.response import respond
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.quotaserver.computed.usage_query import UsageQuery
+from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
 
 _DAY: Final = re.compile(r"2[0-9]{3}-[0-9]{2}-[0-9]{2}")
 _MAX_SELECTOR: Final = 1024
 _PARTS: Final = (*LISTS, HISTORY)
 
 
-async def quota_usage(api: Api, _rest: Rest, exchange: Exchange) -> web.StreamResponse:
+async def quota_usage(
+    reporter: UsageReporter, _api: Api, _rest: Rest, exchange: Exchange
+) -> web.StreamResponse:
     """Reports on all projects of a quota."""
     info, representation = exchange.info, accepted(exchange.header("Accept"))
-    asked = usage_query(query.parse(info.query), api.usage.now())
-    report = await api.usage.of_quota(info.namespace, info.name, asked)
+    asked = usage_query(query.parse(info.query), reporter.now())
+    report = await reporter.of_quota(info.namespace, info.name, asked)
     return _respond(exchange, representation, asked, report)
 
 
-async def own_usage(api: Api, _rest: Rest, exchange: Exchange) -> web.StreamResponse:
+async def own_usage(
+    reporter: UsageReporter, _api: Api, _rest: Rest, exchange: Exchange
+) -> web.StreamResponse:
     """Reports on the request's namespace. Its objects are left out: they have rights of their own."""
     info, representation = exchange.info, accepted(exchange.header("Accept"))
-    asked = usage_query(query.parse(info.query), api.usage.now())
+    asked = usage_query(query.parse(info.query), reporter.now())
     if asked.project not in ("", info.namespace):
         raise _invalid("project", asked.project, "the namespace of the request, or absent")
     include = {"projects", HISTORY}.intersection(asked.include)
     own = replace(asked, project=info.namespace, include=include)
-    return _respond(exchange, representation, own, await api.usage.of_applied_quota(info.name, own))
+    return _respond(exchange, representation, own, await reporter.of_applied_quota(info.name, own))
 
 
 def _respond(

@@ -11,7 +11,8 @@ from pathlib import Path
 
 import aiohttp
 
-from apis.garden.storage_keys import HISTORY, IDLE_SPENDING, INTERNAL
+from apis.garden.storage_keys import HISTORY, IDLE_SPENDING
+from apis.meta.storage.keys import INTERNAL
 from tests.etcd_process import EtcdProcess
 from tests.faults.filling import call
 from tests.faults.load import Load

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import aclosing, asynccontextmanager
 from pathlib import Path
 
-from apis.garden.storage_keys import INTERNAL
+from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.transaction import Put, Transaction
 from storage.etcd import wire
 from storage.etcd.embedded import EmbeddedEtcd

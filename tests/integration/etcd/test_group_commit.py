@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from apis.garden.storage_keys import INTERNAL
+from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.transaction import (
     Committed,
     Conflict,

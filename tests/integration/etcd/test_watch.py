@@ -6,7 +6,7 @@ from contextlib import aclosing, asynccontextmanager
 
 import pytest
 
-from apis.garden.storage_keys import INTERNAL
+from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Delete, Put, Transaction, Unavailable
 from storage.etcd import wire

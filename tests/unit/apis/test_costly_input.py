@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from apis.group import GARDEN_V1BETA1
 from apis.meta.encoding.codec import (
     DecodeError,
     decode_json,
@@ -33,7 +34,7 @@ from tests.pace import times_longer
 LONG = "a" * 100_000
 REPEATED_KEYS = b"{" + b"a," * 5000 + b"}"
 QUOTAS = "/apis/garden.sapcloud.io/v1beta1/quotas"
-TARGET = partial(request_info.parse, "GET")
+TARGET = partial(request_info.parse, "GET", served=GARDEN_V1BETA1)
 
 # The parser, costly input, harmless input, and the greatest ratio of their CPU times.
 PAIRS: dict[str, Any] = {
@@ -54,7 +55,7 @@ def test_costly_input_takes_about_as_long_as_harmless_input(name: str) -> None:
 
     def attempt(text: str | bytes) -> None:
         with suppress(ValueError):
-            parse(text)
+            parse(text, GARDEN_V1BETA1)
 
     assert times_longer(lambda: attempt(costly), lambda: attempt(harmless)) < most
 

@@ -1,6 +1,7 @@
 """Which labels the requests to etcd have."""
 
-from apis.garden.storage_keys import INTERNAL, binding_ledger_key, object_key, resource_prefix
+from apis.garden.storage_keys import binding_ledger_key, object_key, resource_prefix
+from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.transaction import Delete, Put, Transaction
 from storage.etcd.request_durations import observe, observe_writes
 

@@ -8,12 +8,12 @@ from typing import Final
 
 from aiohttp import web
 
+from apis.meta.api_group import ApiGroup, Subresource
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
 from apis.meta.values import Object
 from quotaapi.apiserver.endpoints.documents import static_document
 from quotaapi.apiserver.endpoints.documents.static_document import Document, hash_of
-from quotaapi.apiserver.endpoints.handlers.subresources import SUBRESOURCES
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.endpoints.request.negotiation import JSON, Clause, clauses
 
@@ -24,9 +24,14 @@ _VERSIONS: Final = ("v2", "v2beta1")
 _STATUS_VERBS: Final = ("get", "patch", "update")
 
 
-def wrap(pages: Mapping[str, Handler], resources: Sequence[Resource]) -> Mapping[str, Handler]:
+def wrap(pages: Mapping[str, Handler], group: ApiGroup) -> Mapping[str, Handler]:
     """Returns the pages, with /api and /apis serving either form of discovery, depending on the Accept header."""
-    listed = {"/api": [_group("", {"v1": []})], "/apis": _groups(resources)}
+    served = group.group_version
+    resources = [_resource(each, group.subresources_of(each)) for each in group.resources]
+    listed = {
+        "/api": [_group("", {"v1": []})],
+        "/apis": [_group(served.group, {served.version: resources})],
+    }
     either = {path: _either(pages[path], groups) for path, groups in listed.items()}
     return {**pages, **either}
 
@@ -62,14 +67,6 @@ def _document(version: str, groups: list[Object], etag: str) -> Document:
     return Document(codec.encode(body), f"{JSON};g={_GROUP};v={version};as={_KIND}", etag)
 
 
-def _groups(resources: Sequence[Resource]) -> list[Object]:
-    by_group: dict[str, dict[str, list[Object]]] = {}
-    for resource in resources:
-        versions = by_group.setdefault(resource.group, {})
-        versions.setdefault(resource.version, []).append(_resource(resource))
-    return [_group(name, versions) for name, versions in by_group.items()]
-
-
 def _group(name: str, versions: Mapping[str, list[Object]]) -> Object:
     """Returns the entry of a group, given its versions with their resources."""
     return {
@@ -81,7 +78,7 @@ def _group(name: str, versions: Mapping[str, list[Object]]) -> Object:
     }
 
 
-def _resource(resource: Resource) -> Object:
+def _resource(resource: Resource, subresources: Sequence[Subresource]) -> Object:
     kind = {"group": resource.group, "version": resource.version, "kind": resource.kind}
     said: Object = {
         "resource": resource.plural,
@@ -98,8 +95,8 @@ def _resource(resource: Resource) -> Object:
     if resource.has_status:
         verbs = [verb for verb in _STATUS_VERBS if verb in resource.verbs]
         below.append({"subresource": "status", "responseKind": kind, "verbs": verbs})
-    for each in SUBRESOURCES.get(resource.plural, ()):
-        answer = {"group": each.group, "version": each.version, "kind": each.kind}
+    for each in subresources:
+        answer = {**kind, "kind": each.kind}
         below.append({"subresource": each.name, "responseKind": answer, "verbs": list(each.verbs)})
     if below:
         said["subresources"] = below

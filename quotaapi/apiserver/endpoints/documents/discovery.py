@@ -8,30 +8,32 @@ from collections.abc import Mapping, Sequence
 
 from aiohttp import web
 
-from apis.group import GROUP
+from apis.meta.api_group import ApiGroup
 from apis.meta.resource import Resource
-from apis.meta.values import Object
+from apis.meta.values import GroupVersion, Object
 from quotaapi import __version__
-from quotaapi.apiserver.endpoints.handlers.subresources import SUBRESOURCES
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.endpoints.request.negotiation import accepted
-from quotaapi.apiserver.endpoints.request.request_info import VERSION
 from quotaapi.apiserver.endpoints.response import respond
 
-_GROUP_VERSION = {"groupVersion": f"{GROUP}/{VERSION}", "version": VERSION}
 _KUBERNETES_MINOR = "36"
 """The Kubernetes release whose API conventions are implemented; clients choose features by it."""
 
 
-def pages(resources: Sequence[Resource], more_paths: Sequence[str]) -> Mapping[str, Handler]:
+def pages(group: ApiGroup, more_paths: Sequence[str]) -> Mapping[str, Handler]:
     """Returns the handlers by path. The index at the root also lists `more_paths`."""
+    served = group.group_version
     documents: dict[str, Object] = {
         # The core group has no resources here, but kubectl needs its version to read a manifest of kind List.
         "/api": {"kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": []},
         "/api/v1": {"kind": "APIResourceList", "groupVersion": "v1", "resources": []},
-        "/apis": {"kind": "APIGroupList", "apiVersion": "v1", "groups": [_group(bare=True)]},
-        f"/apis/{GROUP}": _group(bare=False),
-        f"/apis/{GROUP}/{VERSION}": _resource_list(resources),
+        "/apis": {
+            "kind": "APIGroupList",
+            "apiVersion": "v1",
+            "groups": [_group(served, bare=True)],
+        },
+        f"/apis/{served.group}": _group(served, bare=False),
+        f"/apis/{served}": _resource_list(group),
         "/version": _version(),
     }
     documents["/"] = {"paths": sorted([*documents, *more_paths])}
@@ -56,18 +58,15 @@ def _without_shapes(exchange: Exchange) -> str:
     return ",".join(plain)
 
 
-def _group(*, bare: bool) -> Object:
-    group: Object = {
-        "name": GROUP,
-        "versions": [_GROUP_VERSION],
-        "preferredVersion": _GROUP_VERSION,
-    }
+def _group(served: GroupVersion, *, bare: bool) -> Object:
+    version = {"groupVersion": str(served), "version": served.version}
+    group: Object = {"name": served.group, "versions": [version], "preferredVersion": version}
     return group if bare else {"kind": "APIGroup", "apiVersion": "v1", **group}
 
 
-def _resource_list(resources: Sequence[Resource]) -> Object:
+def _resource_list(group: ApiGroup) -> Object:
     listed: list[Object] = []
-    for resource in resources:
+    for resource in group.resources:
         listed.append(_listed(resource))
         if resource.has_status:
             listed.append(
@@ -86,17 +85,17 @@ def _resource_list(resources: Sequence[Resource]) -> Object:
                 "name": f"{resource.plural}/{each.name}",
                 "singularName": "",
                 "namespaced": resource.namespaced,
-                "version": each.version,
+                "group": resource.group,
+                "version": resource.version,
                 "kind": each.kind,
                 "verbs": list(each.verbs),
-                **({"group": each.group} if each.group else {}),
             }
-            for each in SUBRESOURCES.get(resource.plural, ())
+            for each in group.subresources_of(resource)
         ]
     return {
         "kind": "APIResourceList",
         "apiVersion": "v1",
-        "groupVersion": _GROUP_VERSION["groupVersion"],
+        "groupVersion": str(group.group_version),
         "resources": listed,
     }
 

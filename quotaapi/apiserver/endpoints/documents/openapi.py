@@ -4,8 +4,7 @@ Clients of version 3 read an index first. Its URLs contain the hash of the docum
 a year.
 """
 
-from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Mapping
 from datetime import timedelta
 from email.utils import format_datetime
 from typing import Final
@@ -13,19 +12,15 @@ from urllib.parse import quote
 
 from aiohttp import web
 
-from apis.garden.v1beta1 import quotadecision, usagereport
 from apis.meta import errors
+from apis.meta.api_group import ApiGroup
 from apis.meta.encoding import codec
 from apis.meta.openapi import builder, gnostic
 from apis.meta.openapi.builder import OpenAPIConfig
-from apis.meta.openapi.operations import OpenAPISubresource
-from apis.meta.resource import Resource
-from apis.meta.schema.structural import Struct
 from quotaapi import __version__
 from quotaapi.apiserver.endpoints.documents import static_document
 from quotaapi.apiserver.endpoints.documents.static_document import Document
 from quotaapi.apiserver.endpoints.handlers.patch import MEDIA_TYPES
-from quotaapi.apiserver.endpoints.handlers.subresources import SUBRESOURCES
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.endpoints.request.negotiation import JSON, clauses
@@ -39,51 +34,21 @@ _PROTOBUF_V2: Final = (
 )
 """The media type, and the older one that kubectl requests although Go cannot parse it."""
 
-_KINDS: Final[Mapping[str, Struct]] = {
-    quotadecision.KIND: quotadecision.DECISION.declaration,
-    usagereport.KIND: usagereport.USAGE_REPORT,
-}
-"""The schemas of subresources, by kind."""
-
-_ACTIONS: Final = {"get": "get", "update": "put", "patch": "patch"}
-"""The actions in OpenAPI, by their verb in discovery."""
-
 _YEAR: Final = timedelta(days=365)
 
 
-def pages(resources: Sequence[Resource]) -> Mapping[str, Handler]:
+def pages(group: ApiGroup) -> Mapping[str, Handler]:
     """Returns the handlers by path."""
-    everything = OpenAPIConfig(resources, __version__, MEDIA_TYPES, _subresources())
-    swagger = builder.build_v2(everything)
-    found = {_ROOT_V2: _version_2(codec.encode(swagger), gnostic.encode(swagger))}
-    index = {}
-    for name in sorted({resource.api_version for resource in resources}):
-        of_version = [resource for resource in resources if resource.api_version == name]
-        said = builder.build_v3(replace(everything, resources=of_version))
-        document = Document(codec.encode(said), JSON)
-        path = f"{_ROOT_V3}/apis/{name}"
-        found[path] = _version_3(path, document)
-        index[f"apis/{name}"] = {"serverRelativeURL": _hashed(path, document)}
-    found[_ROOT_V3] = _index(Document(codec.encode({"paths": index}), JSON))
-    return found
-
-
-def _subresources() -> Mapping[str, Sequence[OpenAPISubresource]]:
-    """Returns the subresources with the schemas of their kinds. Raises KeyError if _KINDS lacks one."""
+    config = OpenAPIConfig(group.resources, __version__, MEDIA_TYPES, group.subresources)
+    swagger = builder.build_v2(config)
+    document = Document(codec.encode(builder.build_v3(config)), JSON)
+    name = f"apis/{group.group_version}"
+    path = f"{_ROOT_V3}/{name}"
+    index = {"paths": {name: {"serverRelativeURL": _hashed(path, document)}}}
     return {
-        plural: [
-            OpenAPISubresource(
-                each.name,
-                each.group,
-                each.version,
-                each.kind,
-                _KINDS[each.kind],
-                tuple(_ACTIONS[verb] for verb in each.verbs),
-                usagereport.PARAMETERS if each.kind == usagereport.KIND else {},
-            )
-            for each in served
-        ]
-        for plural, served in SUBRESOURCES.items()
+        _ROOT_V2: _version_2(codec.encode(swagger), gnostic.encode(swagger)),
+        _ROOT_V3: _index(Document(codec.encode(index), JSON)),
+        path: _version_3(path, document),
     }
 
 

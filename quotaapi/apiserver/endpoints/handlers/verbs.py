@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from aiohttp import web
 
 from apis.meta import errors
+from apis.meta.api_group import ApiGroup
 from apis.meta.encoding import codec
 from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
 from quotaapi.apiserver.endpoints.request import query
@@ -19,17 +20,21 @@ from quotaapi.apiserver.endpoints.watch.handler import serve_watch
 from quotaapi.apiserver.endpoints.watch.open_watches import OpenWatches
 from quotaapi.apiserver.registry.request_options import DeleteOptions
 from quotaapi.apiserver.registry.rest import Rest
-from quotaapi.quotaserver.computed.usage_query import UsageReports
 
 
 @dataclass(frozen=True, slots=True)
 class Api:
-    """The dependencies of all handlers. `rests` has the registry of each kind, by its plural."""
+    """The dependencies of all handlers.
 
+    `rests` has the registry of each kind, by its plural. `subresources` has the handler of each of the group's
+    subresources, by a name such as `deployments/scale`.
+    """
+
+    group: ApiGroup
     rests: Mapping[str, Rest]
+    subresources: Mapping[str, "Verb"]
     mutations: Mutations
     watches: OpenWatches
-    usage: UsageReports
 
 
 Verb = Callable[[Api, Rest, Exchange], Awaitable[web.StreamResponse]]

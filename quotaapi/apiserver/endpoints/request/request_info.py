@@ -3,13 +3,9 @@
 from typing import Final
 from urllib.parse import unquote_plus, unquote_to_bytes
 
-from apis.group import GROUP
-from apis.meta.values import valueclass
-
-VERSION: Final = "v1beta1"
+from apis.meta.values import GroupVersion, valueclass
 
 _VERBS: Final = {"GET": "get", "HEAD": "get", "POST": "create", "PUT": "update", "PATCH": "patch"}
-_PREFIX: Final = ("apis", GROUP, VERSION)
 _WATCH_VALUES_OFF: Final = ("0", "false")
 
 # Anybody can send a target of 64 KiB, and unescaping all of it takes a tenth of a second.
@@ -38,8 +34,8 @@ class RequestInfo:
     name: str = ""
     subresource: str = ""
     valid: bool = True
-    group: str = GROUP
-    version: str = VERSION
+    group: str = ""
+    version: str = ""
 
     @property
     def mutating(self) -> bool:
@@ -53,7 +49,7 @@ class RequestInfo:
 _MUTATING: Final = frozenset({"create", "update", "patch", "delete", "deletecollection"})
 
 
-def parse(method: str, target: str) -> RequestInfo:
+def parse(method: str, target: str, served: GroupVersion) -> RequestInfo:
     """Parses a request line. `target` is its path and query, still escaped."""
     path, _, query = target.partition("?")
     parts = path.strip("/").split("/")
@@ -63,9 +59,9 @@ def parse(method: str, target: str) -> RequestInfo:
             return RequestInfo(method, path, query, method.lower(), valid=False)
         parts = [part for part in decoded if part is not None]
         path = "/" + "/".join(parts)
-    if len(parts) < 4 or tuple(parts[:3]) != _PREFIX:
+    if len(parts) < 4 or parts[:3] != ["apis", served.group, served.version]:
         return RequestInfo(method, path, query, method.lower())
-    return _resource_request(method, path, query, parts[3:])
+    return _resource_request(method, path, query, parts[3:], served)
 
 
 def _decode(part: str) -> str | None:
@@ -77,7 +73,9 @@ def _decode(part: str) -> str | None:
     return None if "/" in text else text
 
 
-def _resource_request(method: str, path: str, query: str, parts: list[str]) -> RequestInfo:
+def _resource_request(
+    method: str, path: str, query: str, parts: list[str], served: GroupVersion
+) -> RequestInfo:
     valid = all(parts)
     watched = (
         parts[0] == "watch" and len(parts) > 1
@@ -90,7 +88,19 @@ def _resource_request(method: str, path: str, query: str, parts: list[str]) -> R
     resource, name, subresource = (*parts[:3], "", "")[:3]
     valid = valid and len(parts) <= 3
     verb = _verb(method, name, query, watched=watched)
-    return RequestInfo(method, path, query, verb, resource, namespace, name, subresource, valid)
+    return RequestInfo(
+        method,
+        path,
+        query,
+        verb,
+        resource,
+        namespace,
+        name,
+        subresource,
+        valid,
+        served.group,
+        served.version,
+    )
 
 
 def _verb(method: str, name: str, query: str, *, watched: bool) -> str:

@@ -142,7 +142,7 @@ class _WatchServer:
 
     async def write_state(self, state: Page) -> None:
         async for records in in_parts(state.records, max_bytes=streaming.PIECE_BYTES):
-            self.watches.counts(self.rest.resource.plural).initial.inc(len(records))
+            self.watches.counts(self.rest.resource).initial.inc(len(records))
             await self._write_events([(ADDED, record) for record in records])
         if self.wanted.initial_events and self.wanted.bookmarks:
             await self._write_bookmark(state.resource_version, ends_initial_events=True)
@@ -176,7 +176,7 @@ class _WatchServer:
         else:
             # Counted as no bytes: the records are in memory anyway.
             parts = await self.offload.run(0, self.encoder.encode, changes)
-        self.watches.counts(self.rest.resource.plural).sent(len(changes), sum(map(len, parts)))
+        self.watches.counts(self.rest.resource).sent(len(changes), sum(map(len, parts)))
         await streaming.write(self.response, parts)
 
     async def _write_bookmark(self, version: int, *, ends_initial_events: bool = False) -> None:

@@ -7,8 +7,8 @@ from functools import cache
 from random import Random
 from typing import Final
 
-from apis.group import GROUP, VERSION
 from apis.meta import metrics
+from apis.meta.resource import Resource
 from quotaapi.apiserver.endpoints.watch.encoder import LineCache
 
 _JITTER: Final = 0.25
@@ -35,10 +35,10 @@ _INIT_EVENTS = metrics.counter(
 class EventCounts:
     """Counts the events that watches of one resource are sent."""
 
-    def __init__(self, plural: str) -> None:
-        self.initial = _INIT_EVENTS.labels(GROUP, plural)
-        self._events = _EVENTS.labels(GROUP, VERSION, plural)
-        self._sizes = _SIZES.labels(GROUP, VERSION, plural)
+    def __init__(self, group: str, version: str, plural: str) -> None:
+        self.initial = _INIT_EVENTS.labels(group, plural)
+        self._events = _EVENTS.labels(group, version, plural)
+        self._sizes = _SIZES.labels(group, version, plural)
 
     def sent(self, events: int, total_bytes: int) -> None:
         """Counts one or more events that are written together."""
@@ -67,8 +67,11 @@ class OpenWatches:
         self._ended = False
         self.open = 0
         self.lines = LineCache()
-        self.counts = cache(EventCounts)
-        """Returns the metrics of a resource, given its plural."""
+        self._counts = cache(EventCounts)
+
+    def counts(self, resource: Resource) -> EventCounts:
+        """Returns the metrics of a resource's watches."""
+        return self._counts(resource.group, resource.version, resource.plural)
 
     def end(self) -> None:
         """Wakes every waiting watch with a TimeoutError. Later ones do not wait at all."""

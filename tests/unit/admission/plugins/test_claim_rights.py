@@ -6,9 +6,9 @@ import pytest
 
 from admission.attributes import Attributes, CreateAttributes, DeleteAttributes, UpdateAttributes
 from admission.chain import Chain
+from admission.cluster_lookups import NamespacePhase
 from admission.interface import ValidatingPlugin
 from admission.plugins.claim_rights import ClaimRights
-from admission.plugins.lookups import NamespacePhase
 from admission.plugins.namespace_lifecycle import NamespaceLifecycle
 from admission.plugins.reference_manager import ReferenceManager
 from admission.plugins.resource_quota import ResourceQuota

@@ -2,7 +2,7 @@
 
 import pytest
 
-from admission.plugins.deletion_confirmation import EXEMPT, DeletionConfirmation
+from admission.plugins.deletion_confirmation import CONFIRMS_DELETION, EXEMPT, DeletionConfirmation
 from apis.garden.v1beta1.shoot import CONFIRMATION
 from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
@@ -19,11 +19,11 @@ from tests.admission_examples import (
 
 
 async def refused(
-    old: Object, *, required: bool = True, asked: bool | None = None, user: UserInfo = USER
+    old: Object, *, required: bool = True, asked: str | None = None, user: UserInfo = USER
 ) -> bool:
     lookups = FakeLookups()
     if asked is not None:
-        lookups.confirming[NAMESPACE] = asked
+        lookups.namespace_annotations[NAMESPACE, CONFIRMS_DELETION] = asked
     try:
         await DeletionConfirmation(lookups, required=required).validate(removing(old, user=user))
     except StatusError:
@@ -46,12 +46,15 @@ async def test_a_refusal_is_in_the_predecessor_s_words() -> None:
     [
         (False, None, False),
         (True, None, True),
-        (False, True, True),
-        (True, False, False),
+        (False, "true", True),
+        (False, "1", True),
+        (False, "yes!", True),
+        (True, "false", False),
+        (True, "F", False),
     ],
 )
 async def test_a_namespace_s_word_counts_before_the_server_s(
-    required: bool, asked: bool | None, is_refused: bool
+    required: bool, asked: str | None, is_refused: bool
 ) -> None:
     assert await refused(shoot_with(), required=required, asked=asked) == is_refused
 

@@ -8,10 +8,10 @@ import pytest
 
 from admission.attributes import Attributes
 from admission.chain import Chain
+from admission.cluster_lookups import NamespacePhase
 from admission.plugins.created_by import CREATED_BY, CreatedBy
 from admission.plugins.expiration_annotation import ExpirationAnnotation
 from admission.plugins.limit_ranger import LimitRanger
-from admission.plugins.lookups import NamespacePhase
 from admission.plugins.namespace_lifecycle import NamespaceLifecycle
 from admission.plugins.reference_manager import ReferenceManager
 from apis.garden.v1beta1.secretbindings import ALLOW_MISSING

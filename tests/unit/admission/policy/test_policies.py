@@ -15,6 +15,7 @@ from admission.policy.expression import Activation, ExpressionError
 from admission.policy.match_conditions import MatchConditions
 from admission.policy.plugin import ValidatingAdmissionPolicy
 from admission.policy.registration.configuration_source import POLICIES, POLICY_BINDINGS
+from apis.group import GROUP
 from apis.meta import trace
 from apis.meta.encoding.codec import decode_json
 from apis.meta.errors import StatusError
@@ -249,7 +250,7 @@ async def test_requests_are_refused_until_the_configuration_is_known_and_usable(
     source, request = ManifestSource(), creating(a_shoot())
     publish: dict[str, Any] = {}
     monkeypatch.setattr(source, "follow", publish.__setitem__)
-    plugin = ValidatingAdmissionPolicy(source, source, a_runtime())
+    plugin = ValidatingAdmissionPolicy(GROUP, source, source, a_runtime())
 
     publish[POLICIES]([a_policy(expression="true")])
     with pytest.raises(StatusError, match="not yet ready"):
@@ -298,5 +299,5 @@ async def test_a_false_condition_of_a_webhook_outweighs_errors(counted) -> None:
 
 
 def test_a_server_without_expressions_does_not_load_the_compiler() -> None:
-    code = "import sys, quotaapi.apiserver.composition.server; assert not {'lark', 're2'} & set(sys.modules)"
+    code = "import sys, quotaapi.quotaserver.server; assert not {'lark', 're2'} & set(sys.modules)"
     subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True)

@@ -18,7 +18,9 @@ from admission.policy.expression import (
 )
 from admission.policy.plugin import ValidatingAdmissionPolicy
 from admission.policy.registration.configuration_source import VALIDATING_WEBHOOKS
+from apis.garden.v1beta1.register import RESOURCES
 from apis.garden.v1beta1.workers import MAX_WORKERS
+from apis.group import GROUP
 from apis.meta.encoding.codec import encode
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
@@ -90,8 +92,8 @@ async def test_a_policy_compares_all_pairs_of_360_names() -> None:
 
 async def test_the_example_policy_handles_as_many_groups_as_a_shoot_can_have() -> None:
     source = ManifestSource()
-    source.replace(FolderContent.read(ROOT / "hack/examples/admission").parse())
-    plugin = ValidatingAdmissionPolicy(source, source, a_runtime())
+    source.replace(FolderContent.read(ROOT / "hack/examples/admission").parse(RESOURCES))
+    plugin = ValidatingAdmissionPolicy(GROUP, source, source, a_runtime())
     released, held = (with_groups(MAX_WORKERS, maximum=4) for _ in range(2))
     held["metadata"]["finalizers"] = ["example.com/hold"]
 
@@ -156,9 +158,9 @@ async def test_an_expensive_match_condition_of_a_webhook_runs_in_a_thread(groups
         "webhooks": [webhook],
     }
     source, threads = ManifestSource(), CountedThreads()
-    source.replace(parse_manifests({"a.json": encode(configuration)}))
+    source.replace(parse_manifests({"a.json": encode(configuration)}, RESOURCES))
     runtime = replace(a_runtime(), threads=threads)
-    webhooks = ConfiguredWebhooks(VALIDATING_WEBHOOKS, source, source, runtime)
+    webhooks = ConfiguredWebhooks(GROUP, VALIDATING_WEBHOOKS, source, source, runtime)
 
     assert await webhooks.matches(webhooks.all()[0], creating(with_groups(groups)))
     assert threads.calls == calls

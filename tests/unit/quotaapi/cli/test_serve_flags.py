@@ -11,14 +11,15 @@ from apis.meta.encoding.codec import decode_json
 from apis.meta.types.times import parse_duration
 from quotaapi import __version__
 from quotaapi.__main__ import main
-from quotaapi.apiserver.options.config import Config, ConfigError
+from quotaapi.apiserver.options.config import ConfigError
 from quotaapi.cli.serve.flags import add_serve_flags, config_of, parse
+from quotaapi.quotaserver.config import QuotaConfig
 from storage.etcd.embedded import MAX_TXN_OPERATIONS
 from tests.harness.server import ROOT
 
 
 def test_without_flags_it_is_a_stand_alone_server_on_loopback() -> None:
-    assert parse([]) == Config(etcd_max_txn_ops=MAX_TXN_OPERATIONS)
+    assert parse([]) == QuotaConfig(etcd_max_txn_ops=MAX_TXN_OPERATIONS)
 
 
 def test_flags_are_those_of_kube_apiserver() -> None:
@@ -31,7 +32,7 @@ def test_flags_are_those_of_kube_apiserver() -> None:
         ]
     )
 
-    assert config == Config(
+    assert config == QuotaConfig(
         bind_address="::1",
         secure_port=6443,
         etcd_prefix="/other",
@@ -107,7 +108,7 @@ def test_log_level_takes_precedence_over_verbosity() -> None:
 
 _FILES = [
     f"--{field.name.replace('_', '-')}"
-    for field in fields(Config)
+    for field in fields(QuotaConfig)
     if "Path |" in str(field.type) and field.name not in ("data_dir", "admission_manifests_dir")
 ]
 

@@ -59,7 +59,7 @@ class Scene:
             run_write=directly,
             interval_seconds=1,
         )
-        shoots = Store(replace(leader.shoots, quota_admission=evaluator))
+        shoots = Store(replace(leader.shoots, final_admission=evaluator))
         self.expiration = ExpirationController(shoots, recheck=self.deadlines.recheck, **shared)
 
     async def put(self, *objects: Object) -> None:

@@ -42,7 +42,7 @@ async def test_an_annotation_does_not_hide_the_expiration() -> None:
 
 async def test_a_claim_that_is_renewed_meanwhile_stays() -> None:
     rig = await claims(PAST, one=PAST)
-    rig.quota_admission.before_commit.append(
+    rig.final_admission.before_commit.append(
         lambda: rig.change_on_other_replica(
             "one", lambda obj: obj["spec"].update(expirationTime=FUTURE)
         )

@@ -43,7 +43,7 @@ async def test_requests_are_deleted_thirty_days_after_their_end() -> None:
 
 async def test_a_request_that_is_granted_meanwhile_stays() -> None:
     rig = await requests(one={"phase": "Denied", "decidedAt": LONG_AGO})
-    rig.quota_admission.before_commit.append(
+    rig.final_admission.before_commit.append(
         lambda: rig.change_on_other_replica(
             "one", lambda obj: obj["status"].update(phase="Granted")
         )

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from apis.garden.v1beta1.register import QUOTA, QUOTA_REQUEST, QUOTA_USAGE, RESOURCES, SHOOT
+from apis.meta.api_group import Subresource
 from apis.meta.openapi import builder
 from apis.meta.openapi.builder import OpenAPIConfig
-from apis.meta.openapi.operations import OpenAPISubresource
 from apis.meta.schema.structural import Integer, Struct
 from apis.meta.values import Object
 
@@ -18,10 +18,8 @@ GVK = "x-kubernetes-group-version-kind"
 PREFIX = "io.sapcloud.garden.v1beta1."
 META = "io.k8s.apimachinery.pkg.apis.meta.v1."
 
-BELOW = OpenAPISubresource(
+BELOW = Subresource(
     "scale",
-    "autoscaling",
-    "v1",
     "Scale",
     Struct(doc="A size.", fields={"size": Integer(doc="It.")}),
 )
@@ -139,7 +137,7 @@ def test_a_subresource_is_documented_with_its_own_kind(document) -> None:
 
     (operation,) = document["paths"][path].values()
     assert operation["operationId"] == "readGardenSapcloudIoV1beta1NamespacedShootScale"
-    assert operation[GVK] == {"group": "autoscaling", "version": "v1", "kind": "Scale"}
+    assert operation[GVK] == {"group": "garden.sapcloud.io", "version": "v1beta1", "kind": "Scale"}
     assert {"metadata", "size"} <= set(definitions(document)[f"{PREFIX}Scale"]["properties"])
 
 

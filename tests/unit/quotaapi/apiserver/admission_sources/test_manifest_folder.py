@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from admission.policy.registration.configuration_source import POLICIES, ParamKind, Params
+from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.encoding import codec
 from apis.meta.errors import StatusError
 from quotaapi.apiserver.admission_sources.manifest_folder import (
@@ -29,7 +30,7 @@ class Followed:
 
     def __init__(self, path: Path) -> None:
         self.source = ManifestSource()
-        self.folder = ManifestFolder(path, self.source)
+        self.folder = ManifestFolder(path, self.source, RESOURCES)
         self.seen: list[list[str]] = []
         self.source.follow(
             POLICIES, lambda found: self.seen.append([o["metadata"]["name"] for o in found])

@@ -13,6 +13,7 @@ from admission.policy.registration.configuration_source import (
     MUTATING_WEBHOOKS,
     ParamKind,
 )
+from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.encoding import codec
 from quotaapi.apiserver.admission_sources.manifests import (
     CONFIG_MAP,
@@ -43,7 +44,7 @@ EVERYTHING = [
 
 
 def parse(*objects: Any) -> Manifests:
-    return parse_manifests({"a.yaml": b"\n---\n".join(map(codec.encode, objects))})
+    return parse_manifests({"a.yaml": b"\n---\n".join(map(codec.encode, objects))}, RESOURCES)
 
 
 def test_documents_lists_and_json_are_read() -> None:
@@ -56,7 +57,7 @@ def test_documents_lists_and_json_are_read() -> None:
         "3.yaml": b"# nothing\n",
     }
 
-    assert list(parse_manifests(files).named(CONFIG_MAP, "dev")) == ["a", "b", "c"]
+    assert list(parse_manifests(files, RESOURCES).named(CONFIG_MAP, "dev")) == ["a", "b", "c"]
 
 
 def test_a_webhook_gets_its_defaults() -> None:
@@ -138,7 +139,7 @@ def test_a_forgotten_document_separator_is_refused() -> None:
     text = yaml.safe_dump(a_policy("a")) + yaml.safe_dump(a_policy("b"))
 
     with pytest.raises(ManifestError, match='duplicate field "kind"'):
-        parse_manifests({"a.yaml": text.encode()})
+        parse_manifests({"a.yaml": text.encode()}, RESOURCES)
 
 
 @pytest.mark.parametrize(

@@ -8,10 +8,11 @@ from typing import Any
 import pytest
 from multidict import CIMultiDict
 
-from admission.plugins.lookups import NamespacePhase
+from admission.cluster_lookups import NamespacePhase
+from apis.group import GARDEN_V1BETA1
 from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
-from quotaapi.apiserver.admission_sources.namespaces import CONFIRMS_DELETION, ClusterNamespaces
+from quotaapi.apiserver.admission_sources.namespaces import ClusterNamespaces
 from quotaapi.apiserver.auth.interface import Credentials
 from quotaapi.apiserver.auth.subject_access_review import (
     CACHED_DECISIONS,
@@ -48,7 +49,7 @@ class KubeApi:
 @pytest.mark.parametrize("allowed", [True, False])
 async def test_allowed_and_denied_decisions_are_cached_for_ten_seconds(allowed) -> None:
     asker, clock = KubeApi({"allowed": allowed}), Clock()
-    info = parse("GET", "/apis")
+    info = parse("GET", "/apis", GARDEN_V1BETA1)
     found = []
     async with asyncio.TaskGroup() as tasks:
         authorizer = SubjectAccessReviewAuthorizer(asker, monotonic=clock, spawn=tasks.create_task)
@@ -67,7 +68,7 @@ async def test_fewer_decisions_are_cached_if_their_names_are_long() -> None:
             asker, monotonic=Clock(), spawn=tasks.create_task
         )
         for path in (*paths, paths[-1], paths[0]):
-            await authorizer.authorize(ALICE, parse("GET", path))
+            await authorizer.authorize(ALICE, parse("GET", path, GARDEN_V1BETA1))
 
     assert len(asker.asked) == len(paths) + 1
 
@@ -106,14 +107,14 @@ async def test_a_review_that_is_both_allowed_and_denied_is_denied() -> None:
         authorizer = SubjectAccessReviewAuthorizer(
             asker, monotonic=Clock(), spawn=tasks.create_task
         )
-        decision = await authorizer.authorize(ALICE, parse("GET", "/apis"))
+        decision = await authorizer.authorize(ALICE, parse("GET", "/apis", GARDEN_V1BETA1))
 
     assert (decision.allowed, decision.reason) == (False, "no")
 
 
 async def test_a_very_long_review_is_not_cached() -> None:
     asker = KubeApi({"allowed": True})
-    info = parse("GET", "/" + "x" * 10_001)
+    info = parse("GET", "/" + "x" * 10_001, GARDEN_V1BETA1)
     async with asyncio.TaskGroup() as tasks:
         authorizer = SubjectAccessReviewAuthorizer(
             asker, monotonic=Clock(), spawn=tasks.create_task
@@ -182,27 +183,24 @@ async def test_an_active_namespace_that_recently_terminated_is_looked_up() -> No
     assert (doubted, believed) == ((NamespacePhase.ACTIVE, 1), (NamespacePhase.ACTIVE, 1))
 
 
-@pytest.mark.parametrize(
-    ("value", "confirms"),
-    [(None, None), ("true", True), ("1", True), ("false", False), ("F", False), ("yes!", True)],
-)
-async def test_a_namespace_can_require_deletion_confirmation(value, confirms) -> None:
+@pytest.mark.parametrize("value", [None, "true"])
+async def test_a_namespace_s_annotation_is_read_from_the_cache_or_looked_up(value) -> None:
     asker = KubeApi(code=200)
     found = a_namespace("followed")
     if value is not None:
-        found["metadata"]["annotations"] = {CONFIRMS_DELETION: value}
+        found["metadata"]["annotations"] = {"key": value}
     asker.answer = KubeResponse(200, found)
     async with asyncio.TaskGroup() as tasks:
         namespaces = ClusterNamespaces(asker, monotonic=Clock(), spawn=tasks.create_task)
         namespaces.put(found)
-        answers = [await namespaces.confirms_deletion(name) for name in ("followed", "looked-up")]
+        answers = [await namespaces.annotation(name, "key") for name in ("followed", "looked-up")]
 
-    assert (answers, len(asker.asked)) == ([confirms, confirms], 1)
+    assert (answers, len(asker.asked)) == ([value, value], 1)
 
 
-async def test_a_missing_namespace_requires_no_confirmation() -> None:
+async def test_a_missing_namespace_has_no_annotations() -> None:
     async with asyncio.TaskGroup() as tasks:
         namespaces = ClusterNamespaces(
             KubeApi(code=404), monotonic=Clock(), spawn=tasks.create_task
         )
-        assert await namespaces.confirms_deletion("nowhere") is None
+        assert await namespaces.annotation("nowhere", "key") is None

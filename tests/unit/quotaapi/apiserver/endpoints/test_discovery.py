@@ -2,7 +2,7 @@
 
 import pytest
 
-from apis.garden.v1beta1.register import BY_PLURAL, RESOURCES
+from apis.garden.v1beta1.register import API_GROUP, BY_PLURAL
 from apis.meta.encoding import codec
 from apis.meta.values import Object
 from quotaapi.apiserver.endpoints.documents import aggregated_discovery, discovery
@@ -13,7 +13,7 @@ BETA = "application/json;g=apidiscovery.k8s.io;v=v2beta1;as=APIGroupDiscoveryLis
 NO_PEER = f"{V2};profile=nopeer"
 TABLE = "application/json;as=Table;g=meta.k8s.io;v=v1"
 
-PAGES = aggregated_discovery.wrap(discovery.pages(RESOURCES, ()), RESOURCES)
+PAGES = aggregated_discovery.wrap(discovery.pages(API_GROUP, ()), API_GROUP)
 
 
 async def groups(accept: str = V2) -> list[Object]:

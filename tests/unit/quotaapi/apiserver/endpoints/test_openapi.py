@@ -4,7 +4,7 @@ import gzip
 
 import pytest
 
-from apis.garden.v1beta1.register import RESOURCES
+from apis.garden.v1beta1.register import API_GROUP
 from apis.meta.encoding import codec
 from apis.meta.errors import StatusError
 from apis.meta.openapi import gnostic
@@ -15,7 +15,7 @@ V3 = "/openapi/v3/apis/garden.sapcloud.io/v1beta1"
 V3_PROTOBUF = "application/com.github.proto-openapi.spec.v3@v1.0+protobuf"
 KUBECTL_V2 = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 
-PAGES = openapi.pages(RESOURCES)
+PAGES = openapi.pages(API_GROUP)
 
 
 async def hashed() -> str:
@@ -126,6 +126,6 @@ async def test_a_short_document_is_not_compressed() -> None:
 
 
 async def test_documents_do_not_depend_on_when_they_are_made() -> None:
-    again = openapi.pages(RESOURCES)
+    again = openapi.pages(API_GROUP)
 
     assert (await get(again, V3)).headers["ETag"] == (await get(PAGES, V3)).headers["ETag"]

@@ -4,6 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apis.group import GARDEN_V1BETA1
 from quotaapi.apiserver.endpoints.request.request_info import RequestInfo, parse
 
 BASE = "/apis/garden.sapcloud.io/v1beta1"
@@ -41,7 +42,7 @@ def facts(info: RequestInfo) -> tuple[str, str, str, str, str]:
     ],
 )
 def test_a_resource_path_names_verb_resource_namespace_and_name(method, target, expected) -> None:
-    info = parse(method, BASE + target)
+    info = parse(method, BASE + target, GARDEN_V1BETA1)
 
     assert (facts(info), info.valid) == (expected, True)
 
@@ -50,7 +51,7 @@ def test_a_resource_path_names_verb_resource_namespace_and_name(method, target, 
     "path", ["/version", "/", "/apis", BASE, "/api/v1/pods", "/apis/other/v1/x"]
 )
 def test_any_other_path_names_no_resource(path) -> None:
-    info = parse("GET", path)
+    info = parse("GET", path, GARDEN_V1BETA1)
 
     assert (info.resource, info.verb, info.path) == ("", "get", path)
 
@@ -67,11 +68,11 @@ def test_any_other_path_names_no_resource(path) -> None:
     ],
 )
 def test_a_segment_that_cannot_be_a_name_makes_the_path_invalid(target) -> None:
-    assert not parse("GET", BASE + target).valid
+    assert not parse("GET", BASE + target, GARDEN_V1BETA1).valid
 
 
 @given(st.text(), st.sampled_from(["GET", "POST", "DELETE", "PATCH", "FOO"]))
 def test_parsing_never_fails(text, method) -> None:
     for target in (text, BASE + text, f"{BASE}/namespaces/{text}"):
-        info = parse(method, target)
+        info = parse(method, target, GARDEN_V1BETA1)
         assert "/" not in info.name + info.namespace + info.resource + info.subresource

@@ -9,6 +9,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import make_mocked_request
 
+from apis.group import GARDEN_V1BETA1
 from apis.meta.errors import StatusError
 from quotaapi.apiserver.endpoints.request import request_info
 from quotaapi.apiserver.endpoints.request.exchange import Exchange
@@ -52,7 +53,13 @@ def test_gzip_is_used_if_accepted(header: str, accepted: bool) -> None:
 def an_exchange(method: str, write: Callable[..., object]) -> Exchange:
     request = make_mocked_request(method, PATH)
     request.writer.write = write  # type: ignore[method-assign,assignment]
-    return Exchange(request, request_info.parse(method, PATH), "id", datetime.now, ThreadOffload())
+    return Exchange(
+        request,
+        request_info.parse(method, PATH, GARDEN_V1BETA1),
+        "id",
+        datetime.now,
+        ThreadOffload(),
+    )
 
 
 async def test_reads_but_not_writes_are_refused_while_too_many_bytes_are_unsent() -> None:

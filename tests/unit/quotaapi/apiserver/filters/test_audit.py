@@ -8,6 +8,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import make_mocked_request
 
+from apis.group import GARDEN_V1BETA1
 from apis.meta import errors, trace
 from apis.meta.encoding.codec import decode_json
 from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
@@ -40,7 +41,7 @@ def exchange() -> Exchange:
     offload = ThreadOffload()
     return Exchange(
         make_mocked_request("POST", "/"),
-        request_info.parse("POST", "/"),
+        request_info.parse("POST", "/", GARDEN_V1BETA1),
         "id",
         lambda: NOW,
         offload,

@@ -9,6 +9,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import make_mocked_request
 
+from apis.group import GARDEN_V1BETA1
 from apis.meta import trace
 from quotaapi.apiserver.endpoints.request import request_info
 from quotaapi.apiserver.endpoints.request.exchange import Exchange
@@ -22,7 +23,7 @@ def an_exchange(method: str, query: str = "") -> Exchange:
     offload = ThreadOffload()
     return Exchange(
         make_mocked_request(method, PATH),
-        request_info.parse(method, f"{PATH}{query}"),
+        request_info.parse(method, f"{PATH}{query}", GARDEN_V1BETA1),
         "id",
         lambda: datetime.now(UTC),
         offload,

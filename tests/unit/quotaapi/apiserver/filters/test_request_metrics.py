@@ -7,6 +7,8 @@ from aiohttp import web
 from aiohttp.test_utils import make_mocked_request
 
 from apis.garden.v1beta1.register import QUOTA
+from apis.group import GARDEN_V1BETA1
+from apis.meta.api_group import ApiGroup
 from quotaapi.apiserver.endpoints.request import request_info
 from quotaapi.apiserver.endpoints.request.exchange import Exchange
 from quotaapi.apiserver.filters.request_metrics import RequestMetrics, with_request_metrics
@@ -23,12 +25,12 @@ def clock() -> Clock:
 
 @pytest.fixture
 def metrics(clock) -> RequestMetrics:
-    return RequestMetrics((QUOTA,), ("/metrics",), clock)
+    return RequestMetrics(ApiGroup((QUOTA,)), ("/metrics",), clock)
 
 
 def an_exchange(method: str, target: str, content_type: str = "") -> Exchange:
     request = make_mocked_request(method, target, headers={"Content-Type": content_type})
-    info = request_info.parse(method, target)
+    info = request_info.parse(method, target, GARDEN_V1BETA1)
     return Exchange(request, info, "", None, None, None)  # type: ignore[arg-type]  # not used
 
 

@@ -8,6 +8,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import make_mocked_request
 
+from apis.group import GARDEN_V1BETA1
 from apis.meta import trace
 from apis.meta.trace import Trace
 from apis.meta.user import UserInfo
@@ -47,7 +48,7 @@ async def recorded(
     offload, spans = ThreadOffload(), Recorded()
     exchange = Exchange(
         make_mocked_request("PUT", path, headers={"traceparent": CONTEXT}),
-        request_info.parse("PUT", path),
+        request_info.parse("PUT", path, GARDEN_V1BETA1),
         "id",
         lambda: datetime.now(UTC),
         offload,

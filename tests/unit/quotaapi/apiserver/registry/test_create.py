@@ -132,7 +132,7 @@ async def test_an_existing_name_conflicts_before_quotas_are_checked() -> None:
     def full(_attributes: Attributes) -> None:
         raise AssertionError("a full quota must not be asked")
 
-    rig.quota_admission.check = full
+    rig.final_admission.check = full
 
     assert (await refused(rig, quota())).reason == "AlreadyExists"
 
@@ -389,7 +389,7 @@ async def test_the_chain_sees_the_object_in_its_order() -> None:
     seen = []
     for step, plugins in (("mutate", rig.mutating), ("validate", rig.validating)):
         plugins.append(lambda attributes, step=step: seen.append((step, attributes)))  # type: ignore[misc]
-    rig.quota_admission.check = lambda attributes: seen.append(("admit", attributes))
+    rig.final_admission.check = lambda attributes: seen.append(("admit", attributes))
 
     await rig.create(quota())
 
@@ -452,7 +452,7 @@ async def test_a_name_that_keeps_appearing_and_disappearing_ends_in_a_timeout() 
     def flicker() -> None:
         raise Conflict({}, rig.backend.revision)
 
-    rig.quota_admission.before_commit += [flicker] * 5
+    rig.final_admission.before_commit += [flicker] * 5
 
     assert (await refused(rig, quota())).code == 504
 

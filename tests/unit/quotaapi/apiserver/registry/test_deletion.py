@@ -116,7 +116,7 @@ async def test_finalizers_keep_a_deleted_object_as_terminating() -> None:
     assert metadata["deletionTimestamp"] == NOW_TEXT
     assert metadata["deletionGracePeriodSeconds"] == 0
     assert metadata["generation"] == 2
-    assert isinstance(rig.quota_admission.admitted[-1], UpdateAttributes)
+    assert isinstance(rig.final_admission.admitted[-1], UpdateAttributes)
 
 
 async def test_a_second_delete_of_a_terminating_object_changes_nothing() -> None:
@@ -189,7 +189,7 @@ async def test_a_plugin_may_refuse_a_deletion() -> None:
 
 async def test_a_delete_starts_over_when_the_object_has_changed() -> None:
     rig = await a_rig()
-    rig.quota_admission.before_commit.append(
+    rig.final_admission.before_commit.append(
         lambda: rig.change_on_other_replica(
             "a", lambda obj: obj["metadata"].update(finalizers=["example.com/hold"])
         )
@@ -204,7 +204,7 @@ async def test_a_delete_starts_over_when_the_object_has_changed() -> None:
 async def test_a_delete_conflicts_when_the_object_changes_all_the_time() -> None:
     rig = await a_rig()
     values = iter("12345")
-    rig.quota_admission.before_commit += [
+    rig.final_admission.before_commit += [
         lambda: rig.change_on_other_replica(
             "a", lambda obj: obj["metadata"].update(labels={"x": next(values)})
         )

@@ -347,7 +347,7 @@ async def test_a_refusal_does_not_rest_on_an_outdated_object() -> None:
 
 async def test_a_patch_runs_again_on_an_object_that_has_changed() -> None:
     rig, _ = await a_rig()
-    rig.quota_admission.before_commit.append(
+    rig.final_admission.before_commit.append(
         lambda: rig.change_on_other_replica(
             "a", lambda obj: obj["metadata"].update(labels={"x": "1"})
         )
@@ -361,7 +361,7 @@ async def test_a_patch_runs_again_on_an_object_that_has_changed() -> None:
 async def test_a_patch_gives_up_when_its_object_changes_all_the_time() -> None:
     rig, _ = await a_rig()
     values = iter("12345")
-    rig.quota_admission.before_commit += [
+    rig.final_admission.before_commit += [
         lambda: rig.change_on_other_replica(
             "a", lambda obj: obj["metadata"].update(labels={"x": next(values)})
         )
@@ -374,7 +374,7 @@ async def test_a_patch_gives_up_when_its_object_changes_all_the_time() -> None:
 async def test_a_patch_of_a_quota_outlasts_another_replica_that_keeps_charging_it() -> None:
     rig, _ = await a_rig()
     amounts = iter(range(20))
-    rig.quota_admission.before_commit += [
+    rig.final_admission.before_commit += [
         lambda: rig.change_on_other_replica(
             "a", lambda obj: obj.setdefault("status", {}).update(used={"cpu": str(next(amounts))})
         )
@@ -388,7 +388,7 @@ async def test_a_patch_of_a_quota_outlasts_another_replica_that_keeps_charging_i
 async def test_a_put_conflicts_when_its_object_changes() -> None:
     rig, obj = await a_rig()
     obj["spec"]["metrics"]["cpu"] = "11"
-    rig.quota_admission.before_commit.append(
+    rig.final_admission.before_commit.append(
         lambda: rig.change_on_other_replica(
             "a", lambda obj: obj["metadata"].update(labels={"x": "1"})
         )
@@ -467,7 +467,7 @@ async def test_removing_the_last_finalizer_removes_a_terminating_object() -> Non
     assert "finalizers" not in last["metadata"]
     assert last["metadata"]["resourceVersion"] == str(marked.resource_version)
     assert rig.backend.records == {}
-    assert isinstance(rig.quota_admission.admitted[-1], DeleteAttributes)
+    assert isinstance(rig.final_admission.admitted[-1], DeleteAttributes)
 
 
 async def test_a_terminating_object_may_be_updated() -> None:

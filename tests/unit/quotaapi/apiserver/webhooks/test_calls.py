@@ -14,6 +14,7 @@ from admission.attributes import CreateAttributes
 from admission.policy.expression import Runtime
 from admission.policy.registration.configuration_source import MUTATING_WEBHOOKS, Changed
 from apis.garden.v1beta1.shoot import SHOOT
+from apis.group import GROUP
 from apis.meta import trace
 from apis.meta.encoding import codec
 from apis.meta.errors import StatusError
@@ -39,7 +40,7 @@ class Admitting(ManifestSource):
     def __init__(self, caller: WebhookCaller) -> None:
         super().__init__()
         webhooks = ConfiguredWebhooks(
-            MUTATING_WEBHOOKS, self, self, Runtime(AllowAuthenticated(), caller.offload)
+            GROUP, MUTATING_WEBHOOKS, self, self, Runtime(AllowAuthenticated(), caller.offload)
         )
         self._plugin = MutatingAdmissionWebhook(webhooks, caller, ())
 

@@ -1,0 +1,33 @@
+"""Reads the cluster's ResourceQuotas, which may limit the number of this group's objects."""
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Final
+
+from admission.quota.write_rules.object_counts import hard_counts
+from apis.meta import errors
+from apis.meta.resource import Resource
+
+if TYPE_CHECKING:  # A stand-alone server does not load the kubernetes client.
+    from quotaapi.kube.informer import Informer
+
+RESOURCE_QUOTAS: Final = "/api/v1/resourcequotas"
+
+
+class ClusterResourceQuotas:
+    """Provides the object count limits of the cluster's ResourceQuotas to the ResourceQuota plugin.
+
+    `cluster_fault` returns why other requests to kube-apiserver fail, if they do: a watch is slow to notice an outage.
+    """
+
+    def __init__(self, quotas: "Informer", cluster_fault: Callable[[], str]) -> None:
+        self.informer = quotas
+        self._cluster_fault = cluster_fault
+
+    def limits(self, namespace: str, resource: Resource) -> Sequence[tuple[str, str]]:
+        quotas = self.informer
+        hard = hard_counts(quotas.in_namespace(namespace), resource)
+        if not quotas.synced or (hard and (quotas.fault or self._cluster_fault())):
+            raise errors.service_unavailable(
+                f"the ResourceQuotas of namespace {namespace} cannot be read from kube-apiserver"
+            )
+        return hard

@@ -1,0 +1,171 @@
+"""Builds quota admission, the plugins, the computed kinds and the subresources, and hands them to the generic server."""
+
+import asyncio
+from collections.abc import Callable, Coroutine, Iterable, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from functools import partial
+from typing import Any
+
+from prometheus_client import Metric
+
+from admission.chain import MeasuredAdmission
+from admission.charged_kinds import CHARGED_KINDS
+from admission.plugins.limit_ranger import LimitRanger
+from admission.quota.dependencies import Dependencies
+from admission.quota.evaluator import QuotaEvaluator
+from admission.quota.scheduler import QUEUE_NAME
+from admission.quota.view_cache import ViewCache
+from admission.shoots.reviewer import ShootReviewer
+from apis.garden.v1beta1.register import API_GROUP, APPLIED_QUOTA, QUOTA_REVIEW, SHOOT
+from apis.meta import metrics
+from quotaapi.apiserver.composition import lifecycle
+from quotaapi.apiserver.composition.server import Implementation, Server
+from quotaapi.apiserver.endpoints.handlers.verbs import Verb
+from quotaapi.apiserver.registry.metadata import new_uid
+from quotaapi.apiserver.registry.rest import Rest
+from quotaapi.apiserver.registry.store import Store
+from quotaapi.apiserver.registry.store_options import StoreOptions
+from quotaapi.quotaserver.admission_plugins import build_plugins
+from quotaapi.quotaserver.computed.applied_quota_rest import AppliedQuotaRest
+from quotaapi.quotaserver.computed.quota_review_rest import QuotaReviewRest
+from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
+from quotaapi.quotaserver.config import QuotaConfig
+from quotaapi.quotaserver.lookups import CacheReferenceIndex, LimitRangeTracker, NewestRecords
+from quotaapi.quotaserver.namespace_resolver import SelectionResolver
+from quotaapi.quotaserver.quota_metrics import quota_metrics
+from quotaapi.quotaserver.resource_quotas import RESOURCE_QUOTAS, ClusterResourceQuotas
+from quotaapi.quotaserver.subresources.approval import approval
+from quotaapi.quotaserver.subresources.usage import own_usage, quota_usage
+
+_VIEWS_PER_QUOTA = 10
+"""The number of decoded bindings and charge targets that are cached for each cached quota."""
+
+_QUEUE_DEPTH = metrics.sampled(
+    "workqueue_depth",
+    "Writes that wait for a batch of quota admission.",
+    ("name",),
+    stability="BETA",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class QuotaServer:
+    """The generic server, and the parts of quota admission that the controllers use."""
+
+    generic: Server
+    config: QuotaConfig
+    evaluator: QuotaEvaluator
+    resolver: SelectionResolver
+    for_controllers: Mapping[str, StoreOptions]
+    """Keyed by plural. The controllers add their fencing token to these, and make their own stores."""
+    resource_quotas: ClusterResourceQuotas | None
+    """None without a cluster, or if the plugin is disabled."""
+
+
+PostStartHook = Callable[[QuotaServer, int], Coroutine[Any, Any, None]]
+"""A task that starts once the port is open, and gets its number. A shutdown cancels it first."""
+
+
+async def serve(
+    config: QuotaConfig,
+    stop: asyncio.Event,
+    post_start: PostStartHook,
+    clock: Callable[[], datetime],
+) -> None:
+    """Serves until `stop` is set, or until one of the server's tasks fails. `clock` is the time of objects and ledgers."""
+    await lifecycle.serve(config, API_GROUP, partial(_implement, config, post_start), stop, clock)
+
+
+def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -> Implementation:
+    reader, transactor = server.storage.stack.reader, server.storage.stack.transactor
+    newest, resource_quotas = NewestRecords(reader, transactor), _resource_quotas(server)
+    views = ViewCache(config.quota_cache_size * _VIEWS_PER_QUOTA)
+    resolver = SelectionResolver(reader, transactor, server.sources.namespaces, views)
+    dependencies = Dependencies(CacheReferenceIndex(reader), resolver, server.clock, new_uid)
+    evaluator = _evaluator(config, server, dependencies, views)
+    quota = LimitRangeTracker(MeasuredAdmission("QuotaAdmission", evaluator), newest)
+    plugins = build_plugins(config, server, newest, resource_quotas)
+    clients = server.registry.store_options(plugins.for_clients, quota)
+    controllers = server.registry.store_options(
+        plugins.for_controllers, quota, for_controllers=True
+    )
+    computed = computed_kinds(
+        clients[SHOOT.plural],
+        newest,
+        dependencies,
+        views,
+        max_object_bytes=config.etcd_max_request_bytes,
+        limit_ranges=config.enables("LimitRanger"),
+    )
+    parts = QuotaServer(server, config, evaluator, resolver, controllers, resource_quotas)
+    return Implementation(
+        rests={**{plural: Store(options) for plural, options in clients.items()}, **computed},
+        post_start=partial(post_start, parts),
+        subresources=_subresources(UsageReporter(reader, server.storage.store, dependencies)),
+        admission=evaluator.run,
+        close_admission=evaluator.close,
+        collectors=[_QueueCollector(evaluator)],
+        slow_metrics=partial(quota_metrics, reader, config.metrics_per_project, server.clock),
+    )
+
+
+def _evaluator(
+    config: QuotaConfig, server: Server, dependencies: Dependencies, views: ViewCache
+) -> QuotaEvaluator:
+    return QuotaEvaluator(
+        server.storage.stack.transactor,
+        dependencies,
+        CHARGED_KINDS,
+        workers=config.quota_workers,
+        timeout_seconds=config.admission_timeout_seconds,
+        max_object_bytes=config.etcd_max_request_bytes,
+        views=views,
+    )
+
+
+def _resource_quotas(server: Server) -> ClusterResourceQuotas | None:
+    source, delegated = server.sources.cluster, server.serving.delegated
+    if source is None or delegated is None or not server.config.enables("ResourceQuota"):
+        return None
+    return ClusterResourceQuotas(source.require(RESOURCE_QUOTAS), delegated.health.check)
+
+
+def _subresources(reporter: UsageReporter) -> Mapping[str, Verb]:
+    return {
+        "appliedquotas/usage": partial(own_usage, reporter),
+        "quotas/usage": partial(quota_usage, reporter),
+        "quotarequests/approval": approval,
+    }
+
+
+def computed_kinds(
+    shoots: StoreOptions,
+    newest: NewestRecords,
+    dependencies: Dependencies,
+    views: ViewCache,
+    *,
+    max_object_bytes: int,
+    limit_ranges: bool = True,
+) -> Mapping[str, Rest]:
+    """Returns the kinds that are computed for each request. The arguments are those with which Shoots are written."""
+    reviewer = ShootReviewer(
+        shoots.transactor, dependencies, views, max_object_bytes=max_object_bytes
+    )
+    bounds = LimitRanger(newest, newest, newest).bounds if limit_ranges else _unbounded
+    return {
+        APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies),
+        QUOTA_REVIEW.plural: QuotaReviewRest(shoots, reviewer, bounds),
+    }
+
+
+async def _unbounded(_attributes: object, _shoot: object) -> None:
+    return None
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _QueueCollector:
+    evaluator: QuotaEvaluator
+
+    def collect(self) -> Iterable[Metric]:
+        yield _QUEUE_DEPTH.by({(QUEUE_NAME,): self.evaluator.waiting})
