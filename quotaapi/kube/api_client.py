@@ -9,18 +9,17 @@ import asyncio
 import copy
 import logging
 import ssl
-from collections.abc import AsyncGenerator, Callable, Mapping
+from collections.abc import AsyncGenerator, Callable, Iterator, Mapping
 from dataclasses import dataclass
 from email.utils import unquote
-from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 import aiohttp
-from aiohttp.http_exceptions import LineTooLong
 from kubernetes.aio.client import ApiClient
 
 from apis.meta.encoding import codec
+from apis.meta.values import Object
 from quotaapi.kube.client_config import describe, load_client, new_configuration
 from quotaapi.kube.errors import KubeUnavailable, error_of
 from quotaapi.kube.kube_api import ClusterAccessError, KubeResponse
@@ -30,8 +29,8 @@ _log = logging.getLogger(__name__)
 
 TIMEOUT_SECONDS: Final = 10.0
 CONNECT_SECONDS: Final = 3.0
-LINE_BYTES: Final = 20 * 1024 * 1024
-"""Maximum length of a watch event. An object has at most 3 MiB, and Go writes each `<` in it as six bytes."""
+MAX_OBJECT_BYTES: Final = 20 * 1024 * 1024
+"""The most JSON of one object. It is stored in at most 3 MiB, and Go writes each `<` in it as six bytes."""
 
 APPLY: Final = "application/apply-patch+yaml"
 """The media type of server-side apply. JSON bodies are valid, since JSON is YAML."""
@@ -50,6 +49,7 @@ class _KubeRequest:
     timeout_seconds: float
     query: Mapping[str, str]
     body: object = None
+    max_bytes: int | None = None
     unanswered: int = 0
     """Attempts that may have reached the server, and have no response."""
 
@@ -130,10 +130,16 @@ class KubeClient:
         accept: str = "application/json",
         content_type: str = "application/json",
         timeout_seconds: float = TIMEOUT_SECONDS,
+        max_bytes: int | None = None,
     ) -> KubeResponse:
-        """Sends a request and returns its successful response. Raises KubeError."""
+        """Sends a request and returns its successful response. Raises KubeError.
+
+        A response of more than `max_bytes` is abandoned, and counts as lost.
+        """
         headers = {"Accept": accept, "Content-Type": content_type}
-        request = _KubeRequest(method, path, headers, timeout_seconds, query or {}, body)
+        if max_bytes is not None:
+            headers["Accept-Encoding"] = "identity"  # A few compressed bytes can be megabytes.
+        request = _KubeRequest(method, path, headers, timeout_seconds, query or {}, body, max_bytes)
         try:
             async with asyncio.timeout(timeout_seconds):
                 response = await self._request_twice(request)
@@ -147,8 +153,8 @@ class KubeClient:
         return response
 
     async def watch(
-        self, path: str, *, query: Mapping[str, str], accept: str, seconds: int
-    ) -> AsyncGenerator[Mapping[str, Any], None]:
+        self, path: str, *, query: Mapping[str, str], seconds: int, accept: str = "application/json"
+    ) -> AsyncGenerator[Object, None]:
         """Yields the events of a watch until kube-apiserver ends it after about `seconds`.
 
         Raises KubeError, also if the connection stops delivering data.
@@ -161,14 +167,13 @@ class KubeClient:
             response = await self._send(request)
             try:
                 if response.status != 200:
-                    raise error_of(KubeResponse(response.status, await _body(response)))
-                read_line = partial(response.content.readline, max_line_length=LINE_BYTES)
-                while (line := await read_line()).endswith(b"\n"):
-                    yield _decode(line)
+                    raise error_of(KubeResponse(response.status, _body(await response.read())))
+                lines = _Lines()
+                async for chunk in response.content.iter_any():
+                    for line in lines.completed_by(chunk):
+                        yield _decode(line)
             finally:
                 response.close()
-        except LineTooLong:
-            raise KubeUnavailable("a watch event is too long") from None
         except TimeoutError:
             raise KubeUnavailable("the watch stopped responding") from None
         except (aiohttp.ClientError, OSError) as error:
@@ -200,10 +205,10 @@ class KubeClient:
         try:
             lines = response.headers.getall("Warning", ())
             warnings = tuple(unquote(line.split(" ", 2)[-1]) for line in lines)  # 299 - "text"
-            body = await _body(response)
+            data = await _read(response, request.max_bytes)
             request.unanswered -= 1
             repeated, date = request.unanswered > 0, response.headers.get("Date", "")
-            return KubeResponse(response.status, body, warnings, repeated, date)
+            return KubeResponse(response.status, _body(data), warnings, repeated, date, len(data))
         finally:
             response.release()
 
@@ -245,8 +250,34 @@ async def _close(client: ApiClient) -> None:
     await client.close()  # type: ignore[no-untyped-call]
 
 
-async def _body(response: aiohttp.ClientResponse) -> Any:
-    data = await response.read()
+class _Lines:
+    """Splits a stream into lines. The time of aiohttp's `readline` grows with the square of a line's length."""
+
+    def __init__(self) -> None:
+        self._begun = bytearray()
+
+    def completed_by(self, chunk: bytes) -> Iterator[bytes]:
+        *ends, rest = chunk.split(b"\n")
+        for end in ends:
+            line = b"".join((self._begun, end))
+            self._begun.clear()
+            yield line
+        self._begun += rest
+        if len(self._begun) > MAX_OBJECT_BYTES:
+            raise KubeUnavailable("a watch event is too long")
+
+
+async def _read(response: aiohttp.ClientResponse, max_bytes: int | None) -> bytes:
+    if max_bytes is None:
+        return await response.read()
+    try:
+        await response.content.readexactly(max_bytes + 1)
+    except asyncio.IncompleteReadError as whole:
+        return whole.partial
+    raise KubeUnavailable(f"the response has more than {max_bytes} bytes", response_lost=True)
+
+
+def _body(data: bytes) -> Any:
     try:
         return codec.decode_leniently(data) if data else None
     except codec.DecodeError:
@@ -254,11 +285,11 @@ async def _body(response: aiohttp.ClientResponse) -> Any:
         return {"message": " ".join(data[:200].decode(errors="replace").split())}
 
 
-def _decode(line: bytes) -> Mapping[str, Any]:
+def _decode(line: bytes) -> Object:
     try:
         event = codec.decode_leniently(line)
     except codec.DecodeError as error:
         raise KubeUnavailable(f"a watch event is not JSON: {error}") from error
-    if not isinstance(event, Mapping) or not isinstance(event.get("object"), Mapping):
+    if not isinstance(event, dict) or not isinstance(event.get("object"), dict):
         raise KubeUnavailable("a watch event has no object")
     return event

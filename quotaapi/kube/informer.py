@@ -1,81 +1,185 @@
-"""A copy of one collection of the cluster, like the cache of client-go's informer."""
+"""Keeps a copy of a collection: lists it, then watches it from there, like client-go's informer.
+
+Each object is converted as it arrives, so only what the caller needs stays in memory. While the collection cannot be
+read, the copy stays as it is, even after a 404: that may come from a proxy without a backend, and must neither turn
+policies off nor release claims. Callbacks are synchronous, so other tasks see only consistent states.
+"""
 
 import asyncio
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any
+import logging
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import aclosing
+from typing import Final, Generic, TypeVar
 
+from apis.meta.backoff import Backoff
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.list_watch import list_and_watch
+from quotaapi.kube.errors import Forbidden, KubeError, NotFound
+from quotaapi.kube.keys import Key, key_of
+from quotaapi.kube.listing import list_all
+
+_log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+WATCH_SECONDS: Final = 300
+PAUSE_SECONDS: Final = 1.0
+"""The shortest pause between two lists, so that watches that end at once do not become a busy loop."""
+LONGEST_PAUSE_SECONDS: Final = 10.0
+"""This is also the longest time that this server stays unready after kube-apiserver has restarted."""
 
 
-class Informer:
-    """Keeps the objects of a collection, without managedFields, also while the cluster cannot be
-    read.
+class RetryPauses:
+    """Pauses between attempts to read `subject` from a cluster. They double, and each new cause is logged once."""
 
-    A collection that the cluster has never served is empty.
+    def __init__(self, subject: str) -> None:
+        self._subject = subject
+        self._cause = ""
+        self._backoff = Backoff(PAUSE_SECONDS, LONGEST_PAUSE_SECONDS)
 
-    `synced` is true once it has been listed. `fault` says why the state is unknown or may be stale,
-    and is empty if it is current. `tried` is set when the first list has succeeded or failed.
+    def failed(self, error: Exception) -> float:
+        """Records a failure, and returns the seconds to wait before the next attempt."""
+        if str(error) != self._cause:
+            traceback = None if isinstance(error, KubeError) else error
+            _log.warning("cannot read %s, retrying: %s", self._subject, error, exc_info=traceback)
+        self._cause = str(error)
+        return self._backoff.next()
+
+    def succeeded(self) -> None:
+        if self._cause:
+            _log.info("%s can be read again", self._subject)
+        self._cause = ""
+        self._backoff.reset()
+
+
+def without_managed_fields(obj: Object) -> Object:
+    """Converts an object for callers that need all of it."""
+    obj["metadata"].pop("managedFields", None)
+    return obj
+
+
+class Informer(Generic[T]):
+    """Keeps `convert(object)` in `values` for each object at `path`, while `run` runs.
+
+    `changed(key, value before)` is called for each value that changes, and `updated()` after each list, event or
+    failure. `selector` is a field selector. Objects for which `key` returns None are left out. An `optional`
+    collection is empty until the cluster first serves it. `relist_seconds` has it listed that often in any case,
+    which is all that happens without `watch`.
+
+    `synced` is set by the first list, and `tried` by each list or failure. `error` is the failure since the last list.
     """
 
     def __init__(
         self,
         client: KubeClient,
         path: str,
-        changed: Callable[[], None] = lambda: None,
+        convert: Callable[[Object], T],
+        changed: Callable[[Key, T | None], None] = lambda _key, _before: None,
         *,
-        field_selector: str = "",
+        updated: Callable[[], None] = lambda: None,
+        selector: str = "",
+        key: Callable[[Object], Key | None] = key_of,
+        optional: bool = False,
+        relist_seconds: int = 0,
+        watch: bool = True,
     ) -> None:
-        self._client = client
-        self._changed = changed
-        self._field_selector = field_selector
-        self._by_namespace: dict[str, dict[str, Object]] = {}
-        self.path = path
-        self.synced = False
-        self.fault = "not listed yet"
-        self.tried = asyncio.Event()
+        self._client, self.path = client, path
+        self._convert, self._key = convert, key
+        self._changed, self._updated = changed, updated
+        self._selection = {"fieldSelector": selector} if selector else {}
+        self._optional, self._relist_seconds, self._watches = optional, relist_seconds, watch
+        self._retry = RetryPauses(path)
+        self.values: dict[Key, T] = {}
+        self.synced, self.tried = asyncio.Event(), asyncio.Event()
+        self.error: Exception | None = None
 
-    async def run(self) -> None:
-        await list_and_watch(
-            self._client, self.path, self, optional=True, selector=self._field_selector
+    @property
+    def fault(self) -> str:
+        """Says why the values are unknown or may be stale. It is empty if they are current."""
+        if self.error:
+            return f"cannot read {self.path}: {self.error}"
+        return "" if self.synced.is_set() else f"{self.path} has not been listed yet"
+
+    @property
+    def missing(self) -> bool:
+        return isinstance(self.error, NotFound)
+
+    @property
+    def forbidden(self) -> bool:
+        return isinstance(self.error, Forbidden)
+
+    async def run(self, sleep: Callable[[float], Awaitable[None]] = asyncio.sleep) -> None:
+        """Runs until cancelled."""
+        while True:
+            try:
+                version = await self._list()
+                while self._watches and (version := await self._watch(version)):
+                    pass
+            # No response of a cluster, however odd, may end the process. `fault` reports it.
+            except Exception as error:  # noqa: BLE001
+                self._failed(error)
+                await sleep(self._retry.failed(error))
+            else:
+                self._retry.succeeded()
+                await sleep(PAUSE_SECONDS if self._watches else self._relist_seconds)
+
+    def put(self, obj: Object) -> None:
+        if (key := self._key(obj)) is not None:
+            before, self.values[key] = self.values.get(key), self._convert(obj)
+            if before != self.values[key]:
+                self._changed(key, before)
+
+    def remove(self, obj: Object) -> None:
+        if (key := self._key(obj)) is not None and key in self.values:
+            self._changed(key, self.values.pop(key))
+
+    def replace(self, values: dict[Key, T]) -> None:
+        """Replaces all values: by those of a list, or by none if the resource is known to be gone."""
+        before, self.values = self.values, values
+        self.synced.set()
+        for key in before.keys() | values.keys():
+            if before.get(key) != values.get(key):
+                self._changed(key, before.get(key))
+
+    async def _list(self) -> str:
+        items, version = await list_all(
+            self._client, self.path, self._selection, lambda it: (self._key(it), self._convert(it))
         )
-
-    def __iter__(self) -> Iterator[Object]:
-        for named in self._by_namespace.values():
-            yield from named.values()
-
-    def in_namespace(self, namespace: str) -> Sequence[Object]:
-        """Returns the objects of a namespace, or the cluster-scoped ones if `namespace` is empty."""
-        named = self._by_namespace.get(namespace)
-        return tuple(named.values()) if named else ()
-
-    def replace(self, items: list[Mapping[str, Any]]) -> None:
-        self._by_namespace = {}
-        for item in items:
-            self._store(item)
-        self.synced, self.fault = True, ""
+        self._optional, self.error = False, None
+        self.replace({key: value for key, value in items if key is not None})
         self.tried.set()
-        self._changed()
+        self._updated()
+        return version
 
-    def put(self, item: Mapping[str, Any]) -> None:
-        self._store(item)
-        self._changed()
+    async def _watch(self, version: str) -> str:
+        """Applies the events of one watch. Returns the resourceVersion to go on from, or "" if a list is due.
 
-    def remove(self, item: Mapping[str, Any]) -> None:
-        namespace = item["metadata"].get("namespace", "")
-        named = self._by_namespace.get(namespace, {})
-        named.pop(item["metadata"]["name"], None)
-        if not named:
-            self._by_namespace.pop(namespace, None)
-        self._changed()
+        A list is due after a watch that ends early: etcd may have been restored, and a watch from a version in its
+        future is silent.
+        """
+        seconds = self._relist_seconds or WATCH_SECONDS
+        earliest_end = time.monotonic() + seconds - PAUSE_SECONDS
+        query = {**self._selection, "resourceVersion": version, "allowWatchBookmarks": "true"}
+        events = self._client.watch(self.path, query=query, seconds=seconds)
+        async with aclosing(events):
+            async for event in events:
+                # A list is no success yet, since the client may have the right to list but not to watch.
+                self._retry.succeeded()
+                kind, obj = event.get("type"), event["object"]
+                if kind == "ERROR":
+                    return ""
+                version = text_at(obj, "metadata", "resourceVersion") or version
+                if kind != "BOOKMARK":
+                    (self.remove if kind == "DELETED" else self.put)(obj)
+                    self._updated()
+        return "" if self._relist_seconds or time.monotonic() < earliest_end else version
 
-    def disconnected(self, cause: str) -> None:
-        self.fault = cause
+    def _failed(self, error: Exception) -> None:
+        self.error = error
+        if self._optional and self.missing:
+            self.error = None
+            self.synced.set()
         self.tried.set()
-
-    def _store(self, item: Mapping[str, Any]) -> None:
-        metadata = item["metadata"]
-        metadata.pop("managedFields", None)
-        named = self._by_namespace.setdefault(metadata.get("namespace", ""), {})
-        named[metadata["name"]] = dict(item)
+        self._updated()

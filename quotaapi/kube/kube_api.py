@@ -24,7 +24,8 @@ class ClusterAccessError(ValueError):
 class KubeResponse:
     """A response of kube-apiserver, with its decoded JSON and the texts of its Warning headers.
 
-    `repeated` is true if the response to an earlier attempt was lost. `date` is the Date header.
+    `repeated` is true if the response to an earlier attempt was lost. `date` is the Date header, and `size` the
+    bytes of the body.
     """
 
     status: int
@@ -32,6 +33,7 @@ class KubeResponse:
     warnings: tuple[str, ...] = ()
     repeated: bool = False
     date: str = field(default="", compare=False)
+    size: int = field(default=0, compare=False)
 
     @property
     def ok(self) -> bool:

@@ -21,9 +21,10 @@ from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import Conflict, Forbidden, NotFound, NotServed, Refused
+from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.kube.objects import find
-from quotaapi.meter.keys import CLAIMS, ApiResource, Key, key_of
+from quotaapi.meter.keys import CLAIMS, ApiResource
 from quotaapi.meter.rule import NOTHING, AdmittedWrite, Holding, Version, maximum
 from quotaapi.meter.settings import MeterSettings
 

@@ -8,9 +8,10 @@ from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import at, dict_at, text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.list_watch import list_all
-from quotaapi.meter.informers import PollingInformer, TransformingInformer
-from quotaapi.meter.keys import METERS, ApiResource, Key
+from quotaapi.kube.informer import Informer
+from quotaapi.kube.keys import Key
+from quotaapi.kube.listing import list_all
+from quotaapi.meter.keys import METERS, ApiResource
 from quotaapi.meter.live_reads import read
 from quotaapi.meter.settings import MeterSettings
 
@@ -18,6 +19,9 @@ _QUOTAS: Final = METERS._replace(plural="quotas")
 _APPLIED_QUOTAS: Final = METERS._replace(plural="appliedquotas")
 _SHOOTS: Final = METERS._replace(plural="shoots")
 _NAMESPACES: Final = ApiResource("", "v1", "namespaces")
+
+_POLL_SECONDS: Final = 2
+"""AppliedQuotas cannot be watched."""
 
 Labels = Mapping[str, str]
 
@@ -78,14 +82,18 @@ class MeterContext:
         namespace, name = settings.shoot or ("", "")
         # The meter of a Shoot may have rights in its project only, and the quotas are elsewhere.
         self._quota_path = (_APPLIED_QUOTAS if settings.shoot else _QUOTAS).path(namespace)
-        informer_type = PollingInformer if settings.shoot else TransformingInformer
-        self._quotas: TransformingInformer[_Quota] = informer_type(
-            server, self._quota_path, _parse_quota, self._quota_changed
+        self._quotas = Informer(
+            server,
+            self._quota_path,
+            _parse_quota,
+            self._quota_changed,
+            watch=not settings.shoot,
+            relist_seconds=_POLL_SECONDS if settings.shoot else 0,
         )
-        self._namespaces = TransformingInformer(
+        self._namespaces = Informer(
             cluster, _NAMESPACES.path(), _labels, lambda key, _: relabelled(key.name)
         )
-        self._shoots = TransformingInformer(
+        self._shoots = Informer(
             server,
             _SHOOTS.path(namespace),
             identity_and_spec,
@@ -93,7 +101,7 @@ class MeterContext:
             selector=f"metadata.name={name}",
         )
         # All objects of a Shoot count, so that its administrator cannot hide any by a label.
-        self.informers: tuple[TransformingInformer[Any], ...] = (
+        self.informers: tuple[Informer[Any], ...] = (
             self._quotas,
             self._shoots if settings.shoot else self._namespaces,
         )

@@ -9,10 +9,10 @@ from apis.meta.backoff import Backoff
 from apis.meta.values import Object
 from quotaapi.kube.controller_loop import Again, ControllerLoop
 from quotaapi.kube.errors import KubeError, NotFound
+from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
 from quotaapi.meter.claims import Claim, ClaimRefused, Outdated
 from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.keys import Key
 from quotaapi.meter.live_reads import Reading, discover, read
 
 WORKERS: Final = 8

@@ -11,9 +11,10 @@ from admission.quota.usage import Usage
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.errors import NotFound
+from quotaapi.kube.informer import Informer, without_managed_fields
+from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter.context import MeterContext
-from quotaapi.meter.informers import TransformingInformer
-from quotaapi.meter.keys import ApiResource, Key, key_of
+from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.live_reads import read
 from quotaapi.meter.pricing.pricer import Price, Pricer
 from quotaapi.meter.rule import Version
@@ -47,11 +48,6 @@ class PricedObject:
 
 def version_of(obj: Object) -> Version:
     return Version(text_at(obj, "metadata", "uid"), text_at(obj, "metadata", "resourceVersion"))
-
-
-def _without_managed_fields(obj: Object) -> Object:
-    obj["metadata"].pop("managedFields", None)
-    return obj
 
 
 class Evaluator:
@@ -104,11 +100,11 @@ class Evaluator:
         references = tuple((key, _version(lookup(key))) for key in sorted(used))
         return PricedObject(version_of(obj), price, problem, references)
 
-    def _informer(self, resource: ReferencedResource) -> TransformingInformer[Object]:
-        return TransformingInformer(
+    def _informer(self, resource: ReferencedResource) -> Informer[Object]:
+        return Informer(
             self._cluster,
             ApiResource(*resource).path(),
-            _without_managed_fields,
+            without_managed_fields,
             lambda key, _before: self._changed(ObjectKey(resource, *key)),
         )
 
@@ -124,7 +120,7 @@ class Evaluator:
         with contextlib.suppress(NotFound):
             resource = ApiResource(*key.resource)
             found = (await read(self._cluster, resource, Key(key.namespace, key.name))).obj
-            return found and _without_managed_fields(found)
+            return found and without_managed_fields(found)
         return None
 
 

@@ -14,12 +14,13 @@ from apis.garden.v1beta1.quotaclaim import MAX_CLAIMED_METRICS
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
+from quotaapi.kube.informer import Informer
+from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
 from quotaapi.meter.claims import Claim, ClaimStore, parse_claim
 from quotaapi.meter.context import Labels, MeterContext
 from quotaapi.meter.evaluator import Evaluator, PricedObject
-from quotaapi.meter.informers import TransformingInformer
-from quotaapi.meter.keys import ApiResource, Key
+from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.pricing.pricer import Pricer
 
 _GRANT: Final = (
@@ -52,13 +53,13 @@ class Inventory:
 
         self.store = ClaimStore(context.server, settings, self.resource, self.shoot)
         self.evaluator = Evaluator(context, Pricer(meter, self.shoot), self._reference_changed)
-        self.objects = TransformingInformer(
+        self.objects = Informer(
             context.cluster,
             self.resource.path(),
             lambda obj: self.evaluator.cached(obj, settings.clock()),
             self._object_changed,
         )
-        self.claims = TransformingInformer(
+        self.claims = Informer(
             context.server,
             self.store.collection,
             parse_claim,
@@ -83,7 +84,7 @@ class Inventory:
         """Says why the inventory is incomplete or may be stale; it is empty if it is current."""
         optional = (each for each in self.evaluator.informers.values() if not each.missing)
         faults = [each.fault for each in (*self.context.informers, self.claims)]
-        in_cluster: list[TransformingInformer[Any]] = [*optional, self.objects]
+        in_cluster: list[Informer[Any]] = [*optional, self.objects]
         faults += (each.fault + (_GRANT if each.forbidden else "") for each in in_cluster)
         return next(filter(None, faults), "")
 

@@ -8,9 +8,9 @@ from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
+from quotaapi.kube.keys import Key
 from quotaapi.meter.claims import ClaimRefused
 from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.keys import Key
 
 
 def forbidden(

@@ -26,9 +26,10 @@ from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi.kube.api_client import APPLY
 from quotaapi.kube.errors import KubeError
+from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
 from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.keys import METERS, Key
+from quotaapi.meter.keys import METERS
 
 _log = logging.getLogger(__name__)
 

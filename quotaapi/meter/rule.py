@@ -103,8 +103,12 @@ def excess(amounts: Usage, over: Usage) -> Usage:
 
 
 def admit(holding: Holding, write: AdmittedWrite, *, within_limits: bool = True) -> Holding:
-    """Returns the claim with a further write. Unless `within_limits` is set, no quota can refuse it."""
-    writes = (*holding.writes, write)
+    """Returns the claim with a further write. Unless `within_limits` is set, no quota can refuse it.
+
+    A write that the claim has already is not added again: the response to its first recording may have been lost.
+    """
+    is_known = any(each.id == write.id for each in holding.writes)
+    writes = holding.writes if is_known else (*holding.writes, write)
     if len(writes) > MAX_WRITES:
         # The older ones keep their holds, so that retries cannot keep an old amount forever.
         merged = maximum(*(each.amounts for each in writes[MAX_WRITES - 1 :]))

@@ -7,9 +7,10 @@ from typing import Final
 
 from apis.garden.v1beta1.meter import meter_name
 from apis.garden.v1beta1.meter_status import SKIPPED
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError
-from quotaapi.kube.list_watch import RetryPauses
+from quotaapi.kube.informer import RetryPauses
 from quotaapi.meter.controller import Controller
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import ApiResource
@@ -57,7 +58,7 @@ class MeterRunner:
                 served = await discover_group(inventory.context.cluster, inventory.resource.group)
             except KubeError as error:
                 self.reporter.skipped = Readiness(False, "NotWatching", str(error))
-                await asyncio.sleep(retry.failed(str(error)))
+                await asyncio.sleep(retry.failed(error))
             else:
                 self.reporter.skipped = None
                 return served
@@ -71,7 +72,7 @@ class MeterRunner:
         served = await self._discover()
         # It may have come during the discovery.
         if objects.missing and not versions_of(resource.plural, served):
-            objects.clear()
+            objects.replace({})
         return absence(resource, served)
 
 
@@ -87,7 +88,11 @@ def absence(resource: ApiResource, served: GroupResources) -> Readiness | None:
         )
         return Readiness(False, "VersionNotServed", why)
     for each in chain.from_iterable(served.values()):
-        aliases = (each["kind"].lower(), each.get("singularName"), *(each.get("shortNames") or ()))
+        aliases = (
+            text_at(each, "kind").lower(),
+            each.get("singularName"),
+            *(each.get("shortNames") or ()),
+        )
         if resource.plural in aliases:
             name = meter_name(resource.group, each["name"])
             return Readiness(

@@ -6,8 +6,9 @@ from apis.meta.encoding import codec
 from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.keys import key_of
 from quotaapi.kube.objects import find
-from quotaapi.meter.keys import ApiResource, key_of
+from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.live_reads import read
 
 _DEFINITIONS: Final = ApiResource("apiextensions.k8s.io", "v1", "customresourcedefinitions")

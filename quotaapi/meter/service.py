@@ -12,10 +12,11 @@ from apis.garden.v1beta1.meter_status import clusters_of
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.informer import Informer
+from quotaapi.kube.keys import Key
 from quotaapi.meter.context import MeterContext, identity_and_spec
-from quotaapi.meter.informers import TransformingInformer
 from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.keys import METERS, Key
+from quotaapi.meter.keys import METERS
 from quotaapi.meter.runner import MeterRunner
 from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.webhook import Webhook
@@ -78,7 +79,7 @@ class MeterService:
             limits_changed=self._limits_changed,
             shoot_changed=self._outdated.set,
         )
-        self._meters = TransformingInformer(
+        self._meters = Informer(
             server, METERS.path(), self._reduced, lambda *_: self._outdated.set()
         )
         self._inventories: dict[str, Inventory] = {}

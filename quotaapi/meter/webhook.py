@@ -9,22 +9,26 @@ from weakref import WeakValueDictionary
 
 from apis.garden.v1beta1.meter import OBSERVE, WARN, fails_closed, meter_name
 from apis.meta import metrics
+from apis.meta.backoff import Backoff
 from apis.meta.errors import StatusError
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.kube.errors import KubeError, TooManyRequests
+from quotaapi.kube.errors import KubeError, KubeUnavailable, TooManyRequests
+from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter import refusals, rule
 from quotaapi.meter.claims import ClaimRefused, Outdated
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.keys import Key, key_of
 from quotaapi.meter.scale import replicas_of, scaled
 
 DEADLINE_SECONDS: Final = 8.0
 """Less than the webhook's timeout, so that the user learns what is wrong."""
 
 _BUSY_SECONDS: Final = 0.2
+_FIRST_RESEND_SECONDS: Final = 0.05
+_RESENDS: Final = 6
+"""The pauses double, so they add up to three seconds."""
 
 _REVIEWS: Final = metrics.counter(
     "quotaapi_meter_reviews_total",
@@ -156,9 +160,13 @@ async def _record(
     dry_run: bool = False,
     within_limits: bool = True,
 ) -> Sequence[str]:
-    """Adds a write to the object's claim. It tries until the caller's deadline."""
+    """Adds a write to the object's claim. It tries until the caller's deadline.
+
+    It gives up earlier on a server that does not answer: one that stops is replaced within moments, and during an
+    outage every write in the cluster would wait. Sending again is safe, since every write compares.
+    """
     claim = inventory.claims.values.get(key)
-    is_outdated = False
+    is_outdated, pauses = False, Backoff(_FIRST_RESEND_SECONDS, DEADLINE_SECONDS)
     while True:
         try:
             if is_outdated:
@@ -170,6 +178,11 @@ async def _record(
             is_outdated = True
         except TooManyRequests:
             await asyncio.sleep(_BUSY_SECONDS)
+        except KubeUnavailable as error:
+            if pauses.failures == _RESENDS:
+                raise
+            is_outdated |= error.response_lost
+            await asyncio.sleep(pauses.next())
 
 
 def _is_harmless(new: Object, old: Object) -> bool:

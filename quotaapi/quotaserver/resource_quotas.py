@@ -8,7 +8,7 @@ from apis.meta import errors
 from apis.meta.resource import Resource
 
 if TYPE_CHECKING:  # A stand-alone server does not load the kubernetes client.
-    from quotaapi.kube.informer import Informer
+    from quotaapi.apiserver.admission_sources.cluster_collection import ClusterCollection
 
 RESOURCE_QUOTAS: Final = "/api/v1/resourcequotas"
 
@@ -19,14 +19,14 @@ class ClusterResourceQuotas:
     `cluster_fault` returns why other requests to kube-apiserver fail, if they do: a watch is slow to notice an outage.
     """
 
-    def __init__(self, quotas: "Informer", cluster_fault: Callable[[], str]) -> None:
+    def __init__(self, quotas: "ClusterCollection", cluster_fault: Callable[[], str]) -> None:
         self.informer = quotas
         self._cluster_fault = cluster_fault
 
     def limits(self, namespace: str, resource: Resource) -> Sequence[tuple[str, str]]:
         quotas = self.informer
         hard = hard_counts(quotas.in_namespace(namespace), resource)
-        if not quotas.synced or (hard and (quotas.fault or self._cluster_fault())):
+        if not quotas.synced.is_set() or (hard and (quotas.fault or self._cluster_fault())):
             raise errors.service_unavailable(
                 f"the ResourceQuotas of namespace {namespace} cannot be read from kube-apiserver"
             )

@@ -292,7 +292,8 @@ class Cluster:
 
     def _get(self, what: str, parts: list[str]) -> web.Response:
         if what == "configmaps":
-            return _json(self._config_map()) if self.config else _missing(what)
+            items = [self._config_map()] if self.config else []
+            return _json({"metadata": {"resourceVersion": str(self._version)}, "items": items})
         if what == "secrets":
             key = (parts[3], parts[5])
             return (

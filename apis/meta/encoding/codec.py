@@ -12,6 +12,7 @@ the body again, slowly and exactly.
 
 import json  # noqa: TID251 - for the exact pass; orjson has no hooks for pairs and integers
 import re
+import sys
 from collections import Counter
 from typing import Any
 
@@ -66,7 +67,7 @@ _DIGITS = bytes.maketrans(b"123456789", b"000000000")
 _LONG_NUMBER = b"0" * 19
 
 _KEPT_DEPTH = 64
-_STRING_OR_BRACKET = re.compile(rb'"(?:[^"\\]|\\.)*+"?|[][{}]')
+_STRING_OR_BRACKET = re.compile(rb'"(?:[^"\\]++|\\.)*+"?|[][{}]')
 
 
 def decode_json(data: bytes) -> Decoded:
@@ -90,19 +91,38 @@ def decode_json(data: bytes) -> Decoded:
 def decode_leniently(data: bytes) -> Any:
     """Decodes JSON from kube-apiserver, in which one odd object must not hide all others. Raises DecodeError.
 
-    Integers beyond 64 bits become floats, since Go writes the float 1e20 with all its digits. If the document is
-    nested deeper than MAX_DEPTH, its deepest parts become null: kube-apiserver stores 10,000 levels.
+    kube-apiserver stores what orjson refuses, for example in `managedFields`. Numbers beyond 64 bits become finite
+    floats, and what is not Unicode is replaced. If the document is nested deeper than MAX_DEPTH, its deepest parts
+    become null: kube-apiserver stores 10,000 levels.
     """
     try:
         return _loads_bounded(data)
     except DecodeError:
-        kept, depth, start = [], 0, 0
-        for token in _STRING_OR_BRACKET.finditer(data):
-            if token[0] in (b"[", b"{") and (depth := depth + 1) == _KEPT_DEPTH:
-                kept.append(data[start : token.start()])
-            elif token[0] in (b"]", b"}") and (depth := depth - 1) == _KEPT_DEPTH - 1:
-                start = token.end()
-        return _loads_bounded(b"null".join([*kept, data[start:]]))
+        text = _shallow(data).decode(errors="replace")
+    try:
+        value = json.loads(text, parse_int=_finite, parse_float=_finite)
+    except ValueError as error:
+        raise DecodeError(str(error)) from error
+    # Encoding replaces lone surrogates, which escapes such as \ud800 have left.
+    return _loads_bounded(json.dumps(value, ensure_ascii=False).encode(errors="replace"))
+
+
+def _shallow(data: bytes) -> bytes:
+    """Replaces the lists and objects at the depth `_KEPT_DEPTH` with null."""
+    kept, depth, start = [], 0, 0
+    for token in _STRING_OR_BRACKET.finditer(data):
+        if token[0] in (b"[", b"{") and (depth := depth + 1) == _KEPT_DEPTH:
+            kept.append(data[start : token.start()])
+            start = len(data)  # in case it is never closed
+        elif token[0] in (b"]", b"}") and (depth := depth - 1) == _KEPT_DEPTH - 1:
+            start = token.end()
+    return b"null".join([*kept, data[start:]])
+
+
+def _finite(number: str) -> float:
+    if len(number) <= 20 and number.lstrip("-").isdigit():
+        return int(number)
+    return max(-sys.float_info.max, min(float(number), sys.float_info.max))
 
 
 def decode_yaml(data: bytes) -> Decoded:

@@ -15,9 +15,9 @@ from admission.policy.registration.configuration_source import ParamKind, Params
 from apis.meta import errors
 from apis.meta.types.names import dns1123_label
 from apis.meta.values import Object
+from quotaapi.apiserver.admission_sources.cluster_collection import ClusterCollection
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.availability import KubeApiserverHealth, MonitoredKubeApi
-from quotaapi.kube.informer import Informer
 from quotaapi.kube.review_cache import TTL_SECONDS, ReviewCache
 
 SEPARATE_NAMESPACES: Final = 3
@@ -42,9 +42,9 @@ class ClusterParams:
             lambda _kind: TTL_SECONDS, size=_DISCOVERED_KINDS, monotonic=time.monotonic, spawn=spawn
         )
         self._resources: dict[ParamKind, Object | None] = {}
-        self._watches: dict[ParamKind, dict[str, tuple[Informer, asyncio.Task[None]]]] = {}
+        self._watches: dict[ParamKind, dict[str, tuple[ClusterCollection, asyncio.Task[None]]]] = {}
 
-    def informers(self) -> Iterator[Informer]:
+    def informers(self) -> Iterator[ClusterCollection]:
         for by_path in self._watches.values():
             yield from (informer for informer, _ in by_path.values())
 
@@ -65,23 +65,23 @@ class ClusterParams:
             # An invalid name cannot exist, and must not become part of a path.
             return Params((), namespaced=True)
         informer = self._informer(kind, resource["name"], namespace)
-        if not informer.synced:
+        if not informer.synced.is_set():
             with suppress(TimeoutError):
                 await asyncio.wait_for(informer.tried.wait(), SYNC_SECONDS)
-        if not informer.synced:
+        if not informer.synced.is_set():
             raise errors.service_unavailable(
                 f"paramKind {kind.kind} is not yet synced to use for admission: quotaapi needs the right "
                 f"to list and watch {resource['name']} of {kind.api_version}; its log has the cause"
             )
         return Params(informer.in_namespace(namespace), resource["namespaced"])
 
-    def _informer(self, kind: ParamKind, plural: str, namespace: str) -> Informer:
+    def _informer(self, kind: ParamKind, plural: str, namespace: str) -> ClusterCollection:
         watches = self._watches.setdefault(kind, {})
         path = f"{_root(kind)}/namespaces/{namespace}/{plural}"
         if not namespace or (path not in watches and len(watches) >= SEPARATE_NAMESPACES):
             path = f"{_root(kind)}/{plural}"
         if path not in watches:
-            informer = Informer(self._client, path)
+            informer = ClusterCollection(self._client, path)
             watches[path] = (informer, self._spawn(informer.run()))
         return watches[path][0]
 

@@ -19,9 +19,9 @@ from admission.policy.registration.configuration_source import (
 )
 from apis.meta import metrics
 from apis.meta.values import Object
+from quotaapi.apiserver.admission_sources.cluster_collection import ClusterCollection
 from quotaapi.apiserver.admission_sources.cluster_params import ClusterParams, Spawn
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.informer import Informer
 
 _WATCH_UP = metrics.sampled(
     "quotaapi_admission_cluster_watch_up",
@@ -36,23 +36,28 @@ class ClusterSource:
     def __init__(self, client: KubeClient, spawn: Spawn) -> None:
         self._client = client
         self._spawn = spawn
-        self._informers: dict[str, Informer] = {}
+        self._informers: dict[str, ClusterCollection] = {}
         self._params = ClusterParams(client, spawn)
         self._followers = Followers()
         self._followers.follow(POLICIES, self._forget_unused_params)
 
     def follow(self, kind: str, changed: Changed) -> None:
         path = f"/apis/{API_VERSION}/{PLURALS[kind]}"
+
+        def publish() -> None:
+            if self._informers[path].synced.is_set():
+                self._followers.publish(kind, self._informers[path])
+
         self._followers.follow(kind, changed)
-        self.require(path, lambda: self._followers.publish(kind, self._informers[path]))
+        self.require(path, publish)
 
     async def params(self, kind: ParamKind, namespace: str) -> Params:
         return await self._params.get(kind, namespace)
 
-    def require(self, path: str, changed: Callable[[], None] = lambda: None) -> Informer:
+    def require(self, path: str, changed: Callable[[], None] = lambda: None) -> ClusterCollection:
         """Watches a collection without which the server is not ready."""
         if path not in self._informers:
-            self._informers[path] = Informer(self._client, path, changed)
+            self._informers[path] = ClusterCollection(self._client, path, changed)
             self._spawn(self._informers[path].run())
         return self._informers[path]
 
@@ -61,8 +66,8 @@ class ClusterSource:
         policy.
         """
         for informer in self._informers.values():
-            if not informer.synced:
-                return f"{informer.path}: {informer.fault} (`quotaapi register` grants the rights)"
+            if not informer.synced.is_set():
+                return f"{informer.fault} (`quotaapi register` grants the rights)"
         return ""
 
     def collect(self) -> Iterable[Metric]:

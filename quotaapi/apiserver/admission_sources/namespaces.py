@@ -14,6 +14,9 @@ from admission.policy.registration.configuration_source import Namespaces
 from apis.meta.types.names import dns1123_label
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, valueclass
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.informer import Informer
+from quotaapi.kube.keys import Key
 from quotaapi.kube.kube_api import KubeApi
 from quotaapi.kube.review_cache import ReviewCache
 
@@ -43,17 +46,18 @@ class Namespace:
 
 
 class ClusterNamespaces:
-    """Receives the events of a namespace watch, and answers the lookups of plugins and namespace selectors."""
+    """Answers the lookups of plugins and namespace selectors. Its owner runs `informer`."""
 
     def __init__(
         self,
+        client: KubeClient,
         api: KubeApi,
         *,
         monotonic: Callable[[], float],
         spawn: Callable[..., object],
     ) -> None:
         self._api = api
-        self._cached: dict[str, Namespace] = {}
+        self.informer = Informer(client, PATH, _namespace, self._changed)
         self._terminated: TTLCache[str, None] = TTLCache(
             MAX_TERMINATED, FORCE_LIVE_LOOKUP_SECONDS, timer=monotonic
         )
@@ -61,13 +65,10 @@ class ClusterNamespaces:
         self._lookups = ReviewCache[str, Namespace | None](
             lambda _name: 0.0, size=1, monotonic=monotonic, spawn=spawn
         )
-        self._synced = False
-        self._is_watched = False
-        self._cause = "not listed yet"
 
     def check(self) -> str:
         """Returns why /readyz fails, or an empty string. One list is enough, since absent namespaces are looked up."""
-        return "" if self._synced else self._cause
+        return "" if self.informer.synced.is_set() else self.informer.fault
 
     async def phase(self, name: str) -> NamespacePhase | None:
         found = await self._find(name)
@@ -87,10 +88,11 @@ class ClusterNamespaces:
         return None if found is None else found.obj
 
     def known_namespaces(self) -> Mapping[str, Object] | None:
-        return {name: each.obj for name, each in self._cached.items()} if self._is_watched else None
+        values = self.informer.values
+        return None if self.informer.fault else {key.name: it.obj for key, it in values.items()}
 
     async def _find(self, name: str) -> Namespace | None:
-        cached = self._cached.get(name)
+        cached = self.informer.values.get(Key("", name))
         if cached is not None and not (
             cached.phase is NamespacePhase.ACTIVE and name in self._terminated
         ):
@@ -107,25 +109,10 @@ class ClusterNamespaces:
             raise self._api.unusable(response)
         return _namespace(response.body)
 
-    def replace(self, items: list[Mapping[str, Any]]) -> None:
-        self._cached = {}
-        for item in items:
-            self.put(item)
-        self._synced = self._is_watched = True
-
-    def put(self, item: Mapping[str, Any]) -> None:
-        name = item["metadata"]["name"]
-        self._cached[name] = found = _namespace(item)
-        if found.phase is NamespacePhase.TERMINATING:
-            self._terminated[name] = None
-
-    def remove(self, item: Mapping[str, Any]) -> None:
-        name = item["metadata"]["name"]
-        self._cached.pop(name, None)
-        self._terminated[name] = None
-
-    def disconnected(self, cause: str) -> None:
-        self._cause, self._is_watched = cause, False
+    def _changed(self, key: Key, _before: Namespace | None) -> None:
+        found = self.informer.values.get(key)
+        if found is None or found.phase is NamespacePhase.TERMINATING:
+            self._terminated[key.name] = None
 
 
 def _namespace(item: Mapping[str, Any]) -> Namespace:

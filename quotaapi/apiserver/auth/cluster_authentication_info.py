@@ -5,20 +5,20 @@ read, the last version stays in effect. Until it is read for the first time, no 
 trusted.
 """
 
-import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping
-from contextlib import aclosing
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 from apis.meta.encoding import codec
+from apis.meta.unstructured import dict_at
 from quotaapi.apiserver.auth.request_header import RequestHeaders
 from quotaapi.apiserver.certificates.authorities import Authorities
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.availability import KubeApiserverHealth
-from quotaapi.kube.errors import KubeError, KubeUnavailable, Refused
-from quotaapi.kube.list_watch import RetryPauses
+from quotaapi.kube.errors import KubeUnavailable
+from quotaapi.kube.informer import Informer
+from quotaapi.kube.keys import Key
 
 _log = logging.getLogger(__name__)
 
@@ -26,9 +26,7 @@ NAMESPACE: Final = "kube-system"
 NAME: Final = "extension-apiserver-authentication"
 COLLECTION: Final = f"/api/v1/namespaces/{NAMESPACE}/configmaps"
 REREAD_SECONDS: Final = 60
-RETRY_SECONDS: Final = 2.0
-MIN_PAUSE_SECONDS: Final = 0.2
-"""The minimum time between two reads, for a ConfigMap that changes constantly."""
+"""Each read also tells `KubeApiserverHealth` whether kube-apiserver responds, while no request does."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +104,7 @@ def _names(data: Mapping[str, str], key: str) -> tuple[str, ...]:
 
 
 class ClusterAuthenticationWatcher:
-    """Follows the ConfigMap while `run` runs.
+    """Follows the ConfigMap while its owner runs `informer`.
 
     `changed` is called with each new content, and may raise OSError if TLS rejects it.
     """
@@ -116,13 +114,17 @@ class ClusterAuthenticationWatcher:
         client: KubeClient,
         health: KubeApiserverHealth,
         changed: Callable[[ClusterAuthenticationInfo], None],
-        *,
-        sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
-        self._client = client
+        self.informer = Informer(
+            client,
+            COLLECTION,
+            lambda config_map: dict_at(config_map, "data"),
+            updated=self._updated,
+            selector=f"metadata.name={NAME}",
+            relist_seconds=REREAD_SECONDS,
+        )
         self._health = health
         self._changed = changed
-        self._sleep = sleep
         self._data: Mapping[str, str] | None = None
         self._trust = NO_AUTHORITIES
         self._unready = "not read yet"
@@ -135,35 +137,16 @@ class ClusterAuthenticationWatcher:
         """Returns why the server is not ready, or an empty string."""
         return f"ConfigMap {NAMESPACE}/{NAME}: {self._unready}" if self._unready else ""
 
-    async def run(self) -> None:
-        retry = RetryPauses(f"ConfigMap {NAMESPACE}/{NAME}")
-        while True:
-            try:
-                version = await self._read()
-            except KubeError as error:
-                self._unready = str(error) if self._unready else ""
-                await self._sleep(retry.failed(str(error)))
-                continue
-            retry.succeeded()
-            await self._sleep(MIN_PAUSE_SECONDS)
-            await self._wait_changed(version)
-
-    async def _read(self) -> str:
-        """Reads and applies the ConfigMap, and returns its resourceVersion. Raises KubeUnavailable."""
-        try:
-            response = await self._client.request("GET", f"{COLLECTION}/{NAME}")
-        except KubeUnavailable as error:
-            self._health.failed(str(error))
-            raise
-        except Refused:
+    def _updated(self) -> None:
+        if isinstance(self.informer.error, KubeUnavailable):
+            self._health.failed(str(self.informer.error))
+        else:
             self._health.succeeded()
-            raise
-        self._health.succeeded()
-        data = response.body.get("data") or {}
-        if data != self._data:
+        data = self.informer.values.get(Key(NAMESPACE, NAME))
+        if data is not None and data != self._data:
             self._update(data)
-        version: str = response.body["metadata"].get("resourceVersion", "")
-        return version
+        elif self._data is None:
+            self._unready = self.informer.fault or "it does not exist"
 
     def _update(self, data: Mapping[str, str]) -> None:
         trust, faults = parse(data, self._trust)
@@ -178,21 +161,3 @@ class ClusterAuthenticationWatcher:
             return
         self._unready = ""
         _log.info("ConfigMap %s/%s: its authorities are in effect", NAMESPACE, NAME)
-
-    async def _wait_changed(self, version: str) -> None:
-        """Returns when the ConfigMap has changed, or after `REREAD_SECONDS`."""
-        query: dict[str, Any] = {
-            "fieldSelector": f"metadata.name={NAME}",
-            "resourceVersion": version,
-        }
-        events = self._client.watch(
-            COLLECTION, query=query, accept="application/json", seconds=REREAD_SECONDS
-        )
-        try:
-            async with aclosing(events):
-                async for _event in events:
-                    return
-        except KubeError as error:
-            # Only the watch may have failed. The next read shows whether kube-apiserver is available.
-            _log.info("the watch of ConfigMap %s/%s ended: %s", NAMESPACE, NAME, error)
-            await self._sleep(RETRY_SECONDS)

@@ -10,12 +10,10 @@ from collections.abc import Callable, Coroutine
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from datetime import datetime
-from functools import partial
 from typing import Any
 
 from apis.meta import errors
 from apis.meta.user import ANONYMOUS, UserInfo
-from quotaapi.apiserver.admission_sources.namespaces import PATH as NAMESPACES
 from quotaapi.apiserver.admission_sources.namespaces import ClusterNamespaces
 from quotaapi.apiserver.auth.cluster_authentication_info import (
     NO_AUTHORITIES,
@@ -40,7 +38,6 @@ from quotaapi.apiserver.certificates.authorities import Authorities
 from quotaapi.apiserver.options.config import Config
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.availability import KubeApiserverHealth, MonitoredKubeApi
-from quotaapi.kube.list_watch import list_and_watch
 
 
 class AnonymousAuthenticator:
@@ -105,7 +102,10 @@ class DelegatedAuth:
         self.client = clients.main
         self.health = KubeApiserverHealth()
         self.namespaces = ClusterNamespaces(
-            MonitoredKubeApi(self.client, self.health), monotonic=time.monotonic, spawn=spawn
+            self.client,
+            MonitoredKubeApi(self.client, self.health),
+            monotonic=time.monotonic,
+            spawn=spawn,
         )
         self.access = self._access_control(clients, spawn)
 
@@ -136,8 +136,8 @@ class DelegatedAuth:
                 "namespaces": namespaces.check,
             },
             running={
-                "authentication configuration": info.run,
-                "namespaces": partial(list_and_watch, clients.main, NAMESPACES, namespaces),
+                "authentication configuration": info.informer.run,
+                "namespaces": namespaces.informer.run,
             },
             # Tracked separately: a cluster that refuses events because of a rate limit is still available.
             cluster=MonitoredKubeApi(clients.main, KubeApiserverHealth()),

@@ -18,7 +18,8 @@ from apis.meta.values import Object
 from quotaapi.cli.demo import writes
 from quotaapi.cli.demo.projects import CLUSTERS, NODES, PROJECTS, SPONSORS, TEAMS, Cluster
 from quotaapi.cli.demo.writes import METER_USER, METERED_CLUSTER, StoryRequest
-from quotaapi.meter.keys import ApiResource, Key
+from quotaapi.kube.keys import Key
+from quotaapi.meter.keys import ApiResource
 
 DAYS: Final = 63
 """The length of the history. It includes all of last month, even on the 31st."""

@@ -10,8 +10,9 @@ from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GARDEN_V1BETA1
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
+from quotaapi.kube.keys import Key
 from quotaapi.meter.claims import claim_name
-from quotaapi.meter.keys import ApiResource, Key
+from quotaapi.meter.keys import ApiResource
 
 METER_USER: Final = "system:serviceaccount:quotaapi:quotaapi-meter"
 METERED_CLUSTER: Final = "production"

@@ -19,8 +19,8 @@ from quotaapi.kube.errors import (
     Refused,
     Unauthorized,
 )
+from quotaapi.kube.informer import RetryPauses
 from quotaapi.kube.kubeconfig import Kubeconfig
-from quotaapi.kube.list_watch import RetryPauses
 from quotaapi.kube.objects import find_by_list
 from quotaapi.meter.installation import configuration
 from quotaapi.meter.installation.configuration import Installation, InstallationError
@@ -98,7 +98,7 @@ async def _ask_cluster(cluster: KubeClient, *, observes: bool) -> tuple[str, str
         except Unauthorized as error:
             raise InstallationError(f"{cluster.server} does not accept the credentials") from error
         except KubeUnavailable as error:
-            await asyncio.sleep(retry.failed(str(error)))
+            await asyncio.sleep(retry.failed(error))
 
 
 async def _server_namespace(cluster: KubeClient, *, observes: bool) -> str:

@@ -4,7 +4,7 @@ import asyncio
 import ssl
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from typing import Final
 
 from aiohttp import web
@@ -16,10 +16,14 @@ from apis.meta.values import Object
 from quotaapi.https.connection import mark_authenticated
 from quotaapi.https.listener import Listener
 from quotaapi.https.service_certificate import ServiceCertificate
+from quotaapi.kube.api_client import MAX_OBJECT_BYTES
 from quotaapi.meter.installation.configuration import TIMEOUT_SECONDS
 
-MAX_REVIEW_BYTES: Final = 8 * 1024 * 1024
-"""A review has an object and its old version, and kube-apiserver accepts 3 MiB for each."""
+MAX_REVIEW_BYTES: Final = 2 * MAX_OBJECT_BYTES
+"""A review has an object and its old version."""
+
+LARGE_REVIEW_BYTES: Final = 128 * 1024
+"""Larger reviews are read and judged one at a time, which bounds their memory. Others do not wait for them."""
 
 _MAX_PROBE_BYTES: Final = 64 * 1024
 
@@ -75,6 +79,7 @@ class Endpoints:
         self._review = review
         self._accepts = accepts
         self._unready = unready
+        self._large_review = asyncio.Lock()
         self.draining = False
         """Set when the process is about to end. It still judges reviews, but sends its clients elsewhere."""
 
@@ -99,11 +104,13 @@ class Endpoints:
             _UNAUTHORIZED.inc()
             raise web.HTTPForbidden(text="only the cluster's kube-apiserver may call this webhook")
         mark_authenticated(request)
-        review = await _admission_review(request, MAX_REVIEW_BYTES)
-        try:
-            return self._json(await self._review(review))
-        except ValueError as error:
-            raise web.HTTPBadRequest(text=str(error)) from None
+        is_large = (request.content_length or MAX_REVIEW_BYTES) > LARGE_REVIEW_BYTES
+        async with self._large_review if is_large else nullcontext():
+            review = await _admission_review(request, MAX_REVIEW_BYTES)
+            try:
+                return self._json(await self._review(review))
+            except ValueError as error:
+                raise web.HTTPBadRequest(text=str(error)) from None
 
     async def _serve_probe(self, request: web.BaseRequest, fingerprint: str) -> web.Response:
         review = await _admission_review(request, _MAX_PROBE_BYTES)

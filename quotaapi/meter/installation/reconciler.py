@@ -109,7 +109,9 @@ class WebhookReconciler:
             for collection in (installation.secrets, configuration.CONFIGURATIONS):
                 own = f"metadata.name={installation.name}"
                 tasks.create_task(
-                    Informer(self._client, collection, self.enqueue, field_selector=own).run()
+                    Informer(
+                        self._client, collection, bool, updated=self.enqueue, selector=own
+                    ).run()
                 )
             self._loop.add(installation.name)
             await self._loop.run()

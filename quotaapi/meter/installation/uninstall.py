@@ -11,7 +11,7 @@ from apis.meta.types.selectors import escape_field_value
 from apis.meta.values import Object
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import Conflict, Invalid, NotFound
-from quotaapi.kube.list_watch import list_all
+from quotaapi.kube.listing import list_all
 from quotaapi.kube.objects import find, remove
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION, InstallationError
 from quotaapi.meter.keys import CLAIMS, METERS

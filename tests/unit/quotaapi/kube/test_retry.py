@@ -10,8 +10,8 @@ import pytest
 from quotaapi.apiserver.auth.cluster_authentication_info import ClusterAuthenticationWatcher
 from quotaapi.kube.availability import KubeApiserverHealth
 from quotaapi.kube.errors import KubeUnavailable
+from quotaapi.kube.informer import Informer, RetryPauses
 from quotaapi.kube.kube_api import KubeResponse
-from quotaapi.kube.list_watch import RetryPauses, list_and_watch
 
 UNAUTHORIZED = "HTTP 401: Unauthorized"
 
@@ -54,30 +54,23 @@ class ListingOnly:
         raise KubeUnavailable(UNAUTHORIZED)
 
 
-class Nobody:
-    def replace(self, items: list[Mapping[str, Any]]) -> None: ...
-    def put(self, item: Mapping[str, Any]) -> None: ...
-    def remove(self, item: Mapping[str, Any]) -> None: ...
-    def disconnected(self, cause: str) -> None: ...
-
-
 def the_config(sleep: Callable[[float], Awaitable[None]]) -> Awaitable[None]:
     client: Any = Refusing()
     return ClusterAuthenticationWatcher(
-        client, KubeApiserverHealth(), lambda _trust: None, sleep=sleep
-    ).run()
+        client, KubeApiserverHealth(), lambda _trust: None
+    ).informer.run(sleep)
 
 
 def the_namespaces(sleep: Callable[[float], Awaitable[None]]) -> Awaitable[None]:
     client: Any = Refusing()
-    return list_and_watch(client, "/api/v1/namespaces", Nobody(), sleep=sleep)
+    return Informer(client, "/api/v1/namespaces", bool).run(sleep)
 
 
 def the_namespaces_that_may_be_listed(
     sleep: Callable[[float], Awaitable[None]],
 ) -> Awaitable[None]:
     client: Any = ListingOnly()
-    return list_and_watch(client, "/api/v1/namespaces", Nobody(), sleep=sleep)
+    return Informer(client, "/api/v1/namespaces", bool).run(sleep)
 
 
 @pytest.mark.parametrize("what", [the_config, the_namespaces, the_namespaces_that_may_be_listed])
@@ -95,11 +88,11 @@ def test_each_new_cause_and_the_recovery_are_logged(caplog) -> None:
     caplog.set_level(logging.INFO)
     retry = RetryPauses("it")
 
-    pauses = [retry.failed(why) for why in ("away", "away", "refused")]
+    pauses = [retry.failed(KubeUnavailable(why)) for why in ("away", "away", "refused")]
     retry.succeeded()
     retry.succeeded()
 
-    assert (pauses, retry.failed("away")) == ([1, 2, 4], 1)
+    assert (pauses, retry.failed(KubeUnavailable("away"))) == ([1, 2, 4], 1)
     assert [record.levelname for record in caplog.records] == [
         "WARNING",
         "WARNING",

@@ -5,8 +5,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apis.meta.types import names
+from quotaapi.kube.keys import Key
 from quotaapi.meter.claims import PENDING_WRITES, claim_name, parse_claim
-from quotaapi.meter.keys import ApiResource, Key
+from quotaapi.meter.keys import ApiResource
 
 PODS = ApiResource("", "v1", "pods")
 

@@ -1,5 +1,6 @@
 """The meter's certificate and tokens, and the port that uses them."""
 
+import asyncio
 import ssl
 from collections.abc import AsyncIterator
 from dataclasses import replace
@@ -19,6 +20,7 @@ from quotaapi.meter.installation.endpoints import (
     ServingCertificate,
     listening,
 )
+from tests.waiting import until
 
 HOST = "127.0.0.1"
 REVIEW = b'{"request": {"uid": "1"}}'
@@ -84,10 +86,14 @@ class Port:
         self.credentials = fresh(now() - LEAF.lifetime + timedelta(days=1))
         self.certificate = ServingCertificate(self.credentials.certificate)
         self.reviews: list[Object] = []
+        self.go = asyncio.Event()
+        """Reviews with the field `pad` wait for this."""
         self.endpoints = Endpoints(self._review, "good".__eq__, lambda: "")
 
     async def _review(self, review: Object) -> Object:
         self.reviews.append(review)
+        if "pad" in review:
+            await self.go.wait()
         return {}
 
     async def call(
@@ -132,6 +138,18 @@ async def test_only_a_review_with_a_token_is_judged(port) -> None:
     assert port.reviews == []
 
     assert await port.call("/review/good", REVIEW) == 200
+
+
+async def test_large_reviews_take_turns_and_do_not_delay_small_ones(port) -> None:
+    large = b'{"pad": "\xff%s", "request": {"uid": "1"}}' % (b"\\u003c" * 1_500_000)
+    calls = asyncio.gather(*(port.call("/review/good", large) for _ in range(3)))
+    await until(lambda: len(port.reviews) == 1)
+
+    assert await port.call("/review/good", REVIEW) == 200
+    assert len(port.reviews) == 2
+
+    port.go.set()
+    assert await calls == [200] * 3
 
 
 async def test_a_replica_that_is_ending_is_not_ready_but_still_judges(port) -> None:

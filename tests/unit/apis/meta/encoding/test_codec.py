@@ -68,6 +68,22 @@ def test_all_that_kube_apiserver_stores_can_be_decoded_leniently(depth: int) -> 
     assert codec.deep_copy(value) == value
 
 
+@pytest.mark.parametrize(
+    "odd", [b'{"f:\xff":{}}', b'"\\ud800"', b'"\xed\xa0\x80"', b"1e999", b"-" + b"9" * 5000]
+)
+def test_an_odd_value_does_not_hide_its_neighbours(odd: bytes) -> None:
+    value = codec.decode_leniently(b'{"odd":%s,"next":["\xc3\xa4\\ud83d\\ude00",-7,1.5]}' % odd)
+
+    assert value["next"] == ["\u00e4\U0001f600", -7, 1.5]
+    assert codec.deep_copy(value) == value
+
+
+@pytest.mark.parametrize("data", [b"<html>", b"[" * 10_000, b"[NaN]"])
+def test_what_is_not_json_is_refused_even_leniently(data: bytes) -> None:
+    with pytest.raises(DecodeError):
+        codec.decode_leniently(data)
+
+
 @pytest.mark.parametrize("start", [b"{\n  ", b"  {\r\n\t", b"{  "])
 def test_a_document_may_start_indented_and_go_on_densely(start: bytes) -> None:
     document = start + b'"a":[' + b"0," * 5_000 + b"0]"

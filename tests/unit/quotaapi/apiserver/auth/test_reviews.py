@@ -26,6 +26,9 @@ from tests.fakes.clock import Clock
 
 ALICE = UserInfo("alice", ("dev",))
 
+UNUSED: Any = None
+"""The client of an informer that never runs."""
+
 
 class KubeApi:
     """`quotaapi.kube.kube_api.KubeApi` with an answer of the test's."""
@@ -132,7 +135,7 @@ async def test_an_invalid_name_never_becomes_part_of_a_path(name) -> None:
         authorizer = SubjectAccessReviewAuthorizer(
             asker, monotonic=Clock(), spawn=tasks.create_task
         )
-        namespaces = ClusterNamespaces(asker, monotonic=Clock(), spawn=tasks.create_task)
+        namespaces = ClusterNamespaces(UNUSED, asker, monotonic=Clock(), spawn=tasks.create_task)
         checker = ClusterReferenceChecker(
             authorizer, asker, monotonic=Clock(), spawn=tasks.create_task
         )
@@ -168,13 +171,13 @@ async def test_an_active_namespace_that_recently_terminated_is_looked_up() -> No
     asker, clock = KubeApi(code=200), Clock()
     asker.answer = KubeResponse(200, a_namespace("ns"))
     async with asyncio.TaskGroup() as tasks:
-        namespaces = ClusterNamespaces(asker, monotonic=clock, spawn=tasks.create_task)
-        namespaces.replace([a_namespace("ns")])
+        namespaces = ClusterNamespaces(UNUSED, asker, monotonic=clock, spawn=tasks.create_task)
+        namespaces.informer.put(a_namespace("ns"))
         known = await namespaces.phase("ns")
-        namespaces.put(a_namespace("ns", terminating=True))
+        namespaces.informer.put(a_namespace("ns", terminating=True))
         ending = await namespaces.phase("ns")
-        namespaces.remove(a_namespace("ns"))
-        namespaces.put(a_namespace("ns"))
+        namespaces.informer.remove(a_namespace("ns"))
+        namespaces.informer.put(a_namespace("ns"))
         doubted = await namespaces.phase("ns"), len(asker.asked)
         clock.now = 31.0
         believed = await namespaces.phase("ns"), len(asker.asked)
@@ -191,8 +194,8 @@ async def test_a_namespace_s_annotation_is_read_from_the_cache_or_looked_up(valu
         found["metadata"]["annotations"] = {"key": value}
     asker.answer = KubeResponse(200, found)
     async with asyncio.TaskGroup() as tasks:
-        namespaces = ClusterNamespaces(asker, monotonic=Clock(), spawn=tasks.create_task)
-        namespaces.put(found)
+        namespaces = ClusterNamespaces(UNUSED, asker, monotonic=Clock(), spawn=tasks.create_task)
+        namespaces.informer.put(found)
         answers = [await namespaces.annotation(name, "key") for name in ("followed", "looked-up")]
 
     assert (answers, len(asker.asked)) == ([value, value], 1)
@@ -201,6 +204,6 @@ async def test_a_namespace_s_annotation_is_read_from_the_cache_or_looked_up(valu
 async def test_a_missing_namespace_has_no_annotations() -> None:
     async with asyncio.TaskGroup() as tasks:
         namespaces = ClusterNamespaces(
-            KubeApi(code=404), monotonic=Clock(), spawn=tasks.create_task
+            UNUSED, KubeApi(code=404), monotonic=Clock(), spawn=tasks.create_task
         )
         assert await namespaces.annotation("nowhere", "key") is None

@@ -1,13 +1,14 @@
-"""An informer of a collection whose etcd is restored."""
+"""An informer of a cluster whose etcd is restored, or that gives odd responses."""
 
 import asyncio
 from collections.abc import AsyncGenerator
 from typing import Any
+from unittest.mock import AsyncMock
 
 from apis.meta.values import Object
+from quotaapi.kube.informer import Informer
+from quotaapi.kube.keys import Key
 from quotaapi.kube.kube_api import KubeResponse
-from quotaapi.meter.informers import TransformingInformer
-from quotaapi.meter.keys import Key
 from tests.background import run_during_test
 from tests.waiting import until
 
@@ -32,7 +33,7 @@ class Restored:
 async def test_a_watch_that_ends_early_is_followed_by_a_list() -> None:
     client: Any = Restored()
     changes: list[str] = []
-    informer = TransformingInformer(
+    informer = Informer(
         client, "/api/v1/nodes", bool, lambda key, _before: changes.append(key.name)
     )
 
@@ -40,3 +41,14 @@ async def test_a_watch_that_ends_early_is_followed_by_a_list() -> None:
 
     await until(lambda: informer.values.keys() == {Key("", "old")})
     assert sorted(changes) == ["new", "new", "old"]
+
+
+async def test_an_odd_response_is_reported_and_ends_nothing() -> None:
+    client = AsyncMock()
+    client.request.return_value = KubeResponse(200, {"items": [7]})
+    informer = Informer(client, "/api/v1/nodes", bool)
+
+    run_during_test(informer.run())
+
+    await until(lambda: client.request.call_count > 1)
+    assert informer.fault.startswith("cannot read /api/v1/nodes: ")

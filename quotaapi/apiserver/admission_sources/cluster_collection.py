@@ -1,0 +1,33 @@
+"""A copy of a collection of the cluster that admission reads by namespace."""
+
+from collections.abc import Callable, Iterator, Sequence
+
+from apis.meta.values import Object
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.informer import Informer, without_managed_fields
+from quotaapi.kube.keys import Key
+
+
+class ClusterCollection(Informer[Object]):
+    """An informer of whole objects, with an index of their namespaces. It is empty until the cluster serves it."""
+
+    def __init__(
+        self, client: KubeClient, path: str, updated: Callable[[], None] = lambda: None
+    ) -> None:
+        super().__init__(
+            client, path, without_managed_fields, self._index, updated=updated, optional=True
+        )
+        self._by_namespace: dict[str, set[Key]] = {}
+
+    def __iter__(self) -> Iterator[Object]:
+        return iter(self.values.values())
+
+    def in_namespace(self, namespace: str) -> Sequence[Object]:
+        """Returns the objects of a namespace by name, or the cluster-scoped ones if `namespace` is empty."""
+        return [self.values[key] for key in sorted(self._by_namespace.get(namespace, ()))]
+
+    def _index(self, key: Key, _before: Object | None) -> None:
+        keys = self._by_namespace.setdefault(key.namespace, set())
+        (keys.add if key in self.values else keys.discard)(key)
+        if not keys:
+            del self._by_namespace[key.namespace]
