@@ -1,20 +1,17 @@
 """Formats limits, times and texts for people, in a terminal or in a browser."""
 
 import unicodedata
-from bisect import bisect_right
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime, time
-from fractions import Fraction
 from typing import Final, Literal
 
-from apis.garden.v1beta1.amounts import PLAIN_BELOW, decimal_text, shown_amount
+from apis.garden.v1beta1.amounts import in_one_unit
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import COST, format_of
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, ready_condition, selector_of
 from apis.garden.v1beta1.quotarequest import terms_text
 from apis.garden.v1beta1.secretbindings import quotas_of
-from apis.meta.types.quantity import NANOS, Quantity, nanos_of
+from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
@@ -26,41 +23,7 @@ END_OF_DAY: Final = time(23, 59, 59)
 _INVISIBLE: Final = ("Cc", "Cf", "Cs", "Zl", "Zp")
 _HARMLESS: Final = "\n\t\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
 """Persian, Indic scripts and emoji need the joiners."""
-_BINARY: Final = ("", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei")
-_DECIMAL: Final = ("", "k", "M", "G", "T", "P", "E")
 _SPANS: Final = (("years", 365 * 86400), ("days", 86400), ("hours", 3600), ("minutes", 60))
-
-
-def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
-    """Formats a limit, and then amounts in nanos, in one unit: `1024Gi` and `80Gi`, or `10` and `0.5`.
-
-    The unit has the limit's kind of suffix. It is that of the smallest amount, but at most one step below that of
-    the largest. A tilde marks an amount that is rounded. Money has no unit, and at least two decimals.
-    """
-    if metric == COST:
-        return [shown_amount(COST, nanos) for nanos in (limit.nanos, *amounts)]
-    binary = (limit.format if limit.nanos else format_of(metric)) == "BinarySI"
-    base, suffixes = (1024, _BINARY) if binary else (1000, _DECIMAL)
-    values, step = (limit.nanos, *amounts), 0
-    if binary or format_of(metric) == "BinarySI" or limit.nanos >= PLAIN_BELOW * NANOS:
-        units = [NANOS * base**power for power in range(1, len(suffixes))]
-        steps = [bisect_right(units, abs(value)) for value in values if value] or [0]
-        step = max(min(steps), max(steps) - 1)
-    return [_in_unit(value, NANOS * base**step, suffixes[step]) for value in values]
-
-
-def exact_text(amount: Quantity) -> str:
-    """Formats an amount of at least 0 as a quantity for a form: `512Mi`, or `0.25` rather than 250m."""
-    return str(amount) if amount.format == "BinarySI" else decimal_text(amount.nanos)
-
-
-def _in_unit(nanos: int, unit: int, suffix: str) -> str:
-    places = 2 if suffix else 4
-    scaled = round(Fraction(abs(nanos) * 10**places, unit))
-    whole, decimals = divmod(scaled, 10**places)
-    digits = f"{whole}.{decimals:0{places}d}".rstrip("0").rstrip(".")
-    rounded = "~" if scaled * unit != abs(nanos) * 10**places else ""
-    return f"{rounded}{'-' if nanos < 0 else ''}{digits}{suffix}" if nanos else "0"
 
 
 @dataclass(frozen=True, slots=True)

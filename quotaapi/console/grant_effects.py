@@ -6,7 +6,7 @@ The page and the plugin show the same sentences before a sponsor decides.
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from apis.garden.v1beta1.amounts import parsed_nanos, readable
+from apis.garden.v1beta1.amounts import exact_text, in_one_unit, parsed_nanos, readable
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, format_of
 from apis.garden.v1beta1.quotarequest import is_granted
@@ -20,7 +20,6 @@ from quotaapi.console.allowances import (
     bindings_of,
     canonical,
 )
-from quotaapi.console.display import exact_text, in_one_unit
 from quotaapi.console.names import quota_name_of
 
 

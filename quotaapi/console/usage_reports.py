@@ -3,18 +3,16 @@
 Amounts are nanos of a metric times hours, so sums are exact.
 """
 
-from collections import Counter
-from collections.abc import Awaitable, Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
-from typing import Final
 
 from admission.quota.charge_targets import usage_name
-from apis.garden.v1beta1.amounts import decimal_text
+from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, format_of, format_of_limit
 from apis.garden.v1beta1.usagereport import HISTORY, LISTS, SUBRESOURCE
-from apis.meta.types.quantity import NANOS, nanos_of
+from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import month_around
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
@@ -24,9 +22,6 @@ from quotaapi.console.names import key_of, reported_quota
 
 Get = Callable[[str, Mapping[str, str]], Awaitable[Object]]
 """Sends a GET with a path and query parameters, and returns the body. Raises RequestFailed."""
-
-GIBI: Final = 2**30
-_CENT: Final = NANOS // 100
 
 
 def usage_path(namespace: str, name: str, *, member_of: str = "") -> str:
@@ -117,72 +112,45 @@ def total_spending(rows: Sequence[ProjectSpending]) -> Mapping[str, int]:
 
     Each amount is first rounded as tables show it, so that their columns add up.
     """
-    total, sizes = Counter[str](), sizes_of(rows)
-    for row in rows:
-        for metric, nanos in row.spent.items():
-            unit = GIBI if metric in sizes else 1
-            total[metric] += _hundredths(nanos // unit) * _CENT * unit
-    return total
+    return {
+        metric: sum(unit.rounded(row.spent.get(metric, 0)) for row in rows)
+        for metric, unit in units_of(rows).items()
+    }
 
 
-def sizes_of(rows: Iterable[ProjectSpending]) -> set[str]:
-    """Returns the metrics that any of the rows has in bytes."""
-    return {metric for row in rows for metric in row.sizes}
+def units_of(rows: Sequence[ProjectSpending]) -> dict[str, PlainUnit]:
+    """Returns the unit of each metric on which anything was spent, with `cost` first."""
+    sizes = {metric for row in rows for metric in row.sizes}
+    metrics = sorted({it for row in rows for it in row.spent}, key=lambda it: (it != COST, it))
+    return {metric: PlainUnit.of(metric, in_bytes=metric in sizes) for metric in metrics}
 
 
 def spending_table(month: str, rows: Sequence[ProjectSpending]) -> list[list[str]]:
     """Returns a header and the rows for a spreadsheet: a column of plain numbers for each metric."""
-    metrics, sizes = metrics_of(rows), sizes_of(rows)
-    labels = (spending_label(metric, sizes) for metric in metrics)
+    units = units_of(rows).items()
+    labels = (f"{metric} {unit.name_over_time}".strip() for metric, unit in units)
     return [
         ["month", "quota", "project", "also counted under", *labels],
         *(
             [
                 *(month, row.quota, row.project, " ".join(row.overlaps)),
-                *(exact_spending(metric, row.spent.get(metric, 0), sizes) for metric in metrics),
+                *(f"{unit.number(row.spent.get(metric, 0)):f}" for metric, unit in units),
             ]
             for row in rows
         ),
     ]
 
 
-def metrics_of(rows: Iterable[ProjectSpending]) -> list[str]:
-    """Returns the metrics on which anything was spent, with `cost` first."""
-    return sorted({metric for row in rows for metric in row.spent}, key=lambda m: (m != COST, m))
-
-
-def main_metrics(rows: Sequence[ProjectSpending]) -> list[str]:
+def main_metrics(rows: Sequence[ProjectSpending]) -> dict[str, PlainUnit]:
     """Returns the columns of a table for people: the cost and the restricted metrics, or else all that were spent."""
-    spent, wanted = metrics_of(rows), {COST}.union(*(row.restricted for row in rows))
-    return [metric for metric in spent if metric in wanted] or spent
+    spent, wanted = units_of(rows), {COST}.union(*(row.restricted for row in rows))
+    return {metric: unit for metric, unit in spent.items() if metric in wanted} or spent
 
 
 def months_around(day: date) -> tuple[date, date]:
     """Returns the first days of the months before and after that of a day."""
     first, following = month_around(day)
     return (first - timedelta(1)).replace(day=1), following
-
-
-def spending_label(metric: str, sizes: Container[str]) -> str:
-    """Names a metric with the unit of `exact_spending`: `cost`, `gpu hours` or `memory GiB hours`."""
-    if metric == COST:
-        return metric
-    return f"{metric} GiB hours" if metric in sizes else f"{metric} hours"
-
-
-def exact_spending(metric: str, nanos: int, sizes: Container[str]) -> str:
-    """Formats an amount as a plain number with up to nine decimals."""
-    return decimal_text(nanos // GIBI if metric in sizes else nanos)
-
-
-def rounded_spending(metric: str, nanos: int, sizes: Container[str]) -> str:
-    """Formats an amount as a plain number with two decimals."""
-    whole, cents = divmod(_hundredths(nanos // GIBI if metric in sizes else nanos), 100)
-    return f"{whole}.{cents:02d}"
-
-
-def _hundredths(nanos: int) -> int:
-    return (nanos + _CENT // 2) // _CENT
 
 
 def size_metrics(projects: Iterable[Object]) -> set[str]:

@@ -1,24 +1,31 @@
-"""Validates the amounts of metrics, and formats them for columns and messages.
+"""Formats amounts. Server, page and plugin show every amount through this module.
 
-Stored objects and API responses have canonical quantities; `readable` is for people.
+Stored objects and API responses have canonical quantities, such as 1500m. People get one of three forms:
+
+    an amount by itself       `readable`, `shown_amount`    3000, 12.1Gi, 1.50
+    amounts on one line       `in_one_unit`                 80Gi of 1024Gi
+    columns, charts, bills    `PlainUnit`                   1,200.5 under the heading "GiB hours"
+
+Amounts are nanos, unless they are text.
 """
 
-from collections.abc import Iterator, Mapping
+from bisect import bisect_right
+from decimal import Decimal
+from fractions import Fraction
 from functools import lru_cache
-from typing import Any, Final
+from typing import Final
 
-from apis.garden.v1beta1.metric_names import COST, format_of, is_integer_metric
-from apis.meta import field_errors
-from apis.meta.field_errors import FieldError
-from apis.meta.types.quantity import NANOS, Format, nanos_of, text_of
+from apis.garden.v1beta1.metric_names import COST, format_of
+from apis.meta.types.quantity import NANOS, Format, Quantity, nanos_of, text_of
+from apis.meta.values import valueclass
 
 PLAIN_BELOW: Final = 10**6
 """Counts below this are printed without a suffix: 3000, not 3k."""
 
-FEWEST_BYTES: Final = 2**20
-"""Smaller sizes cause a warning: no machine or volume is that small, so a suffix is probably missing."""
+GIBI: Final = 2**30
 
 _BINARY = ("Ki", "Mi", "Gi", "Ti", "Pi", "Ei")
+_DECIMAL = ("k", "M", "G", "T", "P", "E")
 _UNSCALED = tuple("0123456789mun")
 _DECIMALS = 3
 _CENT = NANOS // 100
@@ -33,7 +40,7 @@ def readable(metric: str, text: str) -> str:
     """
     if metric == COST:
         return text if (nanos := parsed_nanos(text)) is None else _money(nanos)
-    if _is_size(metric):
+    if is_size(metric):
         return _readable_size(text) if text.endswith(_UNSCALED) else text
     if text.isdigit() or text.endswith(_BINARY):
         return text
@@ -62,46 +69,84 @@ def decimal_text(nanos: int, *, is_money: bool = False) -> str:
     return f"{whole}.{decimals}" if decimals else str(whole)
 
 
-def amount_errors(
-    path: str, metrics: Mapping[str, Any], before: Mapping[str, Any]
-) -> Iterator[FieldError]:
-    """Rejects impossible amounts: a fraction of a countable unit, or of a byte.
+def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
+    """Formats a limit, and then amounts in nanos, in one unit: `1024Gi` and `80Gi`, or `10` and `0.5`.
 
-    Amounts that are already stored (`before`) remain valid.
+    The unit has the limit's kind of suffix. It is that of the smallest amount, but at most one step below that of
+    the largest. A tilde marks an amount that is rounded. Money has no unit, and at least two decimals.
     """
-    for name, value in metrics.items():
-        nanos = parsed_nanos(value)
-        if nanos is None or before.get(name) == value:
-            continue
-        if is_integer_metric(name) and nanos % NANOS:
-            yield field_errors.invalid(f"{path}[{name}]", value, "must be an integer")
-        elif _is_size(name):
-            yield from size_errors(f"{path}[{name}]", value)
+    if metric == COST:
+        return [shown_amount(COST, nanos) for nanos in (limit.nanos, *amounts)]
+    binary = (limit.format if limit.nanos else format_of(metric)) == "BinarySI"
+    base, suffixes = (1024, ("", *_BINARY)) if binary else (1000, ("", *_DECIMAL))
+    values, step = (limit.nanos, *amounts), 0
+    if binary or is_size(metric) or limit.nanos >= PLAIN_BELOW * NANOS:
+        units = [NANOS * base**power for power in range(1, len(suffixes))]
+        steps = [bisect_right(units, abs(value)) for value in values if value] or [0]
+        step = max(min(steps), max(steps) - 1)
+    return [_in_unit(value, NANOS * base**step, suffixes[step]) for value in values]
 
 
-def amount_warnings(
-    path: str, metrics: Mapping[str, Any], before: Mapping[str, Any]
-) -> Iterator[str]:
-    for name, value in metrics.items():
-        if _is_size(name) and before.get(name) != value:
-            yield from size_warnings(f"{path}[{name}]", value)
+def exact_text(amount: Quantity) -> str:
+    """Formats an amount of at least 0 as a quantity for a form: `512Mi`, or `0.25` rather than 250m."""
+    return str(amount) if amount.format == "BinarySI" else decimal_text(amount.nanos)
 
 
-def size_errors(path: str, value: Any) -> Iterator[FieldError]:
-    """Rejects a size below one byte, such as 200m. Larger sizes may have a fraction: 12.1Gi is 12992276070.4 bytes."""
-    nanos = parsed_nanos(value)
-    if nanos is not None and 0 < nanos < NANOS:
-        detail = "must be 0 or at least one byte: m is the suffix of thousandths"
-        yield field_errors.invalid(path, value, detail)
+@valueclass
+class PlainUnit:
+    """The unit in which a metric is a plain number: money, GiB for a size, or else the metric's own.
+
+    It also serves amounts that were spent over time, which are the metric times hours.
+    """
+
+    is_money: bool
+    is_size: bool
+
+    @classmethod
+    def of(cls, metric: str, *, in_bytes: bool = False) -> "PlainUnit":
+        """Returns a metric's unit. `in_bytes` marks a size whose name does not tell, such as example.com/disk."""
+        return cls(metric == COST, in_bytes or is_size(metric))
+
+    @property
+    def name(self) -> str:
+        return "GiB" if self.is_size else ""
+
+    @property
+    def name_over_time(self) -> str:
+        """The unit of spending: `hours`, `GiB hours`, or nothing for money."""
+        return "" if self.is_money else f"{self.name} hours".strip()
+
+    @property
+    def nanos(self) -> int:
+        """The nanos in one unit."""
+        return NANOS * (GIBI if self.is_size else 1)
+
+    def number(self, nanos: int) -> Decimal:
+        """Returns an amount of at least 0 with up to nine decimals, for files and for sorting."""
+        return Decimal(decimal_text(nanos * NANOS // self.nanos))
+
+    def rounded(self, nanos: int) -> int:
+        """Rounds to hundredths of the unit, half up, as a bill does."""
+        step = self.nanos // 100
+        return (nanos + step // 2) // step * step
+
+    def text(self, nanos: int) -> str:
+        """Formats an amount with up to two decimals: `1,200`, `0.25` or `<0.01`. Money always has two."""
+        if 0 < nanos < self.nanos // 100:
+            return "<0.01"
+        text = f"{self.number(self.rounded(nanos)):,.2f}"
+        return text if self.is_money else text.rstrip("0").rstrip(".")
+
+    def quantity(self, nanos: int) -> str:
+        """Formats an amount as an exact quantity in this unit: `99.50` or `1.5Gi`."""
+        scaled, inexact = divmod(nanos * NANOS, self.nanos)
+        if inexact:
+            return text_of(nanos, "BinarySI")
+        return decimal_text(scaled, is_money=self.is_money) + ("Gi" if self.is_size else "")
 
 
-def size_warnings(path: str, value: Any) -> Iterator[str]:
-    nanos = parsed_nanos(value)
-    if nanos is not None and NANOS <= nanos < FEWEST_BYTES * NANOS:
-        yield f"{path}: {value} is less than 1Mi: is a suffix such as Gi missing?"
-
-
-def _is_size(metric: str) -> bool:
+def is_size(metric: str) -> bool:
+    """Reports whether a metric is known to be in bytes."""
     return format_of(metric) == "BinarySI"
 
 
@@ -126,7 +171,7 @@ def _money(nanos: int) -> str:
 def _readable_size(text: str) -> str:
     if (nanos := parsed_nanos(text)) is None:
         return text
-    step, unit = 0, FEWEST_BYTES // 1024 * NANOS
+    step, unit = 0, 1024 * NANOS
     if abs(nanos) < unit * 1024:
         return text
     while step + 1 < len(_BINARY) and abs(nanos) >= unit * 1024:
@@ -135,3 +180,12 @@ def _readable_size(text: str) -> str:
     whole, decimals = divmod(scaled, 10**_DECIMALS)
     digits = f"{whole}.{decimals:0{_DECIMALS}d}".rstrip("0").rstrip(".")
     return f"{'~' if rest else ''}{digits}{_BINARY[step]}"
+
+
+def _in_unit(nanos: int, unit: int, suffix: str) -> str:
+    places = 2 if suffix else 4
+    scaled = round(Fraction(abs(nanos) * 10**places, unit))
+    whole, decimals = divmod(scaled, 10**places)
+    digits = f"{whole}.{decimals:0{places}d}".rstrip("0").rstrip(".")
+    rounded = "~" if scaled * unit != abs(nanos) * 10**places else ""
+    return f"{rounded}{'-' if nanos < 0 else ''}{digits}{suffix}" if nanos else "0"

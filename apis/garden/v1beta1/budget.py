@@ -8,7 +8,8 @@ from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import Any, Final
 
-from apis.garden.v1beta1.amounts import parsed_nanos, size_errors
+from apis.garden.v1beta1.amount_validation import size_errors
+from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.common import (
     BELOW_THRESHOLD,
     EXHAUSTED,

@@ -8,12 +8,12 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
-from apis.garden.v1beta1.amounts import decimal_text
+from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.resource import Column
-from apis.meta.types.quantity import NANOS, nanos_of, text_of
+from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import format_rfc3339, next_month, parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, valueclass
@@ -23,7 +23,6 @@ BUDGET_INDEX: Final = "budget"
 
 ANY_BUDGET: Final = "any"
 
-_GIB: Final = 2**30
 _SHOWN_STEPS: Final = 1000
 """Spending is shown with two decimals, or with more if its budget would otherwise have fewer steps than this."""
 
@@ -44,6 +43,10 @@ class BudgetUse:
     runs_out: datetime | None
 
     @property
+    def unit(self) -> PlainUnit:
+        return PlainUnit(self.name == COST, self.is_size)
+
+    @property
     def percent(self) -> int:
         return self.spent * 100 // self.hard
 
@@ -61,16 +64,16 @@ class BudgetUse:
         over = self._rounded() - self.hard
         return {
             "state": self.state(warn_at),
-            "hard": self._text(self.hard),
-            "spent": self._text(self._rounded()),
-            **({"overdrawn": self._text(over)} if over > 0 else {}),
-            "rate": self._text(self.rate),
+            "hard": self.unit.quantity(self.hard),
+            "spent": self.unit.quantity(self._rounded()),
+            **({"overdrawn": self.unit.quantity(over)} if over > 0 else {}),
+            "rate": self.unit.quantity(self.rate),
             **({"runsOutAt": format_rfc3339(self.runs_out)} if self.runs_out else {}),
         }
 
     def amounts(self, separator: str) -> str:
         """Returns text such as `410.5/500 hours`."""
-        spent, hard = self._text(self._rounded()), self._text(self.hard)
+        spent, hard = self.unit.quantity(self._rounded()), self.unit.quantity(self.hard)
         return f"{spent}{separator}{hard}{unit_of(self.name)}"
 
     def __str__(self) -> str:
@@ -81,17 +84,10 @@ class BudgetUse:
 
     def _rounded(self) -> int:
         """Returns `spent` rounded down, but not below a budget that is spent."""
-        step = NANOS // 100 * (_GIB if self.is_size else 1)
+        step = self.unit.nanos // 100
         while step % 10 == 0 and step * _SHOWN_STEPS > self.hard:
             step //= 10
         return max(self.spent - self.spent % step, self.hard if self.is_exhausted else 0)
-
-    def _text(self, nanos: int) -> str:
-        """Formats an amount exactly."""
-        scaled, inexact = divmod(nanos, _GIB if self.is_size else 1)
-        if inexact:
-            return text_of(nanos, "BinarySI")
-        return decimal_text(scaled, is_money=self.name == COST) + ("Gi" if self.is_size else "")
 
 
 def uses_at(budget: Mapping[str, Any], now: datetime) -> Sequence[BudgetUse]:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Any
 
-from apis.garden.v1beta1.amounts import size_errors, size_warnings
+from apis.garden.v1beta1.amount_validation import size_errors, size_warnings
 from apis.garden.v1beta1.metric_names import CLASS_PATTERN
 from apis.garden.v1beta1.workers import PROVIDERS, providers_in
 from apis.group import GARDEN_V1BETA1

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from enum import StrEnum
 from itertools import chain, islice
 
-from apis.garden.v1beta1.amounts import amount_errors, amount_warnings
+from apis.garden.v1beta1.amount_validation import amount_errors, amount_warnings
 from apis.garden.v1beta1.budget import (
     BUDGET,
     budget_errors,

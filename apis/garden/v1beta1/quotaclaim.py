@@ -3,7 +3,8 @@
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
-from apis.garden.v1beta1.amounts import amount_errors, amount_warnings, parsed_nanos
+from apis.garden.v1beta1.amount_validation import amount_errors, amount_warnings
+from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER as METER_FINALIZER
 from apis.garden.v1beta1.claim_owners import OWNER_INDEX, is_metered, owner_index, resource_of
 from apis.garden.v1beta1.common import amounts_text, metric_name_errors, metric_quantities

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from datetime import datetime
 from typing import Any, Final
 
-from apis.garden.v1beta1.amounts import amount_errors
+from apis.garden.v1beta1.amount_validation import amount_errors
 from apis.garden.v1beta1.budget import additional_budget, budget_errors, budget_metrics
 from apis.garden.v1beta1.common import metric_name_errors, metric_quantities
 from apis.garden.v1beta1.metric_names import canonical_metric

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from datetime import datetime
 
-from apis.garden.v1beta1.amounts import amount_errors
+from apis.garden.v1beta1.amount_validation import amount_errors
 from apis.garden.v1beta1.budget import (
     additional_budget,
     budget_errors,

@@ -4,7 +4,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any
 
-from apis.garden.v1beta1.amounts import amount_errors, amount_warnings, parsed_nanos, readable
+from apis.garden.v1beta1.amount_validation import amount_errors, amount_warnings
+from apis.garden.v1beta1.amounts import parsed_nanos, readable
 from apis.garden.v1beta1.common import is_known, metric_name_errors, metric_quantities
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.workers import MAX_MACHINES

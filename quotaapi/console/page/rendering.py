@@ -8,6 +8,7 @@ from typing import Final
 from aiohttp import web
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
+from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.common import amounts_text
 from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.secretbindings import secret_of
@@ -22,7 +23,6 @@ from quotaapi.console.page.models.budgets import declared_budgets, most_urgent_b
 from quotaapi.console.page.models.fitting import machine_facts
 from quotaapi.console.page.models.form_fields import selector_text
 from quotaapi.console.page.models.selections import some_of
-from quotaapi.console.page.models.tables import amount_cell
 from quotaapi.console.page.visit import Screen, ViewFunction, Visit
 from quotaapi.console.sentences import faults, sentence, worded
 
@@ -103,7 +103,7 @@ _TEMPLATES.filters.update(
     approver_command=approver_command,
     machine_facts=machine_facts,
     minute=lambda text: f"{parse_rfc3339(text).astimezone(UTC):%Y-%m-%d %H:%M} UTC",
-    money=lambda nanos: amount_cell(COST, nanos).text or "0.00",
+    money=PlainUnit.of(COST).text,
     qualified=full_name,
     quota=quota_name_of,
     relative_to=relative_time,

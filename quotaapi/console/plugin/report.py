@@ -6,7 +6,7 @@ from contextlib import suppress
 from functools import partial
 from itertools import groupby
 
-from apis.garden.v1beta1.amounts import decimal_text
+from apis.garden.v1beta1.amounts import PlainUnit, decimal_text
 from apis.garden.v1beta1.common import quota_of
 from apis.meta.values import Object
 from quotaapi.console.calls import RequestFailed, if_allowed
@@ -19,10 +19,7 @@ from quotaapi.console.usage_reports import (
     ProjectSpending,
     main_metrics,
     read_report,
-    rounded_spending,
-    sizes_of,
     spending_by_project,
-    spending_label,
     spending_table,
     total_spending,
     usage_path,
@@ -118,8 +115,7 @@ def print_tables(month: str, rows: Sequence[ProjectSpending], view: View) -> Non
         note(f"Nothing was spent in {month}.")
     for number, (quota, grouped) in enumerate(groupby(rows, key=lambda row: row.quota)):
         projects = list(grouped)
-        metrics, sizes = main_metrics(projects), sizes_of(projects)
-        titles = {m: spending_label(m, sizes).replace(m, metric_word(m)) for m in metrics}
+        units = main_metrics(projects)
         overlaps = any(row.overlaps for row in projects)
         if len(projects) > 1:
             projects.append(ProjectSpending(quota, "(total)", total_spending(projects)))
@@ -129,8 +125,14 @@ def print_tables(month: str, rows: Sequence[ProjectSpending], view: View) -> Non
         view.columns(
             [
                 {"Project": row.project}
-                | {titles[m]: rounded_spending(m, row.spent.get(m, 0), sizes) for m in metrics}
+                | dict(_cell(row, *each) for each in units.items())
                 | ({"Also counted under": ", ".join(row.overlaps)} if overlaps else {})
                 for row in projects
             ]
         )
+
+
+def _cell(row: ProjectSpending, metric: str, unit: PlainUnit) -> tuple[str, str]:
+    """Returns the title and the text. The text has no commas, so that scripts can read it."""
+    number = unit.number(unit.rounded(row.spent.get(metric, 0)))
+    return f"{metric_word(metric)} {unit.name_over_time}".strip(), f"{number:.2f}"

@@ -4,13 +4,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from apis.garden.v1beta1.amounts import in_one_unit
 from apis.garden.v1beta1.metric_names import COST, SUPPORTED, canonical_metric, is_fixed_name
 from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import canonical
 from quotaapi.console.calls import RequestFailed
-from quotaapi.console.display import in_one_unit, used_limits
+from quotaapi.console.display import used_limits
 from quotaapi.console.names import full_name
 from quotaapi.console.plugin.charges import CLAIM, CLUSTER, Charged, read_charged
 from quotaapi.console.plugin.overview import elsewhere, place, warn_of_unready

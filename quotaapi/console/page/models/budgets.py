@@ -9,12 +9,11 @@ from apis.garden.v1beta1.budget import Period, WhenSpent, budget_metrics
 from apis.garden.v1beta1.budget_use import BudgetUse, uses_at
 from apis.garden.v1beta1.metric_names import COST, format_of_limit
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
-from apis.meta.types.quantity import NANOS, nanos_of
+from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import next_month, parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import canonical
-from quotaapi.console.usage_reports import GIBI
 
 _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 
@@ -46,9 +45,7 @@ class SpentBudget:
     @property
     def unit(self) -> str:
         """The words that follow an amount. Money has none."""
-        if self.metric == COST:
-            return ""
-        return " GiB hours" if self.use.is_size else " hours"
+        return f" {self.use.unit.name_over_time}".rstrip()
 
     @property
     def hard(self) -> str:
@@ -98,14 +95,12 @@ class SpentBudget:
 
     def _floor(self, nanos: int) -> int:
         """Rounds down, so that a budget never looks spent before it is. Large budgets of hours lose their decimals."""
-        unit = NANOS * (GIBI if self.use.is_size else 1)
+        unit = self.use.unit.nanos
         whole = self.metric != COST and self.use.hard >= 100 * unit and self.use.hard % unit == 0
         return nanos - nanos % (unit if whole and nanos >= unit else unit // 100)
 
     def _text(self, nanos: int) -> str:
-        whole, rest = divmod(self._floor(nanos) // (GIBI if self.use.is_size else 1), NANOS)
-        text = f"{whole:,}.{rest * 100 // NANOS:02d}"
-        return text if self.metric == COST else text.rstrip("0").rstrip(".")
+        return self.use.unit.text(self._floor(nanos))
 
 
 def day_text(day: date, today: date) -> str:

@@ -6,12 +6,13 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from typing import Final, TypeVar
 
+from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.page.models.charged import CLUSTER, Charged
 from quotaapi.console.page.models.project_totals import ProjectTotal
-from quotaapi.console.page.models.tables import Cell, Column, amount_cell, unit_of
+from quotaapi.console.page.models.tables import Cell, Column, amount_cell
 from quotaapi.console.sentences import worded
 
 T = TypeVar("T")
@@ -76,7 +77,7 @@ def project_columns(
     """Returns the columns for these projects, whose `spent` must be that of this month."""
 
     def amount(metric: str, read: Callable[[ProjectTotal], int]) -> Callable[[ProjectTotal], Cell]:
-        return lambda row: amount_cell(metric, read(row))
+        return lambda row: amount_cell(PlainUnit.of(metric), read(row))
 
     def name(row: ProjectTotal) -> Cell:
         note = "" if row.exact else "at least these amounts"
@@ -113,14 +114,14 @@ def _amount_columns(
     ]
 
     def column(number: int, measure: _Measure) -> Column[T]:
-        metric = _formatted_as(measure.key, (measure.of(amounts(row)) for row in rows))
+        unit = _unit_of(measure.key, (measure.of(amounts(row)) for row in rows))
 
         def cell(row: T) -> Cell:
-            return amount_cell(metric, measure.of(amounts(row)))
+            return amount_cell(unit, measure.of(amounts(row)))
 
-        unit = "per hour" if metric == COST else unit_of(metric)
+        heading = "per hour" if unit.is_money else unit.name
         shown = number < _MAX_SHOWN_AMOUNTS and not measure.key.startswith("limits.")
-        return Column(measure.key, measure.title, cell, "number", unit, shown)
+        return Column(measure.key, measure.title, cell, "number", heading, shown)
 
     others.sort(key=lambda measure: measure.key.startswith("limits."))
     return [column(number, measure) for number, measure in enumerate((*usual, *others))]
@@ -136,8 +137,8 @@ def _is_shown(metric: str, keys: set[str]) -> bool:
 
 
 def _amount_text(metric: str, nanos: int) -> str:
-    like = _formatted_as(metric, [nanos])
-    return f"{_short(metric)}: {amount_cell(like, nanos).text} {unit_of(like)}".strip()
+    unit = _unit_of(metric, [nanos])
+    return f"{_short(metric)}: {unit.text(nanos)} {unit.name}".strip()
 
 
 def project_cell(name: str) -> Cell:
@@ -157,7 +158,7 @@ def _short(metric: str) -> str:
     return worded(metric.rpartition("/")[2])
 
 
-def _formatted_as(metric: str, amounts: Iterable[int]) -> str:
-    """Returns the metric whose unit to use. One that the server does not know is a size if it comes in whole MiB."""
-    is_size = "/" in metric and all(nanos % (2**20 * NANOS) == 0 for nanos in amounts)
-    return "memory" if is_size else metric
+def _unit_of(metric: str, amounts: Iterable[int]) -> PlainUnit:
+    """Returns a metric's unit. A metric that the server does not know is a size if it comes in whole MiB."""
+    in_bytes = "/" in metric and all(nanos % (2**20 * NANOS) == 0 for nanos in amounts)
+    return PlainUnit.of(metric, in_bytes=in_bytes)

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
+from apis.garden.v1beta1.amounts import in_one_unit
 from apis.garden.v1beta1.budget import Period, WhenSpent
 from apis.garden.v1beta1.metric_names import format_of
 from apis.garden.v1beta1.quota import Scope
@@ -11,7 +12,6 @@ from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import Object
 from quotaapi.console.allowances import canonical
-from quotaapi.console.display import in_one_unit
 from quotaapi.console.page.models.budgets import (
     spent_budgets,
 )

@@ -4,13 +4,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from apis.garden.v1beta1.amounts import exact_text, in_one_unit
 from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, format_of
 from apis.meta.types.quantity import NANOS, Quantity, coerce, nanos_of
 from apis.meta.values import Object
 from quotaapi.console.allowances import Allowance, AppliedLimit, applied_limits
-from quotaapi.console.display import exact_text, in_one_unit, used_limits
+from quotaapi.console.display import used_limits
 
 _MACHINE_FIELDS: Final = {"gpu": "gpu", "cpu": "cpu", "memory": "memory", COST: MACHINE_PRICE}
 """The metrics that depend on the machine type, and its fields for them."""

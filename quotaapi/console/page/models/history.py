@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import Final
 
+from apis.garden.v1beta1.amounts import GIBI, PlainUnit
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.usagereport import HISTORY
 from apis.meta.types.quantity import NANOS
@@ -16,7 +17,7 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
 from quotaapi.console.page.models.budgets import day_text
 from quotaapi.console.page.models.drawing import Drawing, draw, sparkline
-from quotaapi.console.usage_reports import GIBI, size_metrics
+from quotaapi.console.usage_reports import size_metrics
 
 RANGES: Final = {"week": 7, "month": 30, "quarter": 91, "year": 364}
 """The days of each range, which ends today. A year is shown by week."""
@@ -132,11 +133,10 @@ class Chart:
         return {i: f"{day:%b}" if self.step > 1 else day_text(day, day) for i, day in days.items()}
 
     def text(self, value: float) -> str:
-        if self.metric == COST:
-            return f"{value:,.2f}"
-        if 0 < value < 1:
-            return f"{value:.3f}".rstrip("0") if value >= 0.001 else "<0.001"
-        return f"{value:,.{2 if value < 100 else 1}f}".rstrip("0").rstrip(".")
+        unit = PlainUnit.of(self.metric, in_bytes=self.is_size)
+        if 0.001 <= value < 1 and not unit.is_money:  # the ticks of an axis can be that fine
+            return f"{round(value, 3):g}"
+        return unit.text(round(value * unit.nanos))
 
 
 def chart(history: History, metric: str, levels: Iterable[Level], *, shared: bool) -> Chart:

@@ -13,11 +13,9 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from typing import Generic, Literal, TypeVar
 
-from apis.garden.v1beta1.metric_names import COST, format_of
-from apis.meta.types.quantity import NANOS
+from apis.garden.v1beta1.amounts import PlainUnit
 from quotaapi.console.display import visible
 from quotaapi.console.page.models.paging import Excerpt, excerpt, matching
-from quotaapi.console.usage_reports import GIBI
 
 T = TypeVar("T")
 
@@ -123,15 +121,6 @@ def _sorted(rows: Sequence[T], column: Column[T], *, descending: bool) -> list[T
     return [row for _, row in filled] + [row for cell, row in cells if not cell.text]
 
 
-def amount_cell(metric: str, nanos: int, note: str = "") -> Cell:
-    """Returns the cell for an amount, or for one times hours. Sizes are in GiB, so that a column has one unit."""
-    if not nanos:
-        return Cell(number=Decimal(0))
-    number = Decimal(nanos // GIBI if unit_of(metric) else nanos) / NANOS
-    text = f"{number:,.2f}" if number >= Decimal("0.01") else "<0.01"
-    return Cell(text if metric == COST else text.rstrip("0").rstrip("."), number, note=note)
-
-
-def unit_of(metric: str) -> str:
-    """Returns the unit of `amount_cell`, if it has one."""
-    return "GiB" if format_of(metric) == "BinarySI" else ""
+def amount_cell(unit: PlainUnit, nanos: int) -> Cell:
+    """Returns the cell for an amount. That of 0 is empty."""
+    return Cell(unit.text(nanos) if nanos else "", unit.number(nanos))

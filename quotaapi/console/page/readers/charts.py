@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from datetime import date
 from typing import Final
 
+from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.budget import Period, budget_metrics
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, canonical_metric
@@ -23,14 +24,7 @@ from quotaapi.console.names import key_of, quota_name_of
 from quotaapi.console.page.models.history import MAX_SERIES, RANGES, Chart, History, Level, chart
 from quotaapi.console.page.reads import ReportsRead
 from quotaapi.console.page.visit import Visit, download
-from quotaapi.console.usage_reports import (
-    daily_spending,
-    exact_spending,
-    months_around,
-    size_metrics,
-    spending_label,
-    usage_path,
-)
+from quotaapi.console.usage_reports import daily_spending, months_around, size_metrics, usage_path
 
 MAX_PROJECT_DAYS: Final = 40_000
 """The most projects times days that a chart reads, which takes the server about two seconds."""
@@ -208,11 +202,11 @@ async def _in_range(
 
 def _days(report: Object, metric: str) -> Iterator[Sequence[str]]:
     """Yields a header, and the exact amount of each project and day."""
-    sizes = size_metrics(report["projects"])
-    yield "date", "project", spending_label(metric, sizes)
+    unit = PlainUnit.of(metric, in_bytes=metric in size_metrics(report["projects"]))
+    yield "date", "project", f"{metric} {unit.name_over_time}".strip()
     for project in report["projects"]:
         for day, nanos in daily_spending(report | {"projects": [project]}, metric).items():
-            yield day.isoformat(), project["name"], exact_spending(metric, nanos, sizes)
+            yield day.isoformat(), project["name"], f"{unit.number(nanos):f}"
 
 
 async def _costs(visit: Visit, path: str, project: str, today: date) -> dict[date, int]:

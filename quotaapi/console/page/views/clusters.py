@@ -10,6 +10,7 @@ from aiohttp import web
 
 from admission.shoots.budget_expiration import annotations_of, expires_by_budget
 from admission.shoots.lifetimes import end_of_life, expiration_of
+from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.garden.v1beta1.workers import workers_of
@@ -21,7 +22,7 @@ from quotaapi.console.calls import RequestFailed, if_allowed, path_of
 from quotaapi.console.extension import Bound, bounds_of, expiration_on
 from quotaapi.console.page.models.charged import NODE, SERVICE, VOLUME, Charged
 from quotaapi.console.page.models.columns import charged_columns
-from quotaapi.console.page.models.tables import amount_cell, table, unit_of
+from quotaapi.console.page.models.tables import table
 from quotaapi.console.page.readers import reach
 from quotaapi.console.page.visit import Screen, Visit
 from quotaapi.kube.api_client import MERGE_PATCH
@@ -107,7 +108,8 @@ def compared(cluster: Charged, inside: Sequence[Charged]) -> list[Comparison]:
 
 
 def _text(metric: str, nanos: int) -> str:
-    return f"{amount_cell(metric, nanos).text or 0} {unit_of(metric)}".strip()
+    unit = PlainUnit.of(metric)
+    return f"{unit.text(nanos)} {unit.name}".strip()
 
 
 async def extend(visit: Visit) -> Screen:

@@ -4,13 +4,13 @@ It has the rows of `kubectl quota report`, and its CSV is the same.
 """
 
 import re
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta
-from decimal import Decimal
 from itertools import groupby
 
 from admission.quota.history import KEPT_DAYS
+from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quota import Scope
 from quotaapi.console.calls import RequestFailed
@@ -24,10 +24,7 @@ from quotaapi.console.usage_reports import (
     ProjectSpending,
     main_metrics,
     months_around,
-    rounded_spending,
-    size_metrics,
     spending_by_project,
-    spending_label,
     spending_table,
     total_spending,
     usage_path,
@@ -72,9 +69,8 @@ async def _screen(visit: Visit, subject: str, paths: tuple[str, ...], project: s
         name = f"report-{month:%Y-%m}{'-incomplete' if missing else ''}.csv"
         raise await download(name, spending_table(f"{month:%Y-%m}", rows))
     shares = {reported_quota(it) for it in reports if it["scope"] == Scope.PROJECT}
-    sizes = size_metrics(each for report in reports for each in report["projects"])
     by_quota = groupby(rows, lambda row: row.quota)
-    bills = [_bill(name, [*some], sizes, visit.query) for name, some in by_quota]
+    bills = [_bill(name, [*some], visit.query) for name, some in by_quota]
     # An account's total covers all of its projects, so it is the quota to bill from.
     bills.sort(key=lambda bill: bill.quota in shares)
     previous, following = months_around(month)
@@ -106,10 +102,8 @@ def _month(query: Mapping[str, str], today: date) -> date:
     return date.fromisoformat(f"{text}-01")
 
 
-def _bill(
-    quota: str, rows: Sequence[ProjectSpending], sizes: Container[str], query: Mapping[str, str]
-) -> Bill:
-    amounts = [_column(metric, sizes) for metric in main_metrics(rows)]
+def _bill(quota: str, rows: Sequence[ProjectSpending], query: Mapping[str, str]) -> Bill:
+    amounts = [_column(*each) for each in main_metrics(rows).items()]
     project = Column[ProjectSpending]("project", "Project", _project_cell)
     total = ProjectSpending(quota, "", total_spending(rows))
     return Bill(
@@ -125,13 +119,12 @@ def _project_cell(row: ProjectSpending) -> Cell:
     return Cell(row.project, link=f"/projects/{row.project}" if row.restricted else "")
 
 
-def _column(metric: str, sizes: Container[str]) -> Column[ProjectSpending]:
+def _column(metric: str, unit: PlainUnit) -> Column[ProjectSpending]:
     """Returns a column of money, or of hours."""
 
     def cell(row: ProjectSpending) -> Cell:
         nanos = row.spent.get(metric, 0)
-        number = Decimal(rounded_spending(metric, nanos, sizes))
-        return Cell(f"{number:,}" if nanos else "", number)
+        number = unit.number(unit.rounded(nanos))
+        return Cell(f"{number:,.2f}" if nanos else "", number)
 
-    unit = spending_label(metric, sizes).removeprefix(metric).strip()
-    return Column(metric, worded(metric), cell, "number", unit)
+    return Column(metric, worded(metric), cell, "number", unit.name_over_time)

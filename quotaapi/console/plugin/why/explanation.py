@@ -2,13 +2,14 @@
 
 from collections.abc import Iterator, Mapping
 
+from apis.garden.v1beta1.amounts import in_one_unit
 from apis.garden.v1beta1.refusal_causes import ExceededLimit, shortages_of
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.types.quantity import Quantity, nanos_of, text_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
 from quotaapi.console.calls import EXCEEDED_QUOTA
-from quotaapi.console.display import in_one_unit, time_words
+from quotaapi.console.display import time_words
 from quotaapi.console.plugin.view import Row, View
 from quotaapi.console.plugin.words import counted, metric_word
 from quotaapi.console.sentences import objections, sentence

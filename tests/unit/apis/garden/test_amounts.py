@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
-from apis.garden.v1beta1.amounts import readable, shown_amount
+from apis.garden.v1beta1.amounts import in_one_unit, readable, shown_amount
 from apis.garden.v1beta1.common import amounts_text, usage_text
 from apis.garden.v1beta1.register import BY_KIND, SHOOT_LIMIT_RANGE
 from apis.meta.storage.record import NO_HEADER
-from apis.meta.types.quantity import nanos_of
+from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.values import Object
 from tests.builders import a_quota, an_object
 from tests.prepared import faults, settle
@@ -203,3 +203,22 @@ def test_amounts_of_limit_ranges_are_validated_like_those_of_quotas() -> None:
     ]
     old = limit_range(max={"machines": "1500m", "memory": "64"})
     assert warnings(limit_range(max={"machines": "1500m", "memory": "64", "cpu": "1"}), old) == []
+
+
+@pytest.mark.parametrize(
+    ("metric", "given", "shown"),
+    [
+        ("memory", "1Ti 80Gi 944Gi", "1024Gi 80Gi 944Gi"),
+        ("memory", "2Ti 1Ti 0", "2Ti 1Ti 0"),
+        ("memory", "1Ti 1Mi", "1024Gi ~0Gi"),
+        ("memory", "200G 8Gi", "200G ~8.59G"),
+        ("memory", "0 8Gi", "0 8Gi"),
+        ("requests.cpu", "10 500m 9500m", "10 0.5 9.5"),
+        ("cpu", "3k 1500", "3000 1500"),
+        ("cost", "2 96m", "2.00 0.096"),
+    ],
+)
+def test_a_line_has_one_unit(metric, given, shown) -> None:
+    limit, *amounts = given.split()
+
+    assert in_one_unit(metric, Quantity.parse(limit), *map(nanos_of, amounts)) == shown.split()

@@ -1,10 +1,6 @@
 """One answer to "what is left", in one unit."""
 
-import pytest
-
-from apis.meta.types.quantity import Quantity, nanos_of
 from quotaapi.console.allowances import Allowance, allowances, grants_of
-from quotaapi.console.display import in_one_unit
 from tests.builders import a_binding, a_request
 from tests.unit.quotaapi.console.applied import applied, decided
 
@@ -73,22 +69,3 @@ def test_only_grants_in_force_are_listed_and_the_first_to_end_comes_first() -> N
     found = grants_of(allowances([SHARE])[0], requests)
 
     assert [each["metadata"]["name"] for each in found] == ["soon", "forever"]
-
-
-@pytest.mark.parametrize(
-    ("metric", "given", "shown"),
-    [
-        ("memory", "1Ti 80Gi 944Gi", "1024Gi 80Gi 944Gi"),
-        ("memory", "2Ti 1Ti 0", "2Ti 1Ti 0"),
-        ("memory", "1Ti 1Mi", "1024Gi ~0Gi"),
-        ("memory", "200G 8Gi", "200G ~8.59G"),
-        ("memory", "0 8Gi", "0 8Gi"),
-        ("requests.cpu", "10 500m 9500m", "10 0.5 9.5"),
-        ("cpu", "3k 1500", "3000 1500"),
-        ("cost", "2 96m", "2.00 0.096"),
-    ],
-)
-def test_a_line_has_one_unit(metric, given, shown) -> None:
-    limit, *amounts = given.split()
-
-    assert in_one_unit(metric, Quantity.parse(limit), *map(nanos_of, amounts)) == shown.split()

@@ -2,6 +2,7 @@
 
 import pytest
 
+from apis.garden.v1beta1.amounts import PlainUnit
 from apis.meta.types.quantity import nanos_of
 from quotaapi.console.page.models.paging import PAGE_SIZE
 from quotaapi.console.page.models.tables import Cell, Column, Table, amount_cell, table
@@ -10,7 +11,11 @@ Row = tuple[str, str]
 COLUMNS = (
     Column[Row]("name", "Name", lambda row: Cell(row[0])),
     Column[Row](
-        "memory", "Memory", lambda row: amount_cell("memory", nanos_of(row[1])), "number", "GiB"
+        "memory",
+        "Memory",
+        lambda row: amount_cell(PlainUnit.of("memory"), nanos_of(row[1])),
+        "number",
+        "GiB",
     ),
 )
 ROWS = [("b", "9Gi"), ("idle", "0"), ("C", "2Ti"), ("a", "512Mi"), ("d", "10Gi")]
@@ -59,4 +64,4 @@ def test_an_export_has_the_matches_of_all_pages_with_plain_numbers() -> None:
     ],
 )
 def test_an_amount_is_a_plain_number(metric, amount, text) -> None:
-    assert amount_cell(metric, nanos_of(amount)).text == text
+    assert amount_cell(PlainUnit.of(metric), nanos_of(amount)).text == text
