@@ -22,11 +22,11 @@ from apis.meta.values import Object
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
 from quotaapi.cli.kubectl_quota_flags import LISTS, parse
 from quotaapi.console.allowances import applied_limits
-from quotaapi.console.calls import RequestFailed, new_object
+from quotaapi.console.calls import ConsoleError, new_object
 from quotaapi.console.display import time_words
+from quotaapi.console.faults import faults
 from quotaapi.console.names import full_name
 from quotaapi.console.plugin import expiry, overview, report, requests, top
-from quotaapi.console.plugin.errors import error_text
 from quotaapi.console.plugin.member_view import binding_warnings, print_each_limit
 from quotaapi.console.plugin.overview import elsewhere, place
 from quotaapi.console.plugin.own_quotas import own_quotas
@@ -37,6 +37,8 @@ from quotaapi.console.plugin.why.claim_review import quotas_of_claim, review_cla
 from quotaapi.console.plugin.why.explanation import print_review
 from quotaapi.console.plugin.why.object_review import review_object
 from quotaapi.console.plugin.words import counted, time_left
+from quotaapi.kube.errors import KubeError
+from quotaapi.kube.kube_api import ClusterAccessError
 
 DOES_NOT_FIT: Final = 3
 
@@ -47,8 +49,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     options = parse(argv)
     try:
         return asyncio.run(_run(options))
-    except RequestFailed as error:
-        note(f"Error: {error_text(error, about_manifest=options.command == 'why')}")
+    except ClusterAccessError as error:
+        note(f"Error: {error}")
     except OSError as error:
         note(": ".join(filter(None, ("Error", error.filename, error.strerror or str(error)))))
     except KeyboardInterrupt:
@@ -59,7 +61,16 @@ def main(argv: Sequence[str] | None = None) -> int:
 async def _run(options: Options) -> int:
     namespace = "" if options.all_namespaces else options.namespace
     async with connect(kubeconfig_of(options), overrides_of(options), namespace) as session:
-        return await _COMMANDS[options.command](session, options)
+        try:
+            return await _COMMANDS[options.command](session, options)
+        except KubeError as error:
+            # The user of `why` has written the manifest, and knows its fields by their paths.
+            lines = (
+                f"{it.field}: {it.text}" if it.field and options.command == "why" else str(it)
+                for it in faults(error, session.server, {})
+            )
+            note("Error: " + "\n  ".join(lines))
+            return 1
 
 
 async def _show(session: Session, options: Options) -> int:
@@ -170,7 +181,7 @@ async def _requests(session: Session, options: Options) -> int:
     quotas = await own_quotas(session, options.quota)
     found = await requests.read_requests(session, quotas, here=not options.quota)
     if found is None:
-        raise RequestFailed(f"You may not see requests in {place(session)}. {elsewhere(session)}")
+        raise ConsoleError(f"You may not see requests in {place(session)}. {elsewhere(session)}")
     if not _printed(options, found):
         print_requests(View(), found)
         if not found:
@@ -223,9 +234,9 @@ def _read(filename: str) -> list[Object]:
     try:
         values = [each.value for each in codec.decode_yaml_stream(data) if each.value is not None]
     except codec.DecodeError as error:
-        raise RequestFailed(f"{filename}: {error}") from error
+        raise ConsoleError(f"{filename}: {error}") from error
     if not values or not all(isinstance(value, dict) for value in values):
-        raise RequestFailed(f"{filename}: must hold objects, such as a Shoot or a Deployment")
+        raise ConsoleError(f"{filename}: must hold objects, such as a Shoot or a Deployment")
     return values
 
 

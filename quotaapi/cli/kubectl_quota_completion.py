@@ -21,12 +21,13 @@ from apis.meta.values import Object
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
 from quotaapi.cli.kubectl_quota_flags import AMOUNT, COMMANDS, QUOTA, add_common, parsers
 from quotaapi.cli.parser import CommandParser
-from quotaapi.console.calls import RequestFailed, if_allowed
-from quotaapi.console.names import full_name
+from quotaapi.console.calls import if_allowed
+from quotaapi.console.names import full_name, metric_word
 from quotaapi.console.plugin.own_quotas import own_quotas
 from quotaapi.console.plugin.requests import read_requests
 from quotaapi.console.plugin.session import Session, connect
-from quotaapi.console.plugin.words import metric_word
+from quotaapi.kube.errors import KubeError
+from quotaapi.kube.kube_api import ClusterAccessError
 
 FILES: Final = 0
 NO_SPACE: Final = 2
@@ -103,7 +104,7 @@ def _look_up(metavar: str, before: Sequence[str]) -> list[str]:
         try:
             options, _ = parser.parse_known_args(complete)
             return asyncio.run(asyncio.wait_for(_connected(metavar, options), _SECONDS))
-        except (RequestFailed, OSError, SystemExit):
+        except (ClusterAccessError, KubeError, OSError, SystemExit):
             return []
 
 

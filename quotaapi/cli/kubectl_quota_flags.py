@@ -9,8 +9,9 @@ from typing import Any, Final
 from apis.garden.v1beta1.amounts import parsed_nanos
 from quotaapi.cli.connection_flags import add_connection_flags
 from quotaapi.cli.parser import CommandParser, non_negative, positive
+from quotaapi.console.names import metric_named
 from quotaapi.console.plugin.top import NAME
-from quotaapi.console.plugin.words import metric_named, parse_time
+from quotaapi.console.plugin.words import parse_time
 
 LISTS: Final = ("show", "top", "expiring", "requests", "report")
 """The commands that print lists, also of all namespaces."""

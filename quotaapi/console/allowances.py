@@ -9,14 +9,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.secretbindings import quotas_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.display import UsedLimit, used_limits
-from quotaapi.console.names import quota_name_of
+from quotaapi.console.names import canonical, quota_name_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,11 +74,6 @@ class Allowance:
         specs = (quota["spec"] for quota in self.quotas)
         allowed = [set(spec["machineTypes"]) for spec in specs if "machineTypes" in spec]
         return sorted(set.intersection(*allowed)) if allowed else None
-
-
-def canonical(metric: str) -> str:
-    """Returns a metric's canonical name. A name that only a newer server knows is returned unchanged."""
-    return canonical_metric(metric) or metric
 
 
 def applied_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:

@@ -1,4 +1,4 @@
-"""Requests to the API group, with errors that are meant for people."""
+"""Requests to the API group, and the errors that the console raises itself."""
 
 import re
 from collections.abc import Awaitable, Sequence
@@ -8,7 +8,7 @@ from apis.group import GROUP, VERSION
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.errors import KubeUnavailable, Refused
+from quotaapi.kube.errors import Forbidden, KubeError, NotServed, Refused
 from quotaapi.kube.kube_api import KubeResponse
 
 T = TypeVar("T")
@@ -16,35 +16,33 @@ T = TypeVar("T")
 GROUP_PATH: Final = f"/apis/{GROUP}/{VERSION}"
 TABLE: Final = "application/json;as=Table;g=meta.k8s.io;v=v1"
 
-EXCEEDED_QUOTA: Final = "exceeded quota"
-"""The words of a refusal by a Quota or a core ResourceQuota, and of the warning that replaces one."""
+NAME_RULE: Final = "may have only lower-case letters, digits and “-”, with no “-” at either end"
 
 _STORED: Final = re.compile(rf"{re.escape(GROUP_PATH)}/namespaces/[^/]+/(?!quotareviews)")
 """The paths of the objects that clients write. Reviews store nothing."""
 
 
-class RequestFailed(Exception):
-    """A request was invalid, was refused, or got no answer (status 503). The causes are those of its Status."""
+class ConsoleError(Refused):
+    """The console refuses a request itself. It has the form of a Status, so it is shown like those of the server."""
 
     def __init__(self, message: str, status: int = 400, causes: Sequence[Object] = ()) -> None:
-        super().__init__(message)
-        self.status = status
-        self.causes = causes
+        body = {"message": message, "details": {"causes": list(causes)}}
+        super().__init__(message, KubeResponse(status, body))
 
     @classmethod
-    def at(cls, field: str, message: str) -> "RequestFailed":
+    def at(cls, field: str, message: str) -> "ConsoleError":
         """Returns the error for a field whose input cannot be sent."""
         return cls(f"{field}: {message}", 422, [{"field": field, "message": message}])
 
 
-class WriteUnconfirmed(RequestFailed):
-    """The response to a write was lost."""
+class WriteUnconfirmed(ConsoleError):
+    """The response to a write was lost. The message says how to find out whether it was stored."""
 
-    def __init__(self, cause: str, path: str) -> None:
+    def __init__(self, path: str) -> None:
         _, namespace, plural, *rest = path.removeprefix(f"{GROUP_PATH}/").split("/")
         command = " ".join(("kubectl get", f"{plural}.{GROUP}", *rest[:1], "-n", namespace))
         super().__init__(
-            f"The change may have been stored ({cause}). "
+            "The API server's answer was lost, so the change may have been stored. "
             f"Check with `{command} -o yaml` before you try again.",
             504,
         )
@@ -53,34 +51,26 @@ class WriteUnconfirmed(RequestFailed):
 async def call(
     client: KubeClient, method: str, path: str, body: object = None, **options: Any
 ) -> KubeResponse:
-    """Sends a request and returns its successful response.
-
-    The options are those of `KubeClient.request`. Raises RequestFailed.
-    """
+    """Sends a request with the options of `KubeClient.request`, and returns its response. Raises KubeError."""
     writes = (
         method != "GET" and _STORED.match(path) and "dryRun" not in (options.get("query") or {})
     )
     try:
         return await client.request(method, path, body, **options)
-    except KubeUnavailable as error:
+    except KubeError as error:
         if writes and error.response_lost:
-            raise WriteUnconfirmed(f"{client.server}: {error}", path) from error
-        status = 401 if error.status == 401 else 503
-        raise RequestFailed(f"{client.server}: {error}", status) from error
-    except Refused as error:
-        if writes and error.response_lost:
-            cause = f"no response, and a second attempt got: {error.message}"
-            raise WriteUnconfirmed(cause, path) from error
-        raise RequestFailed(error.message, error.status, error.causes) from error
+            raise WriteUnconfirmed(path) from error
+        # A webhook may refuse a write with the same status. Reads pass no webhook.
+        if isinstance(error, NotServed) and method == "GET" and path.startswith(GROUP_PATH):
+            raise ConsoleError("The API server does not serve quotas.", 404) from error
+        raise
 
 
 async def if_allowed(read: Awaitable[T]) -> T | None:
     """Returns the result of a read, or None if it is forbidden, so that the caller can leave that part out."""
     try:
         return await read
-    except RequestFailed as error:
-        if error.status != 403:
-            raise
+    except Forbidden:
         return None
 
 
@@ -88,7 +78,7 @@ async def if_readable(read: Awaitable[T]) -> T | None:
     """Returns the result of a read, or None if it is forbidden or finds nothing."""
     try:
         return await read
-    except RequestFailed as error:
+    except Refused as error:
         if error.status not in (403, 404):
             raise
         return None
@@ -97,11 +87,11 @@ async def if_readable(read: Awaitable[T]) -> T | None:
 def path_of(plural: str, namespace: str = "", name: str = "") -> str:
     """Returns the path of a collection or an object.
 
-    Raises RequestFailed for an invalid name, which could lead to another path.
+    Raises ConsoleError for an invalid name, which could lead to another path.
     """
     for part in filter(None, (namespace, name)):
         if dns1123_subdomain(part):
-            raise RequestFailed(f'"{part}" is not a name: use lower-case letters, digits and "-"')
+            raise ConsoleError(f'"{part}" is not a name: use lower-case letters, digits and "-"')
     place = f"namespaces/{namespace}" if namespace else ""
     return "/".join(filter(None, (GROUP_PATH, place, plural, name)))
 

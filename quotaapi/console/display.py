@@ -15,8 +15,7 @@ from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.names import full_name
-from quotaapi.console.sentences import worded
+from quotaapi.console.names import full_name, worded
 
 END_OF_DAY: Final = time(23, 59, 59)
 
@@ -111,8 +110,9 @@ def is_end_of_day(moment: datetime) -> bool:
 
 def terms_words(terms: Object) -> str:
     """Formats what is requested or granted: `gpu: 2, +14d, until 2027-03-31`."""
+    shown = terms | {"metrics": worded(dict_at(terms, "metrics"))}
     until = f"until {time_words(parse_rfc3339(terms['until']))}" if "until" in terms else ""
-    return ", ".join(filter(None, (worded(terms_text(terms)), until)))
+    return ", ".join(filter(None, (terms_text(shown), until)))
 
 
 def relative_time(text: str, now: datetime) -> str:

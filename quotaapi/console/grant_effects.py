@@ -13,14 +13,8 @@ from apis.garden.v1beta1.quotarequest import is_granted
 from apis.meta.types.quantity import NANOS, Quantity
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.allowances import (
-    AppliedLimit,
-    applied_budgets,
-    applied_limits,
-    bindings_of,
-    canonical,
-)
-from quotaapi.console.names import quota_name_of
+from quotaapi.console.allowances import AppliedLimit, applied_budgets, applied_limits, bindings_of
+from quotaapi.console.names import canonical, metric_word, quota_name_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,10 +85,12 @@ def companions(quota: Object, applied: Sequence[Object]) -> list[Object]:
 def more_text(terms: Object) -> str:
     """Formats what is requested or granted as increases: "2 more gpu, 14 more days of lifetime"."""
     metrics, budget = dict_at(terms, "metrics"), dict_at(terms, "budget", "metrics")
-    parts = [f"{readable(name, metrics[name])} more {name}" for name in sorted(metrics)]
+    parts = [
+        f"{readable(name, metrics[name])} more {metric_word(name)}" for name in sorted(metrics)
+    ]
     for name, amount in sorted(budget.items()):
         unit = "" if name == COST else "hours of "
-        parts.append(f"{amount} more {unit}{name} budget")
+        parts.append(f"{amount} more {unit}{metric_word(name)} budget")
     if days := terms.get("additionalLifetimeDays"):
         parts.append(f"{days} more {'day' if days == 1 else 'days'} of lifetime")
     return ", ".join(parts)
@@ -128,7 +124,7 @@ def _increase(
     new, old, added, used = in_one_unit(limit.metric, after, before, more, limit.used_nanos)
     growth = max(0, after.nanos - limit.used_nanos)
     unit = "" if own.metric == COST else " in hours"
-    subject = f"{limit.metric} budget{unit}" if is_budget else limit.metric
+    subject = metric_word(limit.metric) + (f" budget{unit}" if is_budget else "")
     return Increase(
         subject, f"{added} more: {old} to {new}", used, [_room(it, growth) for it in others]
     )

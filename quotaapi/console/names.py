@@ -1,8 +1,14 @@
-"""Names objects as the page and the plugin show them."""
+"""Names objects and metrics as the page and the plugin show them."""
+
+from collections.abc import Mapping
+from typing import Final
 
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
+
+_METRICS: Final = {"shoots": "clusters", "quotaclaims": "claims"}
 
 
 def key_of(obj: Object) -> tuple[str, str]:
@@ -23,3 +29,23 @@ def quota_name_of(obj: Object) -> str:
 def reported_quota(report: Object) -> str:
     """Returns the `namespace/name` of a UsageReport's quota."""
     return quota_name_of({"spec": report})
+
+
+def canonical(metric: str) -> str:
+    """Returns a metric's canonical name. A name that only a newer server knows is returned unchanged."""
+    return canonical_metric(metric) or metric
+
+
+def metric_word(metric: str) -> str:
+    """Returns the name under which a metric is shown: `clusters` for shoots."""
+    return _METRICS.get(metric, metric)
+
+
+def metric_named(word: str) -> str:
+    """Returns the canonical name of a metric that is given by any of its names, or as it is shown."""
+    return next((name for name, shown in _METRICS.items() if shown == word), canonical(word))
+
+
+def worded(amounts: Mapping[str, str]) -> dict[str, str]:
+    """Returns amounts by the words for their metrics."""
+    return {metric_word(metric): amount for metric, amount in amounts.items()}

@@ -29,7 +29,7 @@ class ProjectQuotas:
 
 
 async def quotas_for_decision(get: Get, request: Object) -> ProjectQuotas:
-    """Returns the quotas of the request's namespace, as far as the caller may see them. Raises RequestFailed.
+    """Returns the quotas of the request's namespace, as far as the caller may see them. Raises KubeError.
 
     A sponsor needs no rights in the project: the UsageReports of the requested quota, and of those that share
     a binding with it, have the same numbers.

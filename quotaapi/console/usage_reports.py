@@ -16,12 +16,11 @@ from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import month_around
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.allowances import canonical
 from quotaapi.console.calls import path_of
-from quotaapi.console.names import key_of, reported_quota
+from quotaapi.console.names import canonical, key_of, reported_quota
 
 Get = Callable[[str, Mapping[str, str]], Awaitable[Object]]
-"""Sends a GET with a path and query parameters, and returns the body. Raises RequestFailed."""
+"""Sends a GET with a path and query parameters, and returns the body. Raises KubeError."""
 
 
 def usage_path(namespace: str, name: str, *, member_of: str = "") -> str:

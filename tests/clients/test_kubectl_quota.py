@@ -207,7 +207,7 @@ async def test_warnings_of_the_api_go_to_standard_error(capsys) -> None:
 
     await Session(client, "garden-blue").create("quotarequests", {})
 
-    assert capsys.readouterr() == ("", "Warning: Ask earlier.\n")
+    assert capsys.readouterr() == ("", "Warning: ask earlier\n")
 
 
 def test_exit_codes_and_errors(quota: Run) -> None:
@@ -316,4 +316,4 @@ def test_malformed_metadata_is_left_to_the_api(examples, manifest, tmp_path, cap
     (file := tmp_path / "shoot.yaml").write_text(manifest)
 
     assert main([f"--kubeconfig={examples.data_dir}/admin.kubeconfig", "why", "-f", str(file)])
-    assert "has the wrong type" in "".join(capsys.readouterr())
+    assert "cannot unmarshal" in "".join(capsys.readouterr())

@@ -9,11 +9,12 @@ from aiohttp import test_utils, web
 
 from apis.meta.encoding import codec
 from quotaapi.cli.kubectl_quota import main
-from quotaapi.console.calls import RequestFailed, call, path_of
+from quotaapi.console.calls import call, path_of
 from quotaapi.console.page.rendering import render
 from quotaapi.console.page.visit import Screen, Visit
 from quotaapi.console.page.visitors import Visitor
 from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeError
 
 PATH = path_of("quotarequests", "dev", "more")
 STORED = "may have been stored"
@@ -59,7 +60,7 @@ async def client(api, tmp_path) -> AsyncIterator[KubeClient]:
 
 
 async def failure(client, method, path=PATH, **options) -> str:
-    with pytest.raises(RequestFailed) as raised:
+    with pytest.raises(KubeError) as raised:
         await call(client, method, path, **options)
     return str(raised.value)
 

@@ -112,7 +112,7 @@ def test_the_plugin_decides_as_the_user_whom_the_kubeconfig_impersonates(
     approve = [f"--kubeconfig={tmp_path}/config", "-n", projects[0], "approve", "request", "--yes"]
 
     assert kubectl_quota(approve) == 1
-    assert "You need the right to get requests" in capsys.readouterr().err
+    assert "cannot get resource" in capsys.readouterr().err
     assert kubectl_quota([*approve, "--as=sue", "--as-group=a", "--as-group=system:masters"]) == 0
     assert cluster.get("qreq", "request", "-n", projects[0])["status"]["decidedBy"] == "sue"
 

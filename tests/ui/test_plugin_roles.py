@@ -106,7 +106,7 @@ def test_half_of_one_metric_is_granted_with_all_of_the_other(quota: Run, team: s
     too_much = quota(SPONSOR, f"approve {team}/more --metric gpu=5")
     code, text = quota(SPONSOR, f"approve {team}/more --metric gpu=2 --until 2090-03-31 --yes")
 
-    assert too_much == (1, 'Error: gpu: "5" must not be more than requested (4).')
+    assert too_much == (1, 'Error: gpu: Invalid value: "5": must not be more than requested (4)')
     assert code == 0
     assert f"{team}/more is granted: cpu: 8, gpu: 2, until 2090-03-31." in text
 

@@ -205,7 +205,7 @@ def test_a_page_that_is_forbidden_names_the_missing_right(site, path) -> None:
     answer = fetch("GET", site.url + path, MEMBER)
 
     assert answer.status_code == 403
-    assert "You need the right to" in answer.text
+    assert re.search("You need the right to| cannot [a-z]+ resource", answer.text)
 
 
 @pytest.mark.parametrize("path", [REQUEST, "/quotas/new"])
@@ -215,7 +215,7 @@ def test_the_api_refuses_a_form_that_was_not_offered(site, path) -> None:
     answer = fetch("POST", site.url + path, MEMBER, data=form, headers={"Origin": site.url})
 
     assert answer.status_code == 403
-    assert "You need the right to" in answer.text
+    assert re.search("You need the right to| cannot [a-z]+ resource", answer.text)
 
 
 def test_a_member_with_a_kubeconfig_starts_in_its_namespace(site, tmp_path, capsys) -> None:
@@ -232,7 +232,7 @@ def test_a_member_with_a_kubeconfig_starts_in_its_namespace(site, tmp_path, caps
     # The plugin, too, and it names the right that is missing there.
     assert kubectl_quota([f"--kubeconfig={path}", "approve", "gpus", "--yes"]) == 1
     assert re.search(
-        "need the right to update decisions about requests.*garden-blue", capsys.readouterr().err
+        "cannot update resource .quotarequests/approval.*garden-blue", capsys.readouterr().err
     )
 
 

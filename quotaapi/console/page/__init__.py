@@ -1,8 +1,8 @@
 """The web pages of `quotaapi ui`, which call the API as the person who looks at them.
 
 A request passes `visitors`, which says who is asking. `application` hands it to one of the `views` as a `Visit`. The view
-reads and writes through the visit and names a template, which `rendering` fills in. Errors and warnings of the API
-reach a template only through `console.sentences`.
+reads and writes through the visit and names a template, which `rendering` fills in. Errors of the API
+reach a template through `console.faults`.
 
 Views share the `readers`, which fall back on UsageReports if the visitor may not list, and the `models`, which compute
 what is shown without calling the API.

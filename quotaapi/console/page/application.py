@@ -8,7 +8,7 @@ from urllib.parse import parse_qsl
 
 from aiohttp import web
 
-from quotaapi.console.calls import RequestFailed
+from quotaapi.console.calls import ConsoleError
 from quotaapi.console.page.home import remember_home
 from quotaapi.console.page.live import EVENT_STREAM, StreamLimit, stream
 from quotaapi.console.page.models.tables import Table
@@ -90,8 +90,7 @@ def application(login: Login, reads: WatchedReads, notice: str = "") -> web.Appl
         finally:
             if visit.posted:
                 reads.forget(visitor)
-        status = 200 if visit.error is None else visit.error.status
-        response = web.Response(text=page, status=status, content_type="text/html")
+        response = web.Response(text=page, status=visit.status, content_type="text/html")
         remember_home(visit, response)
         return response
 
@@ -115,11 +114,11 @@ async def _export(view: ViewFunction, visit: Visit) -> Screen:
         if isinstance(each, Table) and each.part.key == visit.query["export"]:
             name = f"{each.part.key}{'-incomplete' if each.cut_off else ''}.csv"
             raise await download(name, each.exported())
-    raise RequestFailed("This page has no such table.", 404)
+    raise ConsoleError("This page has no such table.", 404)
 
 
 async def _not_found(visit: Visit) -> Screen:
-    raise RequestFailed(f'There is no page "{visit.request.path}"', 404)
+    raise ConsoleError(f'There is no page "{visit.request.path}".', 404)
 
 
 async def _form(request: web.Request) -> dict[str, str]:

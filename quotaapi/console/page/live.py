@@ -16,10 +16,11 @@ from typing import Final
 from aiohttp import web
 
 from apis.meta.encoding import codec
-from quotaapi.console.calls import GROUP_PATH, RequestFailed
+from quotaapi.console.calls import GROUP_PATH
 from quotaapi.console.page.rendering import render
 from quotaapi.console.page.visit import ViewFunction, Visit
 from quotaapi.console.page.visitors import Visitor
+from quotaapi.kube.errors import KubeError, KubeUnavailable
 
 EVENT_STREAM: Final = "text/event-stream"
 HEARTBEAT_SECONDS: Final = 2.0
@@ -69,7 +70,7 @@ async def _events(view: ViewFunction, visit: Visit) -> AsyncGenerator[tuple[byte
             await visit.call("GET", GROUP_PATH)
             if not visit.outdated or any(task.done() for task in visit.outdated):
                 page = await _render_again(view, visit)
-        except RequestFailed as error:
+        except KubeError as error:
             unavailable = "The API server is unavailable. Trying again…"
             yield b"problem", "Please sign in again." if error.status == 401 else unavailable
             return
@@ -88,6 +89,6 @@ async def _render_again(view: ViewFunction, visit: Visit) -> str:
     visit.outdated.clear()
     page = await render(view, visit, live=True)
     error, visit.error = visit.error, None
-    if error is not None and error.status in (401, 503):
+    if isinstance(error, KubeUnavailable):
         raise error
     return page

@@ -51,7 +51,7 @@ class ListRead:
         return path.replace(GROUP_PATH, "/api/v1", 1) if self.plural in CORE else path
 
     async def send(self) -> Listing:
-        """Raises RequestFailed."""
+        """Raises KubeError."""
         query = {"fieldSelector": self.field_selector}
         query |= {"limit": str(self.limit)} if self.limit else {}
         accept = _METADATA_LIST if self.plural in CORE else "application/json"
@@ -79,7 +79,7 @@ class ReportsRead:
     past: bool = False
 
     async def send(self) -> Listing:
-        """Raises RequestFailed."""
+        """Raises KubeError."""
         reports: list[Object] = []
         paths, limit = self.paths[:MAX_REPORTS], int(dict(self.parameters).get("limit", 0))
         for start in range(0, len(paths), _CONCURRENT_REPORTS):

@@ -14,17 +14,18 @@ from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.secretbindings import secret_of
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.types.times import parse_rfc3339
-from quotaapi.console.calls import RequestFailed, WriteUnconfirmed
+from quotaapi.console.calls import ConsoleError, WriteUnconfirmed
 from quotaapi.console.display import relative_time, visible, why_not_ready
+from quotaapi.console.faults import faults
 from quotaapi.console.grant_effects import more_text
-from quotaapi.console.names import full_name, quota_name_of
+from quotaapi.console.names import full_name, metric_word, quota_name_of, worded
 from quotaapi.console.page.home import find_home
 from quotaapi.console.page.models.budgets import declared_budgets, most_urgent_budgets
 from quotaapi.console.page.models.fitting import machine_facts
 from quotaapi.console.page.models.form_fields import selector_text
 from quotaapi.console.page.models.selections import some_of
 from quotaapi.console.page.visit import Screen, ViewFunction, Visit
-from quotaapi.console.sentences import faults, sentence, worded
+from quotaapi.kube.errors import KubeError
 
 NOTICE: Final = web.AppKey("notice", str)
 
@@ -39,7 +40,7 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
         await find_home(visit)
         # Templates compute, too: they draw the charts, and fill the cells of tables.
         return _html(await view(visit), visit, user, live=live)
-    except RequestFailed as error:
+    except KubeError as error:
         # A failed read must not hide that a write may have been stored.
         if not isinstance(visit.error, WriteUnconfirmed):
             visit.error = error
@@ -47,7 +48,7 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
         raise
     except Exception:  # noqa: BLE001 -- a bug must not leave a person with a bare 500
         _LOG.exception("Cannot show %s", visit.request.rel_url.raw_path)
-        visit.error = RequestFailed("This page has a fault. Its log has the details.", 500)
+        visit.error = ConsoleError("This page has a fault. Its log has the details.", 500)
     return _html(Screen("error"), visit, user, live=live)
 
 
@@ -55,7 +56,7 @@ def _html(screen: Screen, visit: Visit, user: str, *, live: bool) -> str:
     return _TEMPLATES.get_template(f"{screen.template}.html").render(
         screen.variables,
         visit=visit,
-        faults=faults(visit.error, visit.form) if visit.error else [],
+        faults=faults(visit.error, visit.visitor.client.server, visit.form) if visit.error else [],
         user=user,
         live=live,
         site_notice=visit.request.app.get(NOTICE, ""),
@@ -97,7 +98,7 @@ _TEMPLATES: Final = Environment(
     lstrip_blocks=True,
 )
 _TEMPLATES.filters.update(
-    amounts=lambda amounts: worded(amounts_text(amounts)),
+    amounts=lambda amounts: amounts_text(worded(amounts)),
     budgets=most_urgent_budgets,
     declared_budgets=declared_budgets,
     approver_command=approver_command,
@@ -109,12 +110,11 @@ _TEMPLATES.filters.update(
     relative_to=relative_time,
     secret=lambda binding: "/".join(secret_of(binding)),
     selector=selector_text,
-    sentence=sentence,
     some_of=some_of,
-    terms=lambda terms: worded(more_text(terms)),
+    terms=more_text,
     urgency=urgency,
     why_not_ready=why_not_ready,
-    worded=worded,
+    worded=metric_word,
 )
 _TEMPLATES.tests.update(metric=lambda name: canonical_metric(name) is not None)
 _TEMPLATES.globals.update(MAX_MACHINES=MAX_MACHINES)

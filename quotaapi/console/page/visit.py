@@ -15,14 +15,16 @@ from apis.group import GROUP
 from apis.meta.encoding import codec
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import RequestFailed, call, if_readable
+from quotaapi.console.calls import ConsoleError, call, if_readable
 from quotaapi.console.csv_export import csv_text
 from quotaapi.console.page.reads import Listing, ListRead, Read
 from quotaapi.console.page.visitors import Visitor
 from quotaapi.console.page.watched_reads import KEEP_SECONDS, WatchedReads
+from quotaapi.kube.errors import KubeError, KubeUnavailable, Unauthorized
 from quotaapi.kube.kube_api import KubeResponse
 
 _MAX_REVIEWS: Final = 100
+_NOUNS: Final = {"shoots": "cluster", "quotarequests": "request"}
 
 
 class Screen:
@@ -35,7 +37,7 @@ class Screen:
 
 @dataclass(slots=True)
 class Visit:
-    """One request to a view. Methods that call the API raise RequestFailed.
+    """One request to a view. Methods that call the API raise KubeError.
 
     `form` holds the posted fields, or a form's initial values. `error` says why the view or its form failed.
     `reads` is set only during live updates; `outdated` then has a task for each list that was read, which
@@ -48,7 +50,7 @@ class Visit:
     form: dict[str, str] = field(default_factory=dict)
     reads: WatchedReads | None = None
     outdated: set[asyncio.Task[None]] = field(default_factory=set)
-    error: RequestFailed | None = None
+    error: KubeError | None = None
     everywhere: bool = False
     home: str = ""
     _reviews: TTLCache[bytes, Object] = field(
@@ -71,6 +73,13 @@ class Visit:
     def posted(self) -> bool:
         return self.request.method == "POST"
 
+    @property
+    def status(self) -> int:
+        """The page's HTTP status. Every outage of the API server is a 503."""
+        if isinstance(self.error, KubeUnavailable) and not isinstance(self.error, Unauthorized):
+            return 503
+        return 200 if self.error is None else self.error.status
+
     def exports(self, name: str) -> bool:
         """Reports whether the visitor asks for the CSV of that name instead of the page."""
         return self.reads is None and self.query.get("export") == name
@@ -84,7 +93,7 @@ class Visit:
         """Catches a failed request, so that the view can show its form again with the error."""
         try:
             yield
-        except RequestFailed as error:
+        except KubeError as error:
             self.error = error
 
     async def call(
@@ -115,8 +124,8 @@ class Visit:
         """Returns the object that the URL names. It is read as a list, so that a watch can start from it."""
         found = await self.items(plural, self.namespace, f"metadata.name={self.name}")
         if not found:
-            kind = BY_PLURAL[plural].kind.lower()
-            raise RequestFailed(f"There is no {kind} {self.namespace}/{self.name}.", 404)
+            kind = _NOUNS.get(plural) or BY_PLURAL[plural].kind.lower()
+            raise ConsoleError(f"There is no {kind} {self.namespace}/{self.name}.", 404)
         return found[0]
 
     async def may(self, verb: str, resource: str, namespace: str = "", name: str = "") -> bool:
@@ -134,7 +143,7 @@ class Visit:
         """Refuses to show a form that the visitor may not send. Posted forms are left to the API."""
         if not self.posted and not await self.may(verb, resource, namespace, name):
             place = f"the namespace {namespace}" if namespace else "all namespaces"
-            raise RequestFailed(f"You need the right to {verb} {resource} in {place}.", 403)
+            raise ConsoleError(f"You need the right to {verb} {resource} in {place}.", 403)
 
     async def user(self) -> str:
         """Returns the visitor's name, like `kubectl auth whoami`. It is empty before Kubernetes 1.28."""

@@ -46,7 +46,7 @@ class WatchedReads:
         self._kept: dict[Read, KeptList] = {}
 
     async def get(self, read: Read) -> KeptList:
-        """Returns the cached list, and reads it first if needed. Raises RequestFailed."""
+        """Returns the cached list, and reads it first if needed. Raises KubeError."""
         if read not in self._kept:
             listing = await read.send()
             if read not in self._kept:  # another page may have been faster

@@ -7,30 +7,29 @@ from rich.console import Console
 
 from apis.garden.v1beta1.quotadecision import granted_terms
 from apis.meta.values import Object
-from quotaapi.console.calls import RequestFailed
+from quotaapi.console.calls import ConsoleError
 from quotaapi.console.display import terms_words
 from quotaapi.console.grant_effects import increases
 from quotaapi.console.plugin.request_view import request_row
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View
 from quotaapi.console.project_quotas import quotas_for_decision
-from quotaapi.console.sentences import worded
 
 
 async def confirm(session: Session, request: Object, decision: Object, *, ask: bool) -> None:
     """Shows the request and the effects of the decision on standard error.
 
-    Raises RequestFailed if the sponsor is asked and does not agree.
+    Raises KubeError if the sponsor is asked and does not agree.
     """
     terms = granted_terms(decision, request)
     quotas = await quotas_for_decision(session.read, request)
     fields = [*request_row(request).items(), ("To grant", terms_words(terms))]
     for effect in increases(request, terms, quotas.applied):
-        fields.append(("Effect", f"{worded(effect.subject)}: {effect.text}"))
+        fields.append(("Effect", f"{effect.subject}: {effect.text}"))
         fields += [("" if room.enough else "Warning", room.text) for room in effect.rooms]
     View(Console(stderr=True)).fields([*fields, ("Note", quotas.caveat)])
     if ask and not _agrees():
-        raise RequestFailed("Nothing was granted. Answer y, or use --yes in a script.")
+        raise ConsoleError("Nothing was granted. Answer y, or use --yes in a script.")
 
 
 def _agrees() -> bool:

@@ -12,7 +12,7 @@ from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import RequestFailed, if_allowed
+from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.display import time_words
 from quotaapi.console.extension import Bound, bounds_of
 from quotaapi.console.names import full_name
@@ -23,6 +23,7 @@ from quotaapi.console.plugin.requests import read_requests
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View
 from quotaapi.console.plugin.words import at_most, counted, time_left
+from quotaapi.kube.errors import Refused
 
 GRANT: Final = "grant"
 
@@ -49,7 +50,7 @@ async def read_endings(
     quotas = await own_quotas(session, only)
     here = None if only else await read_charged(session)
     if quotas is None and here is None:
-        raise RequestFailed(f"You may not see clusters in {place(session)}. {elsewhere(session)}")
+        raise ConsoleError(f"You may not see clusters in {place(session)}. {elsewhere(session)}")
     sponsored = await items_of(
         session, quotas or (), "objects", expiresBefore=format_rfc3339(before)
     )
@@ -93,20 +94,20 @@ def extended(
 ) -> datetime:
     """Returns a later expiration. The wish is a number of days, a time, or None for the latest that is allowed.
 
-    Raises RequestFailed if that is no extension. The server decides whether it may exceed the bound.
+    Raises KubeError if that is no extension. The server decides whether it may exceed the bound.
     """
     if expires is None:
-        raise RequestFailed(f"{name} does not expire.")
+        raise ConsoleError(f"{name} does not expire.")
     if isinstance(wish, int):
         return end_of_life(expires, wish)
     if wish is None:
         if bound is None:
-            raise RequestFailed(f"Say how long to keep {name}, with --days or --until.")
+            raise ConsoleError(f"Say how long to keep {name}, with --days or --until.")
         if bound.latest <= expires:
             raise _refusal(bound, name)
         return bound.latest
     if wish <= expires:
-        raise RequestFailed(f"{name} already lives until {time_words(expires)}.")
+        raise ConsoleError(f"{name} already lives until {time_words(expires)}.")
     return at_most(wish, bound.latest if bound and bound.latest > expires else None)
 
 
@@ -115,14 +116,14 @@ async def extend(
 ) -> tuple[Object, datetime]:
     """Postpones the expiration of a cluster or, if there is none or `claim` is set, of a claim.
 
-    Returns the stored object and its new expiration. Raises RequestFailed.
+    Returns the stored object and its new expiration. Raises KubeError.
     """
     shoot = None if claim else await if_allowed(session.find(SHOOT.plural, name))
     if shoot is not None:
         return await _extend_shoot(session, shoot, wish)
     found = await session.find(QUOTA_CLAIM.plural, name)
     if found is None:
-        raise RequestFailed(
+        raise ConsoleError(
             f"There is no {CLAIM if claim else f'{CLUSTER} or {CLAIM}'} {session.namespace}/{name}. "
             "`kubectl quota expiring` lists what ends soon."
         )
@@ -141,19 +142,20 @@ async def _extend_shoot(
     patch = {"metadata": _unchanged(shoot) | {"annotations": {EXPIRATION: format_rfc3339(until)}}}
     try:
         return await session.patch(SHOOT.plural, shoot["metadata"]["name"], patch), until
-    except RequestFailed as error:
-        if bound and bound.days and "clusterLifetimeDays" in str(error):
+    except Refused as error:
+        about_time = any(EXPIRATION in text_at(cause, "field") for cause in error.causes)
+        if about_time and bound and until > bound.latest:
             raise _refusal(bound, full_name(shoot)) from error
         raise
 
 
-def _refusal(bound: Bound, name: str) -> RequestFailed:
+def _refusal(bound: Bound, name: str) -> ConsoleError:
     quota = "/".join(bound.quota)
     if bound.days:
         reason, more, flag = f"{quota} allows {counted(bound.days, 'day')}", "days", "--days N"
     else:
         reason, more, flag = f"the budget of {quota} is spent", "budget", "--budget METRIC=AMOUNT"
-    return RequestFailed(
+    return ConsoleError(
         f"{name} can live until {time_words(bound.latest)} at most, because {reason}. "
         f"Ask its sponsor to extend it, or request more {more} with "
         f"`kubectl quota request NAME --quota {quota} {flag} --reason TEXT`."

@@ -12,9 +12,8 @@ from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.display import UsedLimit, time_words
-from quotaapi.console.names import quota_name_of
+from quotaapi.console.names import metric_word, quota_name_of
 from quotaapi.console.plugin.view import Row, View
-from quotaapi.console.plugin.words import metric_word
 
 _SHORTEST: Final = 5
 _LONGEST: Final = 20

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
-from quotaapi.console.calls import RequestFailed, if_allowed
+from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.display import why_not_ready
 from quotaapi.console.names import full_name, quota_name_of
 from quotaapi.console.plugin.member_view import binding_warnings, print_left
@@ -23,7 +23,7 @@ async def show(session: Session, view: View, only: tuple[str, str] | None) -> No
     quotas = await own_quotas(session, only)
     applied = None if only else await if_allowed(session.list("appliedquotas"))
     if quotas is None and applied is None:
-        raise RequestFailed(f"You may not see quotas in {place(session)}. {elsewhere(session)}")
+        raise ConsoleError(f"You may not see quotas in {place(session)}. {elsewhere(session)}")
     bindings = await _bindings(session) if applied is not None else []
     for warning in binding_warnings(applied or (), bindings):
         note(f"Warning: {warning}")

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from apis.meta.values import Object
-from quotaapi.console.calls import RequestFailed, if_allowed
+from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.names import full_name, key_of
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import note
@@ -14,7 +14,7 @@ from quotaapi.console.usage_reports import read_report, usage_path
 async def own_quotas(session: Session, only: tuple[str, str] | None = None) -> list[Object] | None:
     """Returns the Quotas in the session's namespace, or `only` the one with that namespace and name.
 
-    Returns None if the user may not list them. Raises RequestFailed if the one cannot be read.
+    Returns None if the user may not list them. Raises KubeError if the one cannot be read.
     """
     if only is None:
         return await if_allowed(session.list("quotas"))
@@ -22,7 +22,7 @@ async def own_quotas(session: Session, only: tuple[str, str] | None = None) -> l
     if found := await home.find("quotas", only[1]):
         return [found]
     name, others = "/".join(only), await if_allowed(home.list("quotas")) or ()
-    raise RequestFailed(f"There is no quota {name}.{suggestion(name, map(full_name, others))}")
+    raise ConsoleError(f"There is no quota {name}.{suggestion(name, map(full_name, others))}")
 
 
 async def usage_of(session: Session, quota: Object, include: str, **more: str) -> Object | None:

@@ -9,12 +9,11 @@ from itertools import groupby
 from apis.garden.v1beta1.amounts import PlainUnit, decimal_text
 from apis.garden.v1beta1.common import quota_of
 from apis.meta.values import Object
-from quotaapi.console.calls import RequestFailed, if_allowed
+from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.csv_export import csv_text
-from quotaapi.console.names import key_of
+from quotaapi.console.names import key_of, metric_word
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View, note
-from quotaapi.console.plugin.words import metric_word
 from quotaapi.console.usage_reports import (
     ProjectSpending,
     main_metrics,
@@ -24,6 +23,7 @@ from quotaapi.console.usage_reports import (
     total_spending,
     usage_path,
 )
+from quotaapi.kube.errors import Forbidden, KubeError
 
 
 async def read_spending(
@@ -38,13 +38,13 @@ async def read_spending(
         await _report(session, month, each, whole=each in owned) for each in {*owned, *applied}
     ]
     if not reports:
-        raise RequestFailed(
+        raise ConsoleError(
             f"there is no quota in or for {session.namespace or 'any namespace'}: "
             "choose the namespace of the quotas with -n, or all with -A"
         )
     now = reports[0]["asOf"]
     if month > now:
-        raise RequestFailed(f"{month} has not begun: the server's time is {now}")
+        raise ConsoleError(f"{month} has not begun: the server's time is {now}")
     if now.startswith(month):
         note(f"{month} has not ended: this is what was spent until {now}.")
     rows = spending_by_project(reports)
@@ -64,9 +64,9 @@ async def _report(session: Session, month: str, quota: tuple[str, str], *, whole
         return await read(own)
     try:
         return await read(usage_path(*quota))
-    except RequestFailed as refused:
-        if refused.status == 403 and session.namespace:
-            with suppress(RequestFailed):
+    except Forbidden:
+        if session.namespace:
+            with suppress(KubeError):
                 part = await read(own)
                 note(f"Warning: of {'/'.join(quota)}, you may only read {session.namespace}.")
                 return part
@@ -78,7 +78,7 @@ async def _quotas(session: Session) -> tuple[list[tuple[str, str]], list[tuple[s
     owned = await if_allowed(session.list("quotas"))
     applied = await if_allowed(session.list("appliedquotas")) if session.namespace else None
     if owned is None and applied is None:
-        raise RequestFailed(
+        raise ConsoleError(
             f"you may not list quotas in {session.namespace or 'all namespaces'}: "
             "choose a namespace with -n, or one quota with --quota",
             403,

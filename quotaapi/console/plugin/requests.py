@@ -10,17 +10,18 @@ from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.quotadecision import DENY, GRANT
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
+from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.allowances import canonical
-from quotaapi.console.calls import RequestFailed, if_allowed, new_object
-from quotaapi.console.names import full_name, quota_name_of
+from quotaapi.console.calls import NAME_RULE, ConsoleError, if_allowed, new_object
+from quotaapi.console.names import canonical, full_name, metric_word, quota_name_of
 from quotaapi.console.plugin.confirmation import confirm
 from quotaapi.console.plugin.own_quotas import items_of
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import note
-from quotaapi.console.plugin.words import at_most, metric_word, suggestion
+from quotaapi.console.plugin.words import at_most, suggestion
+from quotaapi.kube.errors import NotFound
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +46,7 @@ class Terms:
     def granted(self, spec: Object) -> Object:
         """Returns the fields of a decision that grants these terms, and all else as the request's spec asks.
 
-        An amount of 0 grants nothing of its metric. Raises RequestFailed for a metric that is not requested.
+        An amount of 0 grants nothing of its metric. Raises KubeError for a metric that is not requested.
         """
         fields: Object = {}
         if self.metrics:
@@ -63,7 +64,7 @@ class Terms:
 
 
 def check_names(quota: tuple[str, str], terms: Terms, applied: Sequence[Object] | None) -> None:
-    """Raises RequestFailed with the nearest name if a request names a quota or metric that the project lacks.
+    """Raises KubeError with the nearest name if a request names a quota or metric that the project lacks.
 
     `applied` is None if the project's AppliedQuotas may not be read. Only unknown metrics are found then.
     Warns if the request raises the limit of a metric and not its budget, since the two are easily confused.
@@ -71,15 +72,15 @@ def check_names(quota: tuple[str, str], terms: Terms, applied: Sequence[Object] 
     if applied is None:
         for metric in (*terms.metrics, *terms.budget):
             if canonical_metric(metric) is None:
-                raise RequestFailed(f"{metric} is not a metric.{suggestion(metric, SUPPORTED)}")
+                raise ConsoleError(f"{metric} is not a metric.{suggestion(metric, SUPPORTED)}")
         return
     name, by_name = "/".join(quota), {quota_name_of(each): each for each in applied}
     if name not in by_name:
         hint = suggestion(name, by_name) or " Choose the project with -n NAMESPACE."
-        raise RequestFailed(f"The quota {name} does not apply to this namespace.{hint}")
+        raise ConsoleError(f"The quota {name} does not apply to this namespace.{hint}")
     spec = by_name[name]["spec"]
     if spec["scope"] != Scope.PROJECT:
-        raise RequestFailed(
+        raise ConsoleError(
             f"{name} is shared with other projects, so no request can raise it. "
             f"Ask {spec.get('contact') or 'its sponsor'} for a higher limit."
         )
@@ -88,7 +89,7 @@ def check_names(quota: tuple[str, str], terms: Terms, applied: Sequence[Object] 
         if metric in terms.metrics and metric not in terms.budget:
             hint = f"To spend more, use --budget {metric_word(metric)}={terms.metrics[metric]}."
             if metric not in map(canonical, limits):
-                raise RequestFailed(f"{name} has only a budget for {metric_word(metric)}. {hint}")
+                raise ConsoleError(f"{name} has only a budget for {metric_word(metric)}. {hint}")
             note(f"Warning: --metric raises what may exist at once, not the budget. {hint}")
     _require(terms.metrics, limits, f"{name} does not limit")
     _require(terms.budget, budgets, f"{name} has no budget for")
@@ -97,6 +98,8 @@ def check_names(quota: tuple[str, str], terms: Terms, applied: Sequence[Object] 
 async def ask(
     session: Session, name: str, quota: tuple[str, str], terms: Terms, reason: str
 ) -> Object:
+    if dns1123_subdomain(name):
+        raise ConsoleError(f'The name "{name}" {NAME_RULE}.')
     check_names(quota, terms, await if_allowed(session.list("appliedquotas")))
     spec = {"quotaRef": {"namespace": quota[0], "name": quota[1]}, "reason": reason}
     request = new_object("QuotaRequest", name=name, spec=spec | terms.asked())
@@ -123,7 +126,7 @@ async def read_requests(
 async def approve(
     session: Session, name: str, terms: Terms, *, uid: str, message: str, yes: bool
 ) -> Object:
-    """Shows a request and grants it. Raises RequestFailed, also if `uid` is given and is not the request's.
+    """Shows a request and grants it. Raises KubeError, also if `uid` is given and is not the request's.
 
     A project can replace its request with a larger one of the same name at any time. A request's spec is
     immutable, so the decision carries the uid of the one that was shown.
@@ -133,7 +136,7 @@ async def approve(
         raise _missing(session, name)
     found = request["metadata"]["uid"]
     if uid and uid != found:
-        raise RequestFailed(f"The request {name} has been replaced: its uid is now {found}.")
+        raise ConsoleError(f"The request {name} has been replaced: its uid is now {found}.")
     decision = _decision(GRANT, found, message) | terms.granted(request["spec"])
     await session.try_decision(name, decision)
     await confirm(session, request, decision, ask=not yes)
@@ -143,8 +146,8 @@ async def approve(
 async def deny(session: Session, name: str, *, uid: str, message: str) -> Object:
     try:
         return await session.decide(name, _decision(DENY, uid, message))
-    except RequestFailed as error:
-        if error.status == 404 and f'"{name}" not found' in str(error):
+    except NotFound as error:
+        if error.details.get("name") == name:
             raise _missing(session, name) from error
         raise
 
@@ -154,8 +157,8 @@ def _decision(verdict: str, uid: str, message: str) -> Object:
     return {"decision": verdict} | {name: value for name, value in optional.items() if value}
 
 
-def _missing(session: Session, name: str) -> RequestFailed:
-    return RequestFailed(
+def _missing(session: Session, name: str) -> ConsoleError:
+    return ConsoleError(
         f"There is no request {session.namespace}/{name}. "
         "Give its NAMESPACE/NAME as `kubectl quota requests` prints it."
     )
@@ -171,4 +174,4 @@ def _require(given: Mapping[str, str], known: Mapping[str, str], lack: str) -> N
     for metric in given:
         if metric not in map(canonical, known):
             word = metric_word(metric)
-            raise RequestFailed(f"{lack} {word}.{suggestion(word, map(metric_word, known))}")
+            raise ConsoleError(f"{lack} {word}.{suggestion(word, map(metric_word, known))}")

@@ -6,11 +6,11 @@ from contextlib import asynccontextmanager
 from typing import Any
 
 from apis.meta.values import Object
-from quotaapi.console.calls import TABLE, RequestFailed, call, if_readable, path_of
+from quotaapi.console.calls import TABLE, call, if_readable, path_of
 from quotaapi.console.plugin.view import note
-from quotaapi.console.sentences import sentence
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
-from quotaapi.kube.kube_api import ClusterAccessError, KubeResponse
+from quotaapi.kube.errors import NotFound
+from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.kube.kubeconfig import Kubeconfig, Overrides
 
 
@@ -37,10 +37,7 @@ class Session:
         """Returns an object, or None if it does not exist."""
         try:
             return await self.get(plural, name)
-        except RequestFailed as error:
-            # A server without this API also answers with 404.
-            if error.status != 404 or f'"{name}" not found' not in str(error):
-                raise
+        except NotFound:
             return None
 
     async def dry_run(self, method: str, plural: str, name: str, obj: Object) -> Object:
@@ -58,7 +55,7 @@ class Session:
         return await self._request("PUT", self._approval(name), decision)
 
     async def try_decision(self, name: str, decision: Object) -> None:
-        """Raises RequestFailed if the decision would be refused. Its warnings are left for the real write."""
+        """Raises KubeError if the decision would be refused. Its warnings are left for the real write."""
         await self.call("PUT", self._approval(name), decision, query={"dryRun": "All"})
 
     async def patch(self, plural: str, name: str, patch: Object) -> Object:
@@ -89,10 +86,8 @@ class Session:
 
     async def _request(self, method: str, path: str, body: object = None, **options: Any) -> Object:
         response = await call(self._client, method, path, body, **options)
-        # A dry run is of the user's own manifest, whose fields a warning may name.
-        about_manifest = "dryRun" in options.get("query", {})
         for warning in response.warnings:
-            note(f"Warning: {warning if about_manifest else sentence(warning)}")
+            note(f"Warning: {warning}")
         found: Object = response.body
         return found
 
@@ -101,11 +96,8 @@ class Session:
 async def connect(
     kubeconfig: Kubeconfig | None, overrides: Overrides, namespace: str | None
 ) -> AsyncIterator[Session]:
-    """Opens a session. If the namespace is None, that of the context is used. Raises RequestFailed."""
-    try:
-        client = await KubeClient.connect(kubeconfig, time.monotonic, overrides=overrides)
-    except ClusterAccessError as error:
-        raise RequestFailed(str(error)) from error
+    """Opens a session. If the namespace is None, that of the context is used. Raises ClusterAccessError."""
+    client = await KubeClient.connect(kubeconfig, time.monotonic, overrides=overrides)
     try:
         yield Session(client, client.namespace if namespace is None else namespace)
     finally:

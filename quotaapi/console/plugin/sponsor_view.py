@@ -10,10 +10,10 @@ from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import Object
 from quotaapi.console.allowances import AppliedLimit, applied_limits
 from quotaapi.console.display import terms_words
-from quotaapi.console.names import full_name
+from quotaapi.console.names import full_name, metric_word
 from quotaapi.console.plugin import gauges
 from quotaapi.console.plugin.view import View
-from quotaapi.console.plugin.words import counted, metric_word
+from quotaapi.console.plugin.words import counted
 from quotaapi.console.usage_reports import as_applied
 
 

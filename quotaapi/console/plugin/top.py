@@ -9,16 +9,15 @@ from apis.garden.v1beta1.metric_names import COST, SUPPORTED, canonical_metric, 
 from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.allowances import canonical
-from quotaapi.console.calls import RequestFailed
+from quotaapi.console.calls import ConsoleError
 from quotaapi.console.display import used_limits
-from quotaapi.console.names import full_name
+from quotaapi.console.names import canonical, full_name, metric_named, metric_word
 from quotaapi.console.plugin.charges import CLAIM, CLUSTER, Charged, read_charged
 from quotaapi.console.plugin.overview import elsewhere, place, warn_of_unready
 from quotaapi.console.plugin.own_quotas import items_of, own_quotas
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import Row, View, note
-from quotaapi.console.plugin.words import metric_named, metric_word, nearest, suggestion
+from quotaapi.console.plugin.words import nearest, suggestion
 
 NAME: Final = "name"
 """The value of `--sort-by` that is not a metric."""
@@ -58,7 +57,7 @@ async def read_rankings(session: Session, only: tuple[str, str] | None) -> list[
     if not only and (session.namespace or quotas is None):
         objects = await read_charged(session)
     if quotas is None and objects is None:
-        raise RequestFailed(f"You may not see usage in {place(session)}. {elsewhere(session)}")
+        raise ConsoleError(f"You may not see usage in {place(session)}. {elsewhere(session)}")
     warn_of_unready(quotas or ())
     rankings = of_objects(objects or (), session.namespace)
     for quota in quotas or ():
@@ -101,7 +100,7 @@ def of_projects(quota: Object, projects: Iterable[Object]) -> Ranking:
 
 
 def sort_metric(word: str, rankings: Sequence[Ranking]) -> str:
-    """Returns the metric that `--sort-by` names, or NAME. Raises RequestFailed if the word seems misspelt."""
+    """Returns the metric that `--sort-by` names, or NAME. Raises KubeError if the word seems misspelt."""
     metric, known = metric_named(word), {it for each in rankings for it in each.metrics()}
     if metric == NAME or metric in known or is_fixed_name(metric):
         return metric
@@ -110,7 +109,7 @@ def sort_metric(word: str, rankings: Sequence[Ranking]) -> str:
         return metric
     unused = [nearest(word, (name for name in SUPPORTED if "<" not in name))]
     names = shown if nearest(word, shown) or not unused[0] else unused
-    raise RequestFailed(f"Nothing here is charged {word}.{suggestion(word, names)}")
+    raise ConsoleError(f"Nothing here is charged {word}.{suggestion(word, names)}")
 
 
 def ordered(ranking: Ranking, metric: str) -> Ranking:

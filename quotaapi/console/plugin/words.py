@@ -7,25 +7,13 @@ from difflib import get_close_matches
 from typing import Final
 
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from quotaapi.console.allowances import canonical
 from quotaapi.console.display import END_OF_DAY, is_end_of_day, relative_time
 
-_METRICS: Final = {"shoots": "clusters", "quotaclaims": "claims"}
 _AS_PRINTED: Final = re.compile(r"([0-9-]{10})(?:[ T]([0-9]{2}:[0-9]{2})(?: UTC)?)?")
 
 
 def counted(number: int, noun: str) -> str:
     return f"{number} {noun}{'' if number == 1 else 's'}"
-
-
-def metric_word(metric: str) -> str:
-    """Returns the name under which a metric is shown: `clusters` for shoots."""
-    return _METRICS.get(metric, metric)
-
-
-def metric_named(word: str) -> str:
-    """Returns the canonical name of a metric that is given by any of its names, or as it is shown."""
-    return next((name for name, shown in _METRICS.items() if shown == word), canonical(word))
 
 
 def nearest(word: str, names: Iterable[str]) -> str:

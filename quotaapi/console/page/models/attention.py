@@ -15,9 +15,8 @@ from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import Object
 from quotaapi.console.display import used_limits, why_not_ready
-from quotaapi.console.names import full_name, quota_name_of
+from quotaapi.console.names import full_name, metric_word, quota_name_of
 from quotaapi.console.page.models.budgets import SpentBudget
-from quotaapi.console.sentences import worded
 
 WEEK: Final = timedelta(weeks=1)
 
@@ -115,11 +114,11 @@ def _shortages(
     if limits := [it for it in used_limits(status, quota["spec"]) if it.level != "ok"]:
         limit = max(limits, key=lambda it: (it.level == "over", it.percent))
         badge = _LIMIT_BADGES.get(limit.level, f"{limit.percent}%")
-        text = f"{worded(limit.metric)}: {limit.used} of {limit.hard}"
+        text = f"{metric_word(limit.metric)}: {limit.used} of {limit.hard}"
         yield Shortage(name, project, text, limit.level, badge, limit.percent)
     for use in uses_at(dict_at(status, "budget"), now):
         budget = SpentBudget(quota, use, now)
-        text = f"{worded(use.name)} budget: {budget.spent} of {budget.hard}{budget.unit}"
+        text = f"{metric_word(use.name)} budget: {budget.spent} of {budget.hard}{budget.unit}"
         if use.is_exhausted:
             yield Shortage(name, project, text, "over", "Budget spent", use.percent)
         elif budget.level != "ok" or (use.runs_out is not None and use.runs_out < now + WEEK):

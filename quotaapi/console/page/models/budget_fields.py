@@ -7,8 +7,8 @@ from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.metric_names import COST, format_of
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
-from quotaapi.console.allowances import canonical
-from quotaapi.console.calls import RequestFailed
+from quotaapi.console.calls import ConsoleError
+from quotaapi.console.names import canonical
 
 _AMOUNTS: Final = "spec.budget.metrics["
 _CHOICES: Final = ("period", "whenSpent")
@@ -23,7 +23,7 @@ def budget_form(spec: Object) -> dict[str, str]:
 
 
 def with_budget(spec: Object, form: Mapping[str, str]) -> Object:
-    """Returns the spec with the form's budget. Raises RequestFailed.
+    """Returns the spec with the form's budget. Raises ConsoleError.
 
     Only an empty field removes an amount. Those for which the form has no field are kept.
     """
@@ -32,9 +32,9 @@ def with_budget(spec: Object, form: Mapping[str, str]) -> Object:
     name, amount = (form.get(field, "") for field in OTHER_BUDGET)
     if bool(name) != bool(amount):
         empty = OTHER_BUDGET[bool(name)]
-        raise RequestFailed.at(empty, "Enter both a metric and its budget, or neither")
+        raise ConsoleError.at(empty, "Enter both a metric and its budget, or neither")
     if amounts.get(name):
-        raise RequestFailed.at(OTHER_BUDGET[0], f"{name} has a budget already")
+        raise ConsoleError.at(OTHER_BUDGET[0], f"{name} has a budget already")
     amounts = {metric: text for metric, text in (amounts | {name: amount}).items() if text}
     chosen = {name: text for name in _CHOICES if (text := form.get(f"spec.budget.{name}"))}
     budget = {**dict_at(spec, "budget"), **chosen, "metrics": amounts}

@@ -13,7 +13,7 @@ from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import next_month, parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
-from quotaapi.console.allowances import canonical
+from quotaapi.console.names import canonical
 
 _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 

@@ -10,10 +10,10 @@ from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
 from apis.meta.types.quantity import NANOS
+from quotaapi.console.names import metric_word
 from quotaapi.console.page.models.charged import CLUSTER, Charged
 from quotaapi.console.page.models.project_totals import ProjectTotal
 from quotaapi.console.page.models.tables import Cell, Column, amount_cell
-from quotaapi.console.sentences import worded
 
 T = TypeVar("T")
 
@@ -108,7 +108,7 @@ def _amount_columns(
     metrics = Counter(metric for row in rows for metric in _own_metrics(amounts(row)))
     usual = [measure for measure in _MEASURES if any(map(measure.covers, metrics))]
     others = [
-        _Measure(metric, worded(metric))
+        _Measure(metric, metric_word(metric))
         for metric, _ in metrics.most_common(_MAX_EXPORTED_METRICS)
         if not any(measure.covers(metric) for measure in usual)
     ]
@@ -155,7 +155,7 @@ def _fullest(row: ProjectTotal) -> Cell:
 
 def _short(metric: str) -> str:
     """Returns a metric's name without its domain."""
-    return worded(metric.rpartition("/")[2])
+    return metric_word(metric.rpartition("/")[2])
 
 
 def _unit_of(metric: str, amounts: Iterable[int]) -> PlainUnit:

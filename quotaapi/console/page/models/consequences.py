@@ -11,12 +11,11 @@ from apis.garden.v1beta1.quota import Scope
 from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import Object
-from quotaapi.console.allowances import canonical
+from quotaapi.console.names import canonical, metric_word
 from quotaapi.console.page.models.budgets import (
     spent_budgets,
 )
 from quotaapi.console.page.models.form_fields import selector_text
-from quotaapi.console.sentences import worded
 
 
 def limit_consequences(
@@ -44,7 +43,7 @@ def limit_consequences(
     limits, new_limits = _nanos(old, "metrics"), _nanos(spec, "metrics")
     for metric, limit in new_limits.items():
         if metric not in limits:
-            yield f"{worded(metric)} has had no limit, so its usage is not known and may be higher already."
+            yield f"{metric_word(metric)} has had no limit, so its usage is not known and may be higher already."
         elif limit < limits[metric]:
             yield from _left_over(quota, usages, metric, limits[metric] - limit)
 
@@ -53,7 +52,7 @@ def _left_over(
     quota: Object, usages: Sequence[Object] | None, metric: str, reduction: int
 ) -> Iterator[str]:
     if (ledgers := _ledgers(quota, usages)) is None:
-        yield f"Projects may use more {worded(metric)} than that. You may not see their usage."
+        yield f"Projects may use more {metric_word(metric)} than that. You may not see their usage."
         return
     for who, ledger in ledgers.items():
         used = _nanos(ledger, "status", "used").get(metric, 0)
@@ -61,7 +60,7 @@ def _left_over(
         hard = _nanos(ledger, "status", "hard").get(metric, 0) - reduction
         if used > hard:
             limit, usage = in_one_unit(metric, Quantity(hard, format_of(metric)), used)
-            amounts = f"{worded(metric)} {usage} of {limit}"
+            amounts = f"{metric_word(metric)} {usage} of {limit}"
             yield f"{who} would be over the limit: {amounts}. What exists stays, but cannot grow."
 
 
@@ -74,7 +73,7 @@ def budget_consequences(
     """
     old, new = _nanos(quota["spec"], "budget", "metrics"), _nanos(spec, "budget", "metrics")
     for metric in sorted(old.keys() - new.keys()):
-        yield f"The budget of {worded(metric)} is removed."
+        yield f"The budget of {metric_word(metric)} is removed."
     before, after = dict_at(quota, "spec", "budget"), dict_at(spec, "budget")
     if after.get("whenSpent") == WhenSpent.EXPIRE != before.get("whenSpent"):
         yield "Once the budget is spent, the clusters that spend it will be deleted."
@@ -84,7 +83,7 @@ def budget_consequences(
         return
     for metric, amount in new.items():
         if metric not in old:
-            yield f"{worded(metric)} has had no budget. What was spent so far counts, and may be more already."
+            yield f"{metric_word(metric)} has had no budget. What was spent so far counts, and may be more already."
         elif amount < old[metric]:
             yield from _left_spent(
                 quota | {"spec": spec}, usages, metric, old[metric] - amount, now
@@ -95,14 +94,14 @@ def _left_spent(
     quota: Object, usages: Sequence[Object] | None, metric: str, reduction: int, now: datetime
 ) -> Iterator[str]:
     if (ledgers := _ledgers(quota, usages)) is None:
-        yield f"Projects may have spent more {worded(metric)} than that. You may not see their usage."
+        yield f"Projects may have spent more {metric_word(metric)} than that. You may not see their usage."
         return
     for who, ledger in ledgers.items():
         for each in spent_budgets(quota, ledger["status"], now):
             # `hard` includes grants, which stay on top of the new budget.
             lower = replace(each, use=replace(each.use, hard=each.use.hard - reduction))
             if each.metric == metric and lower.use.is_exhausted:
-                amounts = f"{worded(metric)} {lower.spent} of {lower.hard}{lower.unit}"
+                amounts = f"{metric_word(metric)} {lower.spent} of {lower.hard}{lower.unit}"
                 fate = "be deleted" if each.deletes_clusters else "stay, but cannot grow"
                 yield f"{who} would have spent the budget: {amounts}. Clusters will {fate}."
 

@@ -1,23 +1,24 @@
 """Converts between the fields of forms and API objects.
 
 A field is named by its path in the object, such as `spec.metrics[cpu]`, so the causes of a refusal point at
-fields. Only input that cannot be converted is refused here. All other input reaches the API as it was typed,
-and the API explains any error.
+fields. Names, amounts, numbers and dates are checked here, because the API explains these with regular expressions
+and the names of types. The API explains any other error.
 """
 
 import secrets
 from collections.abc import Container, Iterable, Mapping
+from datetime import date
 from typing import Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos, readable
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.metric_names import METRICS
-from apis.meta.types.names import dns1123_subdomain
-from apis.meta.types.quantity import BAD_FORMAT
+from apis.meta.types.names import MAX_SUBDOMAIN, dns1123_subdomain
+from apis.meta.types.quantity import nanos_of
 from apis.meta.types.selectors import LabelSelector, label_selector_object
 from apis.meta.values import Object
-from quotaapi.console.allowances import canonical
-from quotaapi.console.calls import RequestFailed
+from quotaapi.console.calls import NAME_RULE, ConsoleError
+from quotaapi.console.names import canonical
 from quotaapi.console.page.models.budget_fields import budget_form, with_budget
 
 Form = Mapping[str, str]
@@ -48,7 +49,7 @@ def integer(text: str) -> int | str:
 
 
 def quota_spec(form: Form, stored: Object) -> Object:
-    """Returns the spec that a form describes. Raises RequestFailed.
+    """Returns the spec that a form describes. Raises ConsoleError.
 
     Fields of the `stored` spec that the form lacks are kept, and so is its selector if the text is unchanged.
     """
@@ -58,7 +59,7 @@ def quota_spec(form: Form, stored: Object) -> Object:
         spec["namespaceSelector"] = _selector(form[_SELECTOR])
     for name in _QUOTA_NUMBERS:
         if text := form.get(f"spec.{name}"):
-            spec[name] = integer(text)
+            spec[name] = _whole_number(f"spec.{name}", text)
     if text := form.get("spec.contact"):
         spec["contact"] = text
     ticked, text = _indexed(form, _MACHINE_TYPES), form.get(_MACHINE_TYPES, "")
@@ -66,7 +67,10 @@ def quota_spec(form: Form, stored: Object) -> Object:
         types = {*ticked, *map(str.strip, text.split(","))} - {""}
         unchanged = types == set(stored.get("machineTypes", [""]))
         spec["machineTypes"] = stored["machineTypes"] if unchanged else sorted(types)
-    return with_budget(spec, form)
+    spec = with_budget(spec, form)
+    _check_amounts(spec["metrics"], "spec.metrics")
+    _check_amounts(budget_metrics(spec), "spec.budget.metrics")
+    return spec
 
 
 def selector_text(spec: Object) -> str:
@@ -78,12 +82,12 @@ def selector_text(spec: Object) -> str:
 
 def _selector(text: str) -> Object:
     if not text.strip():
-        raise RequestFailed.at(_SELECTOR, f"Enter a label, or {_ALL_NAMESPACES} for all namespaces")
+        raise ConsoleError.at(_SELECTOR, f"Enter a label, or {_ALL_NAMESPACES} for all namespaces")
     try:
         return {} if text == _ALL_NAMESPACES else label_selector_object(text)
     except ValueError as error:
         advice = "Write labels as team=blue, or as team in (blue,green), with commas between them"
-        raise RequestFailed.at(_SELECTOR, advice) from error
+        raise ConsoleError.at(_SELECTOR, advice) from error
 
 
 def _quota_metrics(form: Form) -> dict[str, str]:
@@ -92,12 +96,12 @@ def _quota_metrics(form: Form) -> dict[str, str]:
     for name_field, limit_field in MORE_METRICS:
         name, limit = form.get(name_field, ""), form.get(limit_field, "")
         if name in metrics:
-            raise RequestFailed.at(name_field, f"{name} has a limit already")
+            raise ConsoleError.at(name_field, f"{name} has a limit already")
         if name and limit:
             metrics[name] = limit
         elif name or limit:
             empty = limit_field if name else name_field
-            raise RequestFailed.at(empty, "Enter both a metric and its limit, or neither")
+            raise ConsoleError.at(empty, "Enter both a metric and its limit, or neither")
     return metrics
 
 
@@ -115,11 +119,37 @@ def quota_form(spec: Object, offered: Container[str] = ()) -> dict[str, str]:
 
 
 def name_in(form: Form, field: str) -> str:
-    """Returns the name of a namespace or object in a field. Raises RequestFailed if it is none."""
+    """Returns the name of a namespace or object in a field. Raises ConsoleError if it is none."""
     name = form.get(field, "")
-    if messages := dns1123_subdomain(name):
-        raise RequestFailed.at(field, f'"{name}" {messages[-1]}' if name else "This is required")
+    if dns1123_subdomain(name):
+        raise ConsoleError.at(
+            field, f'"{name[:MAX_SUBDOMAIN]}" {NAME_RULE}' if name else "This is required"
+        )
     return name
+
+
+def day_in(text: str, field: str) -> date:
+    """Returns the date that was entered in a field. Raises ConsoleError."""
+    try:
+        return date.fromisoformat(text)
+    except ValueError:
+        raise ConsoleError.at(field, "Enter a date") from None
+
+
+def _whole_number(field: str, text: str) -> int:
+    if isinstance(number := integer(text), str):
+        raise ConsoleError.at(field, "Enter a whole number")
+    return number
+
+
+def _check_amounts(given: Mapping[str, str], path: str) -> None:
+    """Raises ConsoleError with a cause for each amount that is no quantity, or is negative."""
+    if causes := [
+        {"field": f"{path}[{name}]", "message": "Enter an amount such as 20, 0.5 or 200Gi"}
+        for name, text in given.items()
+        if (nanos := parsed_nanos(text)) is None or nanos < 0
+    ]:
+        raise ConsoleError("An amount is not valid.", 422, causes)
 
 
 def name_suffix() -> str:
@@ -131,26 +161,27 @@ def name_suffix() -> str:
 
 
 def amounts(form: Form) -> dict[str, int]:
-    """Returns the nanos in the fields `metrics[NAME]`. Raises RequestFailed."""
-    found = {}
-    for name, text in _indexed(form, "metrics").items():
-        if (nanos := parsed_nanos(text)) is None or nanos < 0:
-            raise RequestFailed.at(f"metrics[{name}]", f'"{text}" {BAD_FORMAT}')
-        found[name] = nanos
-    if not found:
-        raise RequestFailed("Enter at least one amount.", 422)
-    return found
+    """Returns the nanos in the fields `metrics[NAME]`. Raises ConsoleError."""
+    if not (given := _indexed(form, "metrics")):
+        raise ConsoleError("Enter at least one amount.", 422)
+    _check_amounts(given, "metrics")
+    return {name: nanos_of(text) for name, text in given.items()}
 
 
 def terms(form: Form, prefix: str = "") -> Object:
-    """Returns the terms that a request asks for (with the prefix "spec.") or that a decision grants."""
+    """Returns the terms that a request asks for (with the prefix "spec.") or that a decision grants.
+
+    Raises ConsoleError.
+    """
     found: Object = {"metrics": _indexed(form, f"{prefix}metrics")}
     if budget := _indexed(form, f"{prefix}budget.metrics"):
         found["budget"] = {"metrics": budget}
     if days := form.get(f"{prefix}additionalLifetimeDays"):
-        found["additionalLifetimeDays"] = integer(days)
+        found["additionalLifetimeDays"] = _whole_number(f"{prefix}additionalLifetimeDays", days)
     if day := form.get(f"{prefix}until"):
-        found["until"] = f"{day}T23:59:59Z"
+        found["until"] = f"{day_in(day, f'{prefix}until')}T23:59:59Z"
+    _check_amounts(found["metrics"], f"{prefix}metrics")
+    _check_amounts(budget, f"{prefix}budget.metrics")
     return found
 
 

@@ -15,6 +15,7 @@ from apis.garden.v1beta1.usagereport import HISTORY
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
+from quotaapi.console.names import metric_word
 from quotaapi.console.page.models.budgets import day_text
 from quotaapi.console.page.models.drawing import Drawing, draw, sparkline
 from quotaapi.console.usage_reports import size_metrics
@@ -108,7 +109,9 @@ class Chart:
             return f"Cost of each {period}, the last one so far · {self.total:,.2f} in all"
         unit, hours = (" in GiB", "GiB hours") if self.is_size else ("", "hours")
         total = self.text(round(self.total) if self.total >= 10 else self.total)
-        return f"{self.metric}{unit}, average of each {period} · {total} {hours} in all"
+        return (
+            f"{metric_word(self.metric)}{unit}, average of each {period} · {total} {hours} in all"
+        )
 
     @property
     def columns(self) -> Mapping[str, Sequence[float]]:

@@ -18,9 +18,8 @@ from apis.garden.v1beta1.usagereport import HISTORY
 from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
-from quotaapi.console.allowances import canonical
-from quotaapi.console.calls import RequestFailed
-from quotaapi.console.names import key_of, quota_name_of
+from quotaapi.console.calls import ConsoleError
+from quotaapi.console.names import canonical, key_of, quota_name_of
 from quotaapi.console.page.models.history import MAX_SERIES, RANGES, Chart, History, Level, chart
 from quotaapi.console.page.reads import ReportsRead
 from quotaapi.console.page.visit import Visit, download
@@ -185,7 +184,7 @@ async def _in_range(
     async def read(only: str) -> Object:
         parameters = {"days": str(days), "include": HISTORY, "metrics": metric, "project": only}
         if (report := await _report(visit, path, parameters)) is None:
-            raise RequestFailed("The quota has just been deleted.", 404)
+            raise ConsoleError("The quota has just been deleted.", 404)
         return report
 
     if visit.exports("history"):

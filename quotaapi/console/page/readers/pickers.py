@@ -4,9 +4,10 @@ from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric
 from apis.garden.v1beta1.workers import providers_in
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.calls import RequestFailed, if_allowed
+from quotaapi.console.calls import if_allowed
 from quotaapi.console.page.models.selections import NAME_LABEL, Namespaces
 from quotaapi.console.page.visit import Visit
+from quotaapi.kube.errors import KubeError
 
 
 async def namespaces(visit: Visit) -> Namespaces | None:
@@ -49,7 +50,7 @@ async def offers(visit: Visit) -> dict[str, Object]:
 async def _metadata(visit: Visit, plural: str, namespace: str = "") -> list[Object] | None:
     try:
         return [each["metadata"] for each in await visit.items(plural, namespace)]
-    except RequestFailed as error:
+    except KubeError as error:
         # A stand-alone server has no such lists, and a namespace that was typed may be invalid.
         if error.status not in (400, 403, 404, 405, 406):
             raise

@@ -16,7 +16,7 @@ from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.selectors import escape_field_value
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
-from quotaapi.console.calls import RequestFailed, if_allowed
+from quotaapi.console.calls import if_allowed
 from quotaapi.console.charged_items import claim_item, shoot_item
 from quotaapi.console.names import key_of
 from quotaapi.console.page.models.charged import (
@@ -28,6 +28,7 @@ from quotaapi.console.page.readers import listings
 from quotaapi.console.page.reads import Listing, ListRead, ReportsRead
 from quotaapi.console.page.visit import Visit
 from quotaapi.console.usage_reports import as_applied, usage_path
+from quotaapi.kube.errors import KubeError
 
 MAX_PODS: Final = 2000
 
@@ -150,7 +151,7 @@ async def applied_quotas(visit: Visit, project: str) -> tuple[list[Object], bool
     """Returns a project's AppliedQuotas, and whether these are all. Raises 403 if the visitor may see none."""
     try:
         return await visit.items("appliedquotas", project), True
-    except RequestFailed as error:
+    except KubeError as error:
         if error.status != 403:
             raise
         entries = await _entries(visit, await own_quotas(visit), project)

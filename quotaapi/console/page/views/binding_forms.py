@@ -11,7 +11,7 @@ from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of, secre
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
-from quotaapi.console.calls import RequestFailed, if_allowed, new_object, path_of
+from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
 from quotaapi.console.names import full_name, key_of
 from quotaapi.console.page.models.form_fields import name_in, name_suffix
 from quotaapi.console.page.readers import listings, pickers
@@ -151,7 +151,7 @@ async def end_access(visit: Visit) -> Screen:
         it for it in await listings.bindings(visit, project) if "/".join(secret_of(it)) == account
     ]
     if not (bindings := [each for each in found if not _is_terminating(each)]):
-        raise RequestFailed(f"The project {project} has no access to the account {account}.", 404)
+        raise ConsoleError(f"The project {project} has no access to the account {account}.", 404)
     for each in bindings:
         await visit.require("delete", BINDING_PLURALS[each["kind"]], *key_of(each))
     confirmation = fingerprint([each["metadata"]["uid"] for each in bindings])
@@ -164,7 +164,7 @@ async def end_access(visit: Visit) -> Screen:
                 )
             raise web.HTTPSeeOther(f"/projects/{project}?done=ended")
     elif visit.posted:
-        visit.error = RequestFailed(
+        visit.error = ConsoleError(
             "The project's bindings have changed meanwhile. Read this again.", 409
         )
     names = {each["metadata"]["name"] for each in bindings}
@@ -184,7 +184,7 @@ async def unbind(visit: Visit) -> Screen:
         (own_namespace(each), each["kind"], each["metadata"]["name"]): each for each in found
     }
     if (binding := by_name.get((project, kind, name))) is None:
-        raise RequestFailed(f"No binding {project}/{name} names this quota.", 404)
+        raise ConsoleError(f"No binding {project}/{name} names this quota.", 404)
     await visit.require("patch", BINDING_PLURALS[kind], project, name)
     rest = [each for each in quotas_of(binding) if each != (visit.namespace, visit.name)]
     if visit.form.get("confirm") == fingerprint(rest):

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, date, datetime
+from datetime import UTC, datetime
 from typing import Final
 
 from aiohttp import web
@@ -18,10 +18,11 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi.console.allowances import allowance_of
-from quotaapi.console.calls import RequestFailed, if_allowed, path_of
+from quotaapi.console.calls import ConsoleError, if_allowed, path_of
 from quotaapi.console.extension import Bound, bounds_of, expiration_on
 from quotaapi.console.page.models.charged import NODE, SERVICE, VOLUME, Charged
 from quotaapi.console.page.models.columns import charged_columns
+from quotaapi.console.page.models.form_fields import day_in
 from quotaapi.console.page.models.tables import table
 from quotaapi.console.page.readers import reach
 from quotaapi.console.page.visit import Screen, Visit
@@ -60,7 +61,7 @@ async def detail(visit: Visit) -> Screen:
     )
     found = await reach.charged(visit, selections, project=project)
     if (cluster := next((each for each in found.objects if not each.shoot), None)) is None:
-        raise RequestFailed(f"There is no cluster {project}/{name}.", 404)
+        raise ConsoleError(f"There is no cluster {project}/{name}.", 404)
     inside = [each for each in found.objects if each.shoot]
     shoot = await if_allowed(visit.named("shoots"))
     rows = list(map(_seen_from_inside, inside))
@@ -143,22 +144,19 @@ async def extend(visit: Visit) -> Screen:
 
 
 def _asked(text: str, expires: datetime, bound: Bound | None) -> datetime:
-    """Returns the new expiration for the day that was entered. Raises RequestFailed."""
-    try:
-        asked = expiration_on(date.fromisoformat(text), expires, bound)
-    except ValueError:
-        raise RequestFailed.at("until", "Enter a date") from None
+    """Returns the new expiration for the day that was entered. Raises KubeError."""
+    asked = expiration_on(day_in(text, "until"), expires, bound)
     if asked <= expires:
-        raise RequestFailed.at("until", f"Enter a day after {expires.astimezone(UTC):%Y-%m-%d}")
+        raise ConsoleError.at("until", f"Enter a day after {expires.astimezone(UTC):%Y-%m-%d}")
     if bound is not None and asked > bound.latest:
-        raise RequestFailed.at("until", f"The last possible day is {bound.latest:%Y-%m-%d}")
+        raise ConsoleError.at("until", f"The last possible day is {bound.latest:%Y-%m-%d}")
     return asked
 
 
 async def _extend(visit: Visit, shoot: Object, until: datetime) -> None:
     """Stores the expiration and redirects, if this is still the cluster that the visitor has seen."""
     if visit.form.get("uid") != shoot["metadata"]["uid"]:
-        raise RequestFailed(
+        raise ConsoleError(
             "The cluster was replaced by a new one of this name. Check its expiration above.", 409
         )
     # Without the precondition, this could undo a longer extension that was stored since the read.

@@ -18,12 +18,12 @@ from quotaapi.console.allowances import (
     applied_limits,
     bindings_of,
 )
-from quotaapi.console.calls import RequestFailed, if_allowed, new_object, path_of
+from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
+from quotaapi.console.faults import objections
 from quotaapi.console.page.models import fitting
 from quotaapi.console.page.models.form_fields import Form, amounts, integer, name_suffix
 from quotaapi.console.page.readers import listings, pickers
 from quotaapi.console.page.visit import Screen, Visit
-from quotaapi.console.sentences import objections
 
 _DEFAULTS: Final = {
     "binding": "",
@@ -82,7 +82,7 @@ async def plain_amounts(visit: Visit) -> Screen:
     if visit.posted:
         with visit.attempt():
             if binding not in ("", *names):
-                raise RequestFailed.at(
+                raise ConsoleError.at(
                     "binding", "This binding has changed or is gone. Choose again"
                 )
             # Whatever is charged is a claim, or has one.
@@ -165,12 +165,12 @@ async def _described(form: Form) -> Object:
         # Decoding may take a second.
         value = (await asyncio.to_thread(codec.decode_yaml, form["manifest"].encode())).value
     except codec.DecodeError as error:
-        raise RequestFailed.at("manifest", f"This is not YAML or JSON: {error}") from error
+        raise ConsoleError.at("manifest", f"This is not YAML or JSON: {error}") from error
     if not isinstance(value, dict):
-        raise RequestFailed.at("manifest", "Paste the whole manifest of one cluster")
+        raise ConsoleError.at("manifest", "Paste the whole manifest of one cluster")
     if value.get("kind", "Shoot") != "Shoot":
         advice = "This is not a cluster. For pods and other objects, check their amounts instead"
-        raise RequestFailed.at("manifest", advice)
+        raise ConsoleError.at("manifest", advice)
     return value
 
 

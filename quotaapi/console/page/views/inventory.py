@@ -11,7 +11,7 @@ from apis.garden.v1beta1.quota import Scope
 from apis.meta.types.names import dns1123_label
 from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import RequestFailed, if_allowed
+from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.page.models.attention import WEEK
 from quotaapi.console.page.models.charged import CLUSTER, Charged
 from quotaapi.console.page.models.columns import charged_columns, project_columns
@@ -51,7 +51,7 @@ async def charged(visit: Visit) -> Screen:
         return await start.choose(visit)
     project, kind = visit.query.get("project", ""), visit.query.get("type", "")
     if project and dns1123_label(project):
-        raise RequestFailed(f'There is no project "{project}".', 404)
+        raise ConsoleError(f'There is no project "{project}".', 404)
     found = await reach.findable(visit, visit.query.get("objects", ""), project=project)
     if project and not found.objects:
         # A project that the visitor may not see must not look empty.

@@ -13,13 +13,12 @@ from admission.quota.history import KEPT_DAYS
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quota import Scope
-from quotaapi.console.calls import RequestFailed
-from quotaapi.console.names import key_of, reported_quota
+from quotaapi.console.calls import ConsoleError
+from quotaapi.console.names import key_of, metric_word, reported_quota
 from quotaapi.console.page.models.tables import Cell, Column, Table, table
 from quotaapi.console.page.readers import reach
 from quotaapi.console.page.reads import ReportsRead
 from quotaapi.console.page.visit import Screen, Visit, download
-from quotaapi.console.sentences import worded
 from quotaapi.console.usage_reports import (
     ProjectSpending,
     main_metrics,
@@ -98,7 +97,7 @@ def _month(query: Mapping[str, str], today: date) -> date:
     if not (text := query.get("month")):
         return today.replace(day=1)
     if not re.fullmatch(r"2[0-9]{3}-(0[1-9]|1[0-2])", text):
-        raise RequestFailed(f"Enter a month such as {today:%Y-%m}.", 400)
+        raise ConsoleError(f"Enter a month such as {today:%Y-%m}.", 400)
     return date.fromisoformat(f"{text}-01")
 
 
@@ -127,4 +126,4 @@ def _column(metric: str, unit: PlainUnit) -> Column[ProjectSpending]:
         number = unit.number(unit.rounded(nanos))
         return Cell(f"{number:,.2f}" if nanos else "", number)
 
-    return Column(metric, worded(metric), cell, "number", unit.name_over_time)
+    return Column(metric, metric_word(metric), cell, "number", unit.name_over_time)

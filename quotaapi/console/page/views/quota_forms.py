@@ -11,7 +11,7 @@ from aiohttp import web
 
 from apis.garden.v1beta1.quota import selector_of
 from apis.meta.values import Object
-from quotaapi.console.calls import RequestFailed, if_allowed, new_object, path_of
+from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
 from quotaapi.console.page.models import selections
 from quotaapi.console.page.models.budget_fields import OTHER_BUDGET, budget_hints
 from quotaapi.console.page.models.consequences import budget_consequences, limit_consequences
@@ -26,7 +26,6 @@ from quotaapi.console.page.models.form_fields import (
 from quotaapi.console.page.readers import listings, pickers
 from quotaapi.console.page.views import binding_forms
 from quotaapi.console.page.visit import Screen, Visit, fingerprint
-from quotaapi.console.sentences import sentence
 
 _DRY_RUN: Final = {"dryRun": "All"}
 _JSON_PATCH: Final = "application/json-patch+json"
@@ -53,11 +52,11 @@ async def _create(visit: Visit, *, selects: bool) -> Screen:
         form |= {"spec.contact": await visit.user(), "total": "on"}
         return await _screen(visit, {}, None, selects=selects)
     with visit.attempt():
-        namespace, name = name_in(form, "metadata.namespace"), form.get("metadata.name", "")
+        namespace, name = name_in(form, "metadata.namespace"), name_in(form, "metadata.name")
         quota = new_object("Quota", name=name, spec=quota_spec(form, {}))
         write = partial(visit.call, "POST", path_of("quotas", namespace), quota)
         trial = await write(query=_DRY_RUN)
-        effects = [*await _selection(visit, {}, trial.body), *map(sentence, trial.warnings)]
+        effects = [*await _selection(visit, {}, trial.body), *trial.warnings]
         if _goes_ahead(visit, effects):
             created = (await write()).body
             if form.get("project") or form.get("secretRef.name"):
@@ -83,7 +82,7 @@ async def _change(visit: Visit, quota: Object) -> list[str]:
     """Saves the quota and redirects, or returns the effects that must be confirmed first."""
     # The resourceVersion is no precondition, because it changes with every charge.
     if visit.form.get("version") != fingerprint(quota["spec"]):
-        raise RequestFailed(
+        raise ConsoleError(
             "Someone has changed this quota meanwhile. Cancel and edit it again.", 409
         )
     patch = [
@@ -98,7 +97,7 @@ async def _change(visit: Visit, quota: Object) -> list[str]:
         *await _selection(visit, quota, trial.body),
         *limit_consequences(quota, trial.body["spec"], usages),
         *budget_consequences(quota, trial.body["spec"], usages, datetime.now(UTC)),
-        *map(sentence, trial.warnings),
+        *trial.warnings,
     ]
     if _goes_ahead(visit, effects):
         await write()

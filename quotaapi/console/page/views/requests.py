@@ -13,15 +13,15 @@ from apis.garden.v1beta1.quotarequest import is_granted, terms_text
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import applied_limits
-from quotaapi.console.calls import RequestFailed, new_object, path_of
+from quotaapi.console.calls import ConsoleError, new_object, path_of
 from quotaapi.console.grant_effects import companions, halved, increases, more_text
-from quotaapi.console.names import quota_name_of
+from quotaapi.console.names import metric_word, quota_name_of
 from quotaapi.console.page.models.form_fields import Form, name_suffix, terms, terms_form
 from quotaapi.console.page.readers import listings, reach
 from quotaapi.console.page.views import start
 from quotaapi.console.page.visit import Screen, Visit, fingerprint
 from quotaapi.console.project_quotas import quotas_for_decision
-from quotaapi.console.sentences import worded
+from quotaapi.kube.errors import Forbidden
 
 _HALF: Final = "Half"
 """The value of the button that grants half of what was asked for."""
@@ -40,13 +40,15 @@ async def ask(visit: Visit) -> Screen:
     name, form = visit.query.get("quota", ""), visit.form
     applied = await visit.items("appliedquotas", visit.namespace)
     if (quota := next((each for each in applied if quota_name_of(each) == name), None)) is None:
-        raise RequestFailed(f"The quota {name} does not apply in {visit.namespace}.", 404)
+        raise ConsoleError(f"The quota {name} does not apply in {visit.namespace}.", 404)
     suffix = form.setdefault("suffix", name_suffix())
     if visit.posted:
         with visit.attempt():
             asked = terms(form, "spec.")
+            if not form.get("spec.reason"):
+                raise ConsoleError.at("spec.reason", "This is required")
             if not any(asked[term] for term in asked if term != "until"):
-                raise RequestFailed("Enter how much more you need.", 422)
+                raise ConsoleError("Enter how much more you need.", 422)
             spec = {"quotaRef": quota["spec"]["quotaRef"], "reason": form.get("spec.reason", "")}
             request = new_object(
                 "QuotaRequest", name=f"{_topic(asked)}-{suffix}", spec=spec | asked
@@ -60,30 +62,21 @@ async def ask(visit: Visit) -> Screen:
 def _topic(asked: Object) -> str:
     """Returns the start of a request's name: the last word of its only metric, such as "gpu"."""
     metrics = [*asked["metrics"], *budget_metrics(asked)]
-    words = re.findall("[a-z]+", worded(metrics[0]).lower()) if len(metrics) == 1 else []
+    words = re.findall("[a-z]+", metric_word(metrics[0]).lower()) if len(metrics) == 1 else []
     return words[-1] if words else "more"
 
 
 async def decide(visit: Visit) -> Screen:
     request, effects = await _readable_request(visit), None
     here = visit.namespace, visit.name
-    decision = _decision(visit.form, request)
     # The resourceVersion is no precondition: by changing it constantly, a project could keep its grant forever.
-    version = fingerprint(request["status"])
-    if not visit.posted:
-        visit.form = terms_form(_offered(request))
-    elif "decidedBy" in request["status"] and visit.form.get("version") != version:
-        visit.error = RequestFailed("The decision has changed meanwhile. Read it above first.", 409)
-    elif is_granted(request) and visit.form.get("confirm") != fingerprint(decision):
-        action = "replaces" if decision["decision"] == GRANT else "takes back"
-        effects = [
-            f"This {action} what {visit.namespace} was granted: {worded(more_text(_offered(request)))}.",
-            "What exists stays, but cannot grow beyond a lower limit.",
-        ]
-    else:
+    version, decision = fingerprint(request["status"]), {}
+    if visit.posted:
         with visit.attempt():
-            await visit.call("PUT", f"{path_of('quotarequests', *here)}/approval", decision)
-            raise web.HTTPSeeOther(f"{visit.request.path}?done=decided")
+            decision = _decision(visit.form, request)
+            effects = await _decide(visit, request, decision, version)
+    else:
+        visit.form = terms_form(_offered(request))
     quotas = await quotas_for_decision(visit.read, request)
     is_sponsor = await visit.may("approve", "quotas", *quota_of(request))
     asked, half = request["spec"], halved(request["spec"])
@@ -103,12 +96,27 @@ async def decide(visit: Visit) -> Screen:
     )
 
 
+async def _decide(visit: Visit, request: Object, decision: Object, version: str) -> list[str]:
+    """Stores the decision and redirects, or returns the effects that must be confirmed first."""
+    if "decidedBy" in request["status"] and visit.form.get("version") != version:
+        raise ConsoleError("The decision has changed meanwhile. Read it above first.", 409)
+    if is_granted(request) and visit.form.get("confirm") != fingerprint(decision):
+        action = "replaces" if decision["decision"] == GRANT else "takes back"
+        return [
+            f"This {action} what {visit.namespace} was granted: {more_text(_offered(request))}.",
+            "What exists stays, but cannot grow beyond a lower limit.",
+        ]
+    path = path_of("quotarequests", visit.namespace, visit.name)
+    await visit.call("PUT", f"{path}/approval", decision)
+    raise web.HTTPSeeOther(f"{visit.request.path}?done=decided")
+
+
 async def _readable_request(visit: Visit) -> Object:
     """Returns the request that the URL names. A sponsor who may not read it finds it in a UsageReport."""
     try:
         return await visit.named("quotarequests")
-    except RequestFailed as error:
-        for each in await reach.requests(visit, visit.namespace) if error.status == 403 else ():
+    except Forbidden:
+        for each in await reach.requests(visit, visit.namespace):
             if each["metadata"]["name"] == visit.name:
                 return each
         raise

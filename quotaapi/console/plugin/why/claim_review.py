@@ -5,14 +5,14 @@ from apis.garden.v1beta1.refusal_causes import shortages_of
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import allowance_of
-from quotaapi.console.calls import RequestFailed
 from quotaapi.console.plugin.session import Session
+from quotaapi.kube.errors import Refused
 
 
 async def review_claim(session: Session, claim: Object) -> Object:
     """Returns the verdict in the fields of a QuotaReview's status: `allowed`, `reason` and `causes`.
 
-    If a claim of that name exists, the change of its spec is reviewed. Raises RequestFailed if the claim is
+    If a claim of that name exists, the change of its spec is reviewed. Raises KubeError if the claim is
     refused for another reason than a limit.
     """
     name = text_at(claim, "metadata", "name")
@@ -22,10 +22,10 @@ async def review_claim(session: Session, claim: Object) -> Object:
             await session.dry_run("POST", "quotaclaims", "", claim)
         else:
             await session.dry_run("PUT", "quotaclaims", name, stored | {"spec": claim.get("spec")})
-    except RequestFailed as error:
+    except Refused as error:
         if not shortages_of(error.causes):
             raise
-        return {"allowed": False, "reason": str(error), "causes": list(error.causes)}
+        return {"allowed": False, "reason": error.message, "causes": list(error.causes)}
     return {"allowed": True}
 
 

@@ -1,6 +1,7 @@
 """Prints the result of a review in the words of the page."""
 
 from collections.abc import Iterator, Mapping
+from typing import Final
 
 from apis.garden.v1beta1.amounts import in_one_unit
 from apis.garden.v1beta1.refusal_causes import ExceededLimit, shortages_of
@@ -8,22 +9,25 @@ from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.types.quantity import Quantity, nanos_of, text_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
-from quotaapi.console.calls import EXCEEDED_QUOTA
 from quotaapi.console.display import time_words
+from quotaapi.console.faults import objections
+from quotaapi.console.names import metric_word
 from quotaapi.console.plugin.view import Row, View
-from quotaapi.console.plugin.words import counted, metric_word
-from quotaapi.console.sentences import objections, sentence
+from quotaapi.console.plugin.words import counted
+
+EXCEEDED_QUOTA: Final = "exceeded quota"
+"""Warnings and the refusals of core ResourceQuotas have no causes. Both APIs promise these words instead."""
 
 
 def print_review(view: View, status: Object) -> None:
-    """Prints a QuotaReview's status, which may also have `notes`."""
+    """Prints a QuotaReview's status, which may also have `notes` and `unchecked`."""
     view.line(_verdict(status))
     for reason in (*_shortages(status), *objections(status)):
         view.line(f"  {reason}", hanging=4)
     for text in status.get("notes", ()):
         view.line(text)
     for warning in status.get("warnings", ()):
-        view.line(f"Warning: {sentence(warning)}")
+        view.line(f"Warning: {warning}")
     for quota in status.get("quotas", ()):
         if quota["metrics"]:
             view.line(f"\n{quota['namespace']}/{quota['name']}")
@@ -37,6 +41,8 @@ def _verdict(status: Object) -> str:
         return "It does not fit."
     if any(EXCEEDED_QUOTA in warning for warning in status.get("warnings", ())):
         return "It exceeds a quota, but would be admitted."
+    if unchecked := status.get("unchecked"):
+        return f"It may not fit: {', '.join(unchecked)} cannot be summed over its replicas."
     if "expires" in status:
         return f"It fits, and would expire on {time_words(parse_rfc3339(status['expires']))}."
     return "It fits."
@@ -52,7 +58,7 @@ def _shortages(status: Object) -> Iterator[str]:
             room = f"{quota} has {row['Left']} of {row['Limit']} left"
             yield f"{row['Metric']}: it needs {row['Needs']}, and {room}."
         else:
-            yield f"{quota}: {sentence(str(each))}"
+            yield f"{quota}: {each}"
 
 
 def _metric_row(metric: str, amounts: Mapping[str, str]) -> Row:

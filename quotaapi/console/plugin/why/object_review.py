@@ -3,7 +3,8 @@
 A workload costs what its pods cost, and a dry run creates none. So one pod, and one of each volume
 claim, is a dry run of its own. That shows what admission adds, such as defaults and sidecars. All
 replicas together are then compared with what the namespace's quotas have left. Members cannot read
-Meters, so this comparison assumes that pods and volume claims are metered.
+Meters, so this comparison assumes that pods and volume claims are metered, and lacks what their
+expressions charge. The verdict says so if a quota limits such a metric.
 """
 
 from collections import Counter
@@ -16,15 +17,21 @@ from admission.quota.refusal import exceeded
 from admission.quota.usage import Usage, limits_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.meter import METER, PODS, meter_name
+from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.refusal_causes import ExceededLimit, refusal_message, shortages_of
 from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import EXCEEDED_QUOTA, RequestFailed, path_of
+from quotaapi.console.calls import ConsoleError, path_of
+from quotaapi.console.names import canonical
 from quotaapi.console.plugin.session import Session
+from quotaapi.console.plugin.why.explanation import EXCEEDED_QUOTA
 from quotaapi.console.plugin.why.metering_notes import metering_note
 from quotaapi.console.plugin.why.workloads import Template, templates_of
+from quotaapi.kube.errors import Refused
 
+_BUILT_IN: Final = ("requests.", "limits.", "count/")
+_BY_CLASS: Final = ".k8s.io/"
 _APPLY: Final = {
     "content_type": "application/apply-patch+yaml",
     "query": {"dryRun": "All", "fieldManager": "kubectl-quota", "force": "true"},
@@ -33,21 +40,26 @@ _APPLY: Final = {
 
 @dataclass(slots=True)
 class Verdict:
-    """The result of a review. `notes` say what was judged, in sentences."""
+    """The result of a review. `notes` say what was judged, in sentences.
+
+    `unchecked` has the limited metrics that were judged for one replica only.
+    """
 
     reason: str = ""
     causes: list[Object] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    unchecked: list[str] = field(default_factory=list)
 
     def status(self) -> Object:
-        """Returns the verdict in the fields of a QuotaReview's status, with `notes`."""
+        """Returns the verdict in the fields of a QuotaReview's status, with `notes` and `unchecked`."""
         warnings = list(dict.fromkeys(self.warnings))
         more = {
             "reason": self.reason,
             "causes": self.causes,
             "warnings": warnings,
             "notes": self.notes,
+            "unchecked": self.unchecked,
         }
         return {"allowed": not self.reason} | {key: value for key, value in more.items() if value}
 
@@ -55,16 +67,16 @@ class Verdict:
 async def review_object(session: Session, obj: Object) -> Object:
     """Returns `Verdict.status`. If the object exists, applying it is reviewed.
 
-    Raises RequestFailed if a write is refused for another reason than a quota.
+    Raises KubeError if a write is refused for another reason than a quota.
     """
     verdict = Verdict()
     try:
         await _Review(session, verdict).run(obj)
-    except RequestFailed as error:
+    except Refused as error:
         is_quota = bool(shortages_of(error.causes))
-        if not is_quota and not (error.status == 403 and EXCEEDED_QUOTA in str(error)):
+        if not is_quota and not (error.status == 403 and EXCEEDED_QUOTA in error.message):
             raise
-        verdict.reason, verdict.causes = str(error), list(error.causes)
+        verdict.reason, verdict.causes = error.message, list(error.causes)
     return verdict.status()
 
 
@@ -110,7 +122,7 @@ class _Review:
             if each["kind"] == kind and "/" not in each["name"]:
                 place = f"{base}/{self._namespace}" if each["namespaced"] else base
                 return f"{place}/{each['name']}"
-        raise RequestFailed(f'{self._session.server} has no kind "{kind}" in version "{version}"')
+        raise ConsoleError(f'{self._session.server} has no kind "{kind}" in version "{version}"')
 
     @property
     def _namespace(self) -> str:
@@ -131,7 +143,7 @@ class _Review:
             try:
                 more = await self._growth(template, before.get(key))
             except ValueError as error:  # The schema of a custom resource may allow any text.
-                raise RequestFailed(f"its template for {template.plural}: {error}") from error
+                raise ConsoleError(f"its template for {template.plural}: {error}") from error
             growth.setdefault(template.plural, Counter()).update(more)
         quotas = await self._session.read_if_possible(
             path_of("appliedquotas", self._session.namespace)
@@ -143,6 +155,8 @@ class _Review:
                 )
             else:
                 self._compare(plural, dict(more), quotas["items"])
+        if quotas and any(_grows_unseen(it, before.get(key)) for key, it in templates.items()):
+            self._verdict.unchecked = _priced_by_meters(quotas["items"])
 
     async def _growth(self, new: Template, old: Template | None) -> Counter[str]:
         """Returns by how much the objects of a template will cost more than those that exist."""
@@ -154,10 +168,10 @@ class _Review:
             path = f"/api/v1/{self._namespace}/{new.plural}"
             try:
                 admitted = await self._dry_run("POST", path, new.obj, query={"dryRun": "All"})
-            except RequestFailed as error:
+            except Refused as error:
                 self._verdict.notes.append(f"Even the first of its new {new.plural} is refused.")
-                why = f"the first of its new {new.plural}: {error}"
-                raise RequestFailed(why, error.status, error.causes) from error
+                why = f"the first of its new {new.plural}: {error.message}"
+                raise ConsoleError(why, error.status, error.causes) from error
             growth.update({metric: n * added for metric, n in new.cost(admitted).items()})
         return growth
 
@@ -181,6 +195,27 @@ def _exceeded_quotas(growth: Usage, applied: list[Object]) -> Iterator[list[Exce
         used = {limit.metric: nanos_of(status["used"][limit.shown]) for limit in limits}
         if metrics := exceeded(quota_of(quota), limits, used, growth):
             yield metrics
+
+
+def _grows_unseen(new: Template, old: Template | None) -> bool:
+    """Reports whether a template needs more than the one new object that a dry run has judged."""
+    if old is None:
+        return new.count > 1
+    return new.count > old.count + 1 or (new.count > 0 and new.obj != old.obj)
+
+
+def _priced_by_meters(applied: list[Object]) -> list[str]:
+    """Returns the limited metrics that only a Meter's expressions can charge: `cost`, and names with a domain."""
+    return sorted(
+        {
+            metric
+            for quota in applied
+            if not quota["status"].get("bindings")
+            for metric in map(canonical, quota["status"].get("hard", ()))
+            if metric == COST
+            or ("/" in metric and not metric.startswith(_BUILT_IN) and _BY_CLASS not in metric)
+        }
+    )
 
 
 def _what_is_judged(workload: Object, pods: Template, before: Template | None) -> Iterator[str]:

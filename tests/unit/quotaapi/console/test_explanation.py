@@ -36,7 +36,7 @@ def test_an_exceeded_limit_is_one_sentence_in_one_unit(
     )
     causes = [asdict(over[0].cause()), {"reason": "Objection", "message": "too old"}]
 
-    assert reasons(capsys, "refused", *causes) == [said, "Too old."]
+    assert reasons(capsys, "refused", *causes) == [said, "too old"]
 
 
 def test_a_field_is_named_without_its_path(capsys) -> None:
@@ -44,9 +44,9 @@ def test_a_field_is_named_without_its_path(capsys) -> None:
     cause = {"reason": "FieldValueRequired", "field": path, "message": "Required value"}
 
     assert reasons(capsys, f"{path}: Required value", cause) == [
-        "Volume size of worker group 1: This is required."
+        "Volume size of worker group 1: Required value"
     ]
 
 
 def test_a_cause_needs_no_field_and_cannot_control_the_terminal(capsys) -> None:
-    assert reasons(capsys, "denied", {"message": "\x1b[2J"}) == ["[U+001B][2J."]
+    assert reasons(capsys, "denied", {"message": "\x1b[2J"}) == ["[U+001B][2J"]

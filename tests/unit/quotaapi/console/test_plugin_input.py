@@ -6,7 +6,7 @@ import pytest
 
 from quotaapi.cli.kubectl_quota_completion import main as complete
 from quotaapi.cli.kubectl_quota_flags import parse
-from quotaapi.console.calls import RequestFailed
+from quotaapi.console.calls import ConsoleError
 from quotaapi.console.display import time_words
 from quotaapi.console.extension import Bound
 from quotaapi.console.plugin.expiry import extended
@@ -71,7 +71,7 @@ def test_a_request_that_cannot_work_says_what_would(quota: str, metric: str, sai
     share["spec"]["metrics"] = {"gpu": "1", "example.com/licenses": "1"}
     quotas = [share, applied("total", scope="secret")]
 
-    with pytest.raises(RequestFailed) as raised:
+    with pytest.raises(ConsoleError) as raised:
         check_names(("garden-trial", quota), Terms({metric: "1"}), quotas)
 
     assert said in str(raised.value)
@@ -85,7 +85,7 @@ def test_a_member_who_asks_for_a_limit_learns_of_the_budget(capsys) -> None:
     assert capsys.readouterr().err == ""
     check_names(quota, Terms({"cost": "100"}), [share])
     assert "use --budget cost=100" in capsys.readouterr().err
-    with pytest.raises(RequestFailed, match=r"only a budget for gpu\. .* --budget gpu=2"):
+    with pytest.raises(ConsoleError, match=r"only a budget for gpu\. .* --budget gpu=2"):
         check_names(quota, Terms({"gpu": "2"}), [share])
 
 
@@ -105,12 +105,12 @@ def test_how_far_a_cluster_is_extended(wish: int | datetime | None, expected: st
 
 @pytest.mark.parametrize("wish", [None, parse_time("2026-11-20")])
 def test_extending_never_shortens_what_a_sponsor_has_extended(wish: datetime | None) -> None:
-    with pytest.raises(RequestFailed):
+    with pytest.raises(ConsoleError):
         extended("blue/a", datetime(2026, 12, 1, tzinfo=UTC), LIFETIME, wish)
 
 
 def test_a_spent_budget_is_named_as_the_reason_why_a_cluster_cannot_be_extended() -> None:
-    with pytest.raises(RequestFailed, match=r"the budget of lab/trial is spent.* --budget "):
+    with pytest.raises(ConsoleError, match=r"the budget of lab/trial is spent.* --budget "):
         extended("blue/a", EXPIRES, Bound(("lab", "trial"), EXPIRES), None)
 
 

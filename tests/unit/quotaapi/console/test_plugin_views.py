@@ -9,11 +9,10 @@ import pytest
 from rich.console import Console
 
 from apis.meta.values import Object
-from quotaapi.console.calls import RequestFailed
+from quotaapi.console.calls import ConsoleError
 from quotaapi.console.charged_items import claim_item
 from quotaapi.console.plugin import top
 from quotaapi.console.plugin.charges import Charged
-from quotaapi.console.plugin.errors import error_text
 from quotaapi.console.plugin.expiry import endings, print_endings
 from quotaapi.console.plugin.member_view import binding_warnings, print_left
 from quotaapi.console.plugin.sponsor_view import Sponsored, print_quotas
@@ -173,7 +172,7 @@ def test_a_misspelt_metric_to_sort_by_gets_the_nearest_name(word: str, meant: st
         [cluster("a", "", memory="1Gi", **{"storage.standard": "1Gi"})], "blue"
     )
 
-    with pytest.raises(RequestFailed, match=f"Did you mean {meant}\\?"):
+    with pytest.raises(ConsoleError, match=f"Did you mean {meant}\\?"):
         top.sort_metric(word, rankings)
 
 
@@ -192,29 +191,3 @@ def test_what_expires_is_listed_in_order_and_hours_do_not_look_like_days() -> No
         "garden-dev/gpus grant in 3 days 2026-11-04 <unknown>",
         "blue/later cluster in 5 days 2026-11-07 00:00 UTC <unknown>",
     ]
-
-
-@pytest.mark.parametrize(
-    ("message", "status", "expected"),
-    [
-        ("HTTP 404: ", 404, "The API server does not serve quotas."),
-        (
-            "https://a:1: ClientConnectorError: Cannot connect to host a:1 ssl:default [Connect call failed]",
-            503,
-            "https://a:1: cannot connect to a:1",
-        ),
-        (
-            "https://a:1: ClientConnectorCertificateError: Cannot connect to host a:1 ssl:True "
-            "[SSLCertVerificationError: (1, '[SSL: X] certificate verify failed: self-signed certificate (_ssl.c:9)')]",
-            503,
-            "https://a:1: its certificate is not trusted: self-signed certificate",
-        ),
-        (
-            "https://a:1: ServerDisconnectedError: Server disconnected",
-            503,
-            "https://a:1: Server disconnected",
-        ),
-    ],
-)
-def test_no_exception_class_or_bare_404_is_shown(message: str, status: int, expected: str) -> None:
-    assert error_text(RequestFailed(message, status)) == expected

@@ -13,6 +13,8 @@ from quotaapi.kube.kube_api import KubeResponse
 
 
 class AllowsEverything:
+    server = "https://k"
+
     async def request(self, *_arguments, **_options) -> KubeResponse:
         return KubeResponse(200, {"status": {"allowed": True}})
 

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from apis.meta.types.quantity import canonical, nanos_of
 from apis.meta.values import Object
-from quotaapi.console.calls import RequestFailed, path_of
+from quotaapi.console.calls import ConsoleError, path_of
 from quotaapi.console.display import relative_time
 from quotaapi.console.page.models.consequences import limit_consequences
 from quotaapi.console.page.models.form_fields import metric_hints, quota_form, quota_spec
@@ -99,7 +99,7 @@ def test_relative_times(time, words) -> None:
 
 @pytest.mark.parametrize("name", ["..", "a/../b", "a?watch=1", "%2e%2e"])
 def test_a_name_cannot_lead_to_another_path(name) -> None:
-    with pytest.raises(RequestFailed, match="is not a name"):
+    with pytest.raises(ConsoleError, match="is not a name"):
         path_of("quotas", name)
 
 
@@ -128,7 +128,7 @@ def test_a_selector_is_typed_as_for_kubectl(text, selector) -> None:
     [("spec.namespaceSelector", "size>1"), ("more.1.limit", ""), ("more.1.metric", "cpu")],
 )
 def test_input_that_would_be_lost_is_refused_at_its_field(field, text) -> None:
-    with pytest.raises(RequestFailed) as refused:
+    with pytest.raises(ConsoleError) as refused:
         quota_spec(
             {"spec.metrics[cpu]": "1", "more.1.metric": "pods", "more.1.limit": "2", field: text},
             {},

@@ -1,9 +1,18 @@
-"""The number of pods that a workload needs at a time."""
+"""The number of pods that a workload needs at a time, and what `why` says about their sum."""
+
+from unittest.mock import Mock
 
 import pytest
 
 from apis.meta.values import Object
+from quotaapi.console.plugin.session import Session
+from quotaapi.console.plugin.view import View
+from quotaapi.console.plugin.why.explanation import print_review
+from quotaapi.console.plugin.why.object_review import review_object
 from quotaapi.console.plugin.why.workloads import templates_of
+from quotaapi.kube.errors import error_of
+from quotaapi.kube.kube_api import KubeResponse
+from tests.unit.quotaapi.console.applied import applied
 
 TEMPLATE = {"template": {"spec": {"containers": [{"name": "main"}]}}}
 
@@ -26,3 +35,35 @@ def test_each_kind_of_workload_has_its_number_of_pods(workload: Object, counts: 
     templates = templates_of(workload | {"metadata": {"name": "web"}})
 
     assert [each.count for each in templates.values()] == counts
+
+
+@pytest.mark.parametrize(
+    ("limited", "replicas", "verdict"),
+    [
+        ("cost", 5, "It may not fit: cost cannot be summed over its replicas."),
+        ("cost", 1, "It fits."),
+        ("requests.nvidia.com/gpu", 5, "It fits."),
+    ],
+)
+async def test_a_sum_that_lacks_a_limited_metric_is_not_said_to_fit(
+    capsys, limited: str, replicas: int, verdict: str
+) -> None:
+    async def request(method: str, path: str, body: object, **_options) -> KubeResponse:
+        if method == "POST":
+            return KubeResponse(201, body)
+        if path.endswith("/appliedquotas"):
+            quota = applied("team", (), scope="shared", days=None, **{limited: "0/2"})
+            return KubeResponse(200, {"items": [quota]})
+        if path == "/apis/apps/v1":
+            resource = {"kind": "Deployment", "name": "deployments", "namespaced": True}
+            return KubeResponse(200, {"resources": [resource]})
+        raise error_of(KubeResponse(403, {}))
+
+    web = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}}
+    session = Session(Mock(request=request), "shop")
+
+    print_review(
+        View(), await review_object(session, web | {"spec": {"replicas": replicas, **TEMPLATE}})
+    )
+
+    assert capsys.readouterr().out.splitlines()[0] == verdict

@@ -1,0 +1,117 @@
+"""Says what went wrong with a request, and in which field of a form.
+
+Messages are shown as they came, since many are from webhooks, policies or kube-apiserver. The console adds words of
+its own only from an error's class, details and causes.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+import aiohttp
+
+from apis.garden.v1beta1.refusal_causes import objections_of, shortages_of
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object
+from quotaapi.console.names import metric_word
+from quotaapi.kube.errors import (
+    AlreadyExists,
+    Conflict,
+    KubeError,
+    KubeUnavailable,
+    NotFound,
+    Unauthorized,
+)
+
+_LABELS: Final = {
+    "additionalLifetimeDays": "Days of lifetime",
+    "autoScalerMax": "Most machines",
+    "autoScalerMin": "Fewest machines",
+    "clusterLifetimeDays": "Lifetime in days",
+    "metrics": "Amounts",
+    "namespaceSelector": "Labels",
+    "quotaRef": "Quota",
+    "secretBindingRef": "Binding",
+    "secretRef": "Account",
+    "until": "Last day",
+}
+_NAMESPACE_FIELDS: Final = ("project", "metadata.namespace")
+
+
+@dataclass(frozen=True, slots=True)
+class Fault:
+    """A message about the field with the path `field`, or about the whole request if that is empty."""
+
+    text: str
+    field: str = ""
+
+    def __str__(self) -> str:
+        return f"{label_of(self.field)}: {self.text}" if self.field else self.text
+
+    def concerns(self, path: str) -> bool:
+        """Reports whether this is about the field with that path, or about a part of a selector or list in it."""
+        is_whole = self.field.startswith((f"{path}.", f"{path}[")) and not path.endswith("metrics")
+        return self.field == path or is_whole
+
+
+def faults(error: KubeError, server: str, form: Mapping[str, str]) -> list[Fault]:
+    """Returns what went wrong with a request to `server`.
+
+    `form` has the posted fields, to find the one that a Status without causes is about.
+    """
+    name = text_at(error.details, "name")
+    if isinstance(error, Unauthorized):
+        return [Fault(f"The API server at {server} does not accept your credentials.")]
+    if isinstance(error, KubeUnavailable):
+        return [Fault(f"The API server at {server} {_outage(error)}")]
+    if isinstance(error, AlreadyExists) and name:
+        field = "metadata.name" if form.get("metadata.name") == name else ""
+        return [Fault(f'The name "{name}" is taken.', field)]
+    if isinstance(error, Conflict) and name:
+        return [Fault(f'"{name}" was changed or replaced meanwhile. Read it and try again.')]
+    if isinstance(error, NotFound) and text_at(error.details, "kind") == "namespaces":
+        field = next((each for each in _NAMESPACE_FIELDS if form.get(each) == name), "")
+        return [Fault(f'There is no namespace "{name}".', field)]
+    return _of_fields(error.causes) or [Fault(error.message)]
+
+
+def objections(review: Object) -> list[Fault]:
+    """Returns the reasons in a QuotaReview's status other than limits and budgets, which callers show themselves."""
+    reason, causes = review.get("reason", ""), review.get("causes", ())
+    if shortages_of(causes):
+        return list(map(Fault, objections_of(causes)))
+    return (_of_fields(causes) or [Fault(reason)]) if reason else []
+
+
+def label_of(path: str) -> str:
+    """Returns the words for a field's path: "gpu" for `spec.metrics[gpu]`, "Volume size" for `….volumeSize`."""
+    if metric := re.search(r"(budget\.)?metrics\[(.*)\]$", path):
+        return metric_word(metric[2]) + (" budget" if metric[1] else "")
+    names = re.sub(r"\[[^\]]*\]", "", path).split(".")
+    name = next((each for each in names if each in _LABELS), names[-1])
+    label = _LABELS.get(name) or re.sub(r"(?<=[a-z])(?=[A-Z])", " ", name).capitalize()
+    group = re.search(r"workers\[(\d{1,9})\]\.", path)
+    return f"{label} of worker group {int(group[1]) + 1}" if group else label
+
+
+def _of_fields(causes: Sequence[Object]) -> list[Fault]:
+    """Returns the causes that are errors of fields. Their paths are cut, since a webhook may send any."""
+    return [
+        Fault(text_at(cause, "message"), text_at(cause, "field")[:1000])
+        for cause in causes
+        if text_at(cause, "message")
+        and (text_at(cause, "reason") or "FieldValue").startswith("FieldValue")
+    ]
+
+
+def _outage(error: KubeUnavailable) -> str:
+    cause = error.__cause__
+    if isinstance(cause, aiohttp.ClientConnectorCertificateError):
+        why = getattr(cause.certificate_error, "verify_message", "it cannot be verified")
+        return f"has a certificate that is not trusted: {why}."
+    if isinstance(cause, aiohttp.ClientSSLError):
+        return "offers no trusted connection. Check its certificate, and yours."
+    if isinstance(cause, aiohttp.ClientConnectionError):
+        return "cannot be reached."
+    return f"cannot answer now: {error.message}"

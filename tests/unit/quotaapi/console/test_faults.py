@@ -1,0 +1,65 @@
+"""What a person reads about a failed request."""
+
+import ssl
+from unittest.mock import AsyncMock, Mock
+
+import aiohttp
+import pytest
+
+from apis.garden.v1beta1.register import QUOTA
+from apis.meta import errors
+from quotaapi.console.calls import call, path_of
+from quotaapi.console.faults import Fault, faults
+from quotaapi.kube.errors import KubeError, KubeUnavailable, error_of
+from quotaapi.kube.kube_api import KubeResponse
+
+
+async def shown(method: str, status: int, message: str) -> list[Fault]:
+    client = AsyncMock()
+    client.request.side_effect = error_of(KubeResponse(status, {"message": message}))
+    with pytest.raises(KubeError) as raised:
+        await call(client, method, path_of("quotas", "lab"))
+    return faults(raised.value, "https://k", {})
+
+
+@pytest.mark.parametrize("status", [400, 403, 404, 409, 422])
+@pytest.mark.parametrize(
+    "message", ["shoots must be greater than or equal to 3", "404 GPUs are too many"]
+)
+async def test_the_message_of_a_webhook_is_shown_unchanged(status: int, message: str) -> None:
+    assert await shown("POST", status, message) == [Fault(message)]
+
+
+async def test_a_server_without_the_api_is_named_as_such() -> None:
+    assert await shown("GET", 404, "any words") == [Fault("The API server does not serve quotas.")]
+
+
+@pytest.mark.parametrize(
+    ("error", "expected"),
+    [
+        (errors.already_exists(QUOTA, "q"), Fault('The name "q" is taken.', "metadata.name")),
+        (errors.namespace_not_found("lab"), Fault('There is no namespace "lab".', "project")),
+    ],
+)
+def test_the_field_of_a_status_is_found_whatever_its_message(error, expected) -> None:
+    reworded = error_of(KubeResponse(error.code, error.status() | {"message": "other words"}))
+
+    assert faults(reworded, "", {"metadata.name": "q", "project": "lab"}) == [expected]
+
+
+@pytest.mark.parametrize(
+    ("cause", "expected"),
+    [
+        (aiohttp.ClientConnectorError(Mock(), OSError()), "cannot be reached"),
+        (aiohttp.ServerDisconnectedError(), "cannot be reached"),
+        (aiohttp.ClientConnectorCertificateError(Mock(), ssl.CertificateError()), "not trusted"),
+    ],
+)
+def test_an_outage_names_no_exception(cause, expected) -> None:
+    error = KubeUnavailable(type(cause).__name__)
+    error.__cause__ = cause
+
+    (fault,) = faults(error, "https://k", {})
+
+    assert expected in fault.text
+    assert "Error" not in fault.text
