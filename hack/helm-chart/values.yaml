@@ -18,11 +18,13 @@ resources:
     memory: 512Mi
 
 etcd:
-  # URLs of your etcd, with ports. Either this or `etcd.trial` is required.
+  # Install [an etcd](etcd.md#the-charts-etcd) with so many members: 3, or 1 for a trial. Cannot be changed later.
+  members: 0
+  # StorageClass of its volumes, which should be SSDs. Empty: the cluster's default. Cannot be changed later.
+  storageClass: ""
+  # URLs of [your own etcd](#your-own-etcd), with ports. Either this or `etcd.members` is required.
   servers: []
-  # Install an etcd with one member and without TLS, for trial use.
-  trial: false
-  # Secret with `ca.crt`, `tls.crt` and `tls.key`, the client certificate for your etcd.
+  # Secret with `ca.crt`, `tls.crt` and `tls.key`, the client certificate for your own etcd.
   tlsSecret: ""
   # Prefix of all keys in etcd. Empty: `/registry`.
   prefix: ""
@@ -46,14 +48,20 @@ volumes: []
 # Where the servers mount these volumes.
 volumeMounts: []
 
-# Fields of every pod: `affinity`, `imagePullSecrets`, `nodeSelector`, `priorityClassName`, `tolerations`.
+# Fields of every pod: `affinity`, `imagePullSecrets`, `nodeSelector`, `tolerations`.
 pod: {}
 
-# Restrict the connections of the servers, the meter and the trial etcd.
+# Priority of servers, meter and etcd. A tenant's pod of a higher priority can evict them.
+priorityClassName: system-cluster-critical
+
+# Restrict the connections of the servers, the meter and etcd.
 networkPolicy: true
 
-# Ports besides 443 at which the NetworkPolicy lets the servers reach the pods of admission webhooks. Gatekeeper uses 8443, Kyverno 9443.
-webhookPorts: [8443, 9443]
+# Ports at which the NetworkPolicies let pods reach kube-apiserver. Helm adds the one that `kubectl get endpointslice kubernetes` shows; `helm template` cannot.
+apiServerPorts: [443, 6443]
+
+# Ports at which the NetworkPolicy lets the servers reach the pods of admission webhooks. Gatekeeper uses 8443, Kyverno 9443.
+webhookPorts: [443, 8443, 9443]
 
 # Check all balances every four minutes with `quotaapi verify`.
 audit: true

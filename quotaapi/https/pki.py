@@ -51,10 +51,10 @@ class KeyPair:
 
 @dataclass(frozen=True, slots=True)
 class LeafTemplate:
-    """The subject, the extended key usage and the alternative names of a leaf certificate."""
+    """The subject, the extended key usages and the alternative names of a leaf certificate."""
 
     subject: x509.Name
-    usage: x509.ObjectIdentifier
+    usages: tuple[x509.ObjectIdentifier, ...]
     names: tuple[x509.GeneralName, ...] = ()
 
 
@@ -107,7 +107,7 @@ def issue_leaf(authority: KeyPair, now: datetime, template: LeafTemplate) -> Key
         .not_valid_after(min(now + LEAF.lifetime, authority.cert.not_valid_after_utc))
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(_key_usage(signs=False), critical=True)
-        .add_extension(x509.ExtendedKeyUsage([template.usage]), critical=False)
+        .add_extension(x509.ExtendedKeyUsage(template.usages), critical=False)
         .add_extension(
             x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier),
             critical=False,

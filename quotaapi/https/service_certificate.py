@@ -43,7 +43,9 @@ def issue_service_certificate(names: Sequence[str], now: datetime) -> ServiceCer
     authority = issue_authority(now, pki.LEAF.lifetime)
     alternative_names = tuple(map(_alternative_name, names))
     template = LeafTemplate(
-        subject(names[0][:_COMMON_NAME_LENGTH]), ExtendedKeyUsageOID.SERVER_AUTH, alternative_names
+        subject(names[0][:_COMMON_NAME_LENGTH]),
+        (ExtendedKeyUsageOID.SERVER_AUTH,),
+        alternative_names,
     )
     leaf = issue_leaf(authority, now, template)
     return ServiceCertificate(leaf.cert_pem, leaf.key_pem, authority.cert_pem)

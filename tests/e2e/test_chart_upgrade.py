@@ -54,7 +54,7 @@ def test_an_upgrade_that_changes_the_store_is_refused(cluster: RealCluster) -> N
 
     assert "--reset-then-reuse-values" in run(cluster, forgetful)
     for command in (
-        f"{forgetful} --set etcd.trial=true",
+        f"{forgetful} --set etcd.members=1,register=true",
         f"{forgetful} --set etcd.servers={{https://a:2379}}",
         f"{UPGRADE} --set etcd.servers={{https://c:2379}}",
     ):

@@ -15,6 +15,7 @@ import pytest
 
 from quotaapi.apiserver.certificates.authorities import Authorities as Trusted
 from quotaapi.apiserver.certificates.authorities import ServerCertificate
+from quotaapi.cli.register.etcd_secret import etcd_files
 from quotaapi.cli.register.objects import ServiceLocation, path_of, registration, secret_data
 from quotaapi.https.pki import LEAF
 from quotaapi.https.service_certificate import issue_service_certificate
@@ -28,6 +29,7 @@ pytestmark = pytest.mark.integration
 
 SERVICE = "/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.garden.sapcloud.io"
 SECRET = "/api/v1/namespaces/quotaapi/secrets/quotaapi-serving"
+ETCD_SECRET = "/api/v1/namespaces/quotaapi/secrets/quotaapi-etcd"
 
 
 @pytest.fixture
@@ -73,7 +75,7 @@ def test_all_objects_are_applied_and_the_api_service_trusts_the_new_ca(cluster, 
 
     assert done.returncode == 0, done.stderr
     paths = {path_of(obj) for obj in registration(ServiceLocation(), b"")}
-    assert set(cluster.applied) == {*paths, SECRET}
+    assert set(cluster.applied) == {*paths, SECRET, ETCD_SECRET}
     secret = cluster.applied[SECRET]["data"]
     assert cluster.applied[SERVICE]["spec"]["caBundle"] == secret["ca.crt"]
 
@@ -177,6 +179,16 @@ class TestRenewal:
         secret["data"] = dict(secret_data(issue_service_certificate(current.names, issued)))
         cluster.applied[SERVICE]["spec"]["caBundle"] = secret["data"]["ca.crt"]
 
+    def test_etcds_certificate_is_renewed_under_the_same_ca(self, cluster, config) -> None:
+        run(config, "register")
+        old = etcd_files({}, "quotaapi", datetime.now(UTC) - timedelta(days=340))
+        cluster.applied[ETCD_SECRET]["data"] = {k: b64encode(v).decode() for k, v in old.items()}
+
+        assert self.renew(config).returncode == 0
+
+        new = {k: b64decode(v) for k, v in cluster.applied[ETCD_SECRET]["data"].items()}
+        assert {name for name in old if old[name] != new[name]} == {"tls.crt", "tls.key"}
+
     def test_a_certificate_that_expires_soon_is_replaced_by_one_for_the_same_names(
         self, cluster, config
     ) -> None:
@@ -188,7 +200,7 @@ class TestRenewal:
         done = self.renew(config)
 
         assert done.returncode == 0, done.stderr
-        assert done.stdout == "Secret quotaapi/quotaapi-serving renewed\n"
+        assert done.stdout.splitlines()[0] == "Secret quotaapi/quotaapi-serving renewed"
         changed = {path for path, obj in cluster.applied.items() if obj != before[path]}
         assert changed == {SERVICE, SECRET}
         (new,) = ServerCertificate.all_of(b64decode(cluster.applied[SECRET]["data"]["tls.crt"]))

@@ -17,8 +17,9 @@ Object = dict[str, Any]
 Objects = Mapping[tuple[str, str], Object]
 """Objects by kind and name."""
 
-TRIAL = {"etcd": {"trial": True}}
+TRIAL = {"etcd": {"members": 1}}
 EVERYTHING = {
+    "etcd": {"members": 3},
     "backup": {"claim": "snapshots"},
     "meter": {"enabled": True},
     "monitoring": {"enabled": True},

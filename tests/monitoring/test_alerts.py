@@ -74,7 +74,7 @@ def old_certificate(data_dir: Path) -> Sequence[str]:
     then = datetime.now(UTC) - LEAF.lifetime + timedelta(days=10)
     names = (x509.IPAddress(ipaddress.ip_address("127.0.0.1")),)
     usage = ExtendedKeyUsageOID.SERVER_AUTH
-    pair = issue_leaf(authority, then, LeafTemplate(subject("quotaapi"), usage, names))
+    pair = issue_leaf(authority, then, LeafTemplate(subject("quotaapi"), (usage,), names))
     cert, private = data_dir.with_name("old.crt"), data_dir.with_name("old.key")
     cert.write_bytes(pair.cert_pem)
     private.write_bytes(pair.key_pem)

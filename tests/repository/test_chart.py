@@ -1,16 +1,26 @@
 """The Helm chart fits the registration, and its values do what they say."""
 
 import re
+from pathlib import Path
 
 import pytest
 import yaml
 
 from hack.chart_values import CHART, GUIDE, updated
+from quotaapi.__main__ import main
 from quotaapi.cli.register.objects import ServiceLocation, registration
-from tests.harness.chart import EVERYTHING, TRIAL, Object, helm, rendered
+from tests.documented import example
+from tests.harness.chart import EVERYTHING, TRIAL, Object, Objects, by_name, helm, rendered, run
 
 OWN_ETCD = {"etcd": {"servers": ["https://a:2379", "https://b:2380"], "tlsSecret": "client"}}
+SERVERS, ETCD = ("Deployment", "quotaapi"), ("StatefulSet", "quotaapi-etcd")
 REGISTERED = {(o["kind"], o["metadata"]["name"]): o for o in registration(ServiceLocation(), b"")}
+
+
+def pods_of(objects: Objects) -> list[Object]:
+    specs = [obj.get("spec", {}) for obj in objects.values()]
+    specs = [spec["jobTemplate"]["spec"] if "jobTemplate" in spec else spec for spec in specs]
+    return [spec["template"]["spec"] for spec in specs if "template" in spec]
 
 
 def test_monitoring_has_the_alerts_and_the_dashboards() -> None:
@@ -35,6 +45,62 @@ def test_the_registered_service_leads_to_the_servers() -> None:
     assert pod["spec"]["volumes"][0]["secret"]["secretName"] == "quotaapi-serving"
 
 
+def test_tenants_cannot_evict_what_admission_needs_and_unready_pods_block_no_drain() -> None:
+    objects = rendered(EVERYTHING)
+
+    for kind, name in (SERVERS, ETCD, ("Deployment", "quotaapi-meter")):
+        pod = objects[kind, name]["spec"]["template"]["spec"]
+        budget = objects["PodDisruptionBudget", name]["spec"]
+        assert pod["priorityClassName"] == "system-cluster-critical"
+        assert budget["unhealthyPodEvictionPolicy"] == "AlwaysAllow"
+
+
+def test_every_job_has_a_deadline_and_no_pod_gets_the_key_of_etcds_ca() -> None:
+    objects = rendered(EVERYTHING)
+
+    jobs = [o["spec"].get("jobTemplate", o) for (kind, _), o in objects.items() if "Job" in kind]
+    secrets = [v.get("secret", {}) for pod in pods_of(objects) for v in pod.get("volumes", [])]
+    keys = {i["key"] for s in secrets if s.get("secretName") == ETCD[1] for i in s["items"]}
+    assert ["activeDeadlineSeconds" in job["spec"] for job in jobs] == [True] * 5
+    assert keys == {"ca.crt", "tls.crt", "tls.key"}
+
+
+def test_every_container_runs_a_command_that_exists() -> None:
+    containers = [each for pod in pods_of(rendered(EVERYTHING)) for each in pod["containers"]]
+
+    for command in {each["args"][0] for each in containers if "command" not in each}:
+        with pytest.raises(SystemExit, match="0"):
+            main([command, "--help"])
+
+
+def test_network_policies_lead_to_the_given_port_of_kube_apiserver() -> None:
+    objects = rendered({**EVERYTHING, "apiServerPorts": [16443]})
+
+    for name in ("quotaapi", "quotaapi-meter"):
+        egress = objects["NetworkPolicy", name]["spec"]["egress"]
+        assert {"ports": [{"port": 16443, "protocol": "TCP"}]} in egress
+
+
+def test_the_documented_base_for_kustomize_has_the_charts_objects(tmp_path: Path) -> None:
+    (tmp_path / "hack").symlink_to(CHART.parent)
+    expected = rendered({"etcd": {"members": 3}, "meter": {"enabled": True}})
+
+    done = run("sh", "-ec", f"cd {tmp_path}\n" + example("docs/install.md", "kustomize"))
+
+    assert by_name(done.stdout) == expected, done.stderr
+
+
+@pytest.mark.parametrize("clients", [[], [{"ipBlock": {"cidr": "10.1.0.0/28"}}]])
+def test_the_notes_ask_for_the_meters_clients_and_name_what_uninstalling_keeps(clients) -> None:
+    values = yaml.safe_dump({**TRIAL, "meter": {"enabled": True, "clients": clients}})
+
+    done = run("helm", "install", "q", str(CHART), "--dry-run=client", "-f-", stdin=values)
+
+    notes = done.stdout.partition("NOTES:")[2]
+    assert "keeps etcd's volumes" in notes, done.stderr
+    assert ("Set meter.clients" in notes) is not bool(clients)
+
+
 def test_only_the_given_clients_reach_the_meter() -> None:
     clients = [{"ipBlock": {"cidr": "10.1.0.0/28"}}]
 
@@ -44,9 +110,9 @@ def test_only_the_given_clients_reach_the_meter() -> None:
     assert rule["from"] == clients
 
 
-def test_the_trial_etcd_admits_every_pod_that_connects_to_it() -> None:
+def test_etcd_admits_every_pod_that_connects_to_it() -> None:
     objects = rendered({"backup": {"claim": "snapshots"}})
-    pods = [objects["Deployment", "quotaapi"]["spec"]["template"]]
+    pods = [objects[each]["spec"]["template"] for each in (SERVERS, ETCD)]
     pods += [
         obj["spec"]["jobTemplate"]["spec"]["template"]
         for (kind, _), obj in objects.items()
@@ -95,8 +161,9 @@ def test_servers_and_audit_use_the_given_etcd() -> None:
         ({"replica": 3}, "replica.* not allowed"),
         ({"etcd": {"servers": ["etcd:2379"]}}, "etcd.servers.0.* not match pattern"),
         ({"etcd": {"servers": ["https://u:secret@a:2379"]}}, "etcd.servers.0.* not match pattern"),
-        ({}, "set etcd.servers, or etcd.trial=true"),
-        ({"etcd": {"servers": ["https://a:2379"], "trial": True}}, "not both"),
+        ({}, "set etcd.members to 3"),
+        ({"etcd": {"members": 2}}, "etcd.members"),
+        ({"etcd": {"servers": ["https://a:2379"], "members": 1}}, "not both"),
         ({**TRIAL, "extraArgs": ["--etcd-prefix=/other"]}, "extraArgs.0"),
         ({"pod": {"volumes": []}}, "pod.*volumes.* not allowed"),
     ],

@@ -32,13 +32,6 @@ spec:
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 10001
-            runAsGroup: 10001
-            fsGroup: 10001
-            seccompProfile:
-              type: RuntimeDefault
           containers:
           - name: audit
             image: {{ include "quotaapi.image" . }}
@@ -52,11 +45,7 @@ spec:
                 memory: 128Mi
               limits:
                 memory: 512Mi
-            securityContext:
-              allowPrivilegeEscalation: false
-              readOnlyRootFilesystem: true
-              capabilities:
-                drop: ["ALL"]
+            {{- include "quotaapi.container" . | nindent 12 }}
             {{- with include "quotaapi.etcdMount" . }}
             volumeMounts:
             {{- . | nindent 12 }}

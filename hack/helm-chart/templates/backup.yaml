@@ -22,13 +22,6 @@ spec:
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 10001
-            runAsGroup: 10001
-            fsGroup: 10001
-            seccompProfile:
-              type: RuntimeDefault
           containers:
           - name: backup
             image: {{ include "quotaapi.image" . }}
@@ -44,11 +37,7 @@ spec:
                 memory: 128Mi
               limits:
                 memory: 256Mi
-            securityContext:
-              allowPrivilegeEscalation: false
-              readOnlyRootFilesystem: true
-              capabilities:
-                drop: ["ALL"]
+            {{- include "quotaapi.container" . | nindent 12 }}
             volumeMounts:
             - name: backup
               mountPath: /backup
@@ -59,4 +48,43 @@ spec:
               claimName: {{ .Values.backup.claim }}
           {{- include "quotaapi.etcdVolume" . | nindent 10 }}
           {{- include "quotaapi.pod" . | nindent 10 }}
+---
+# Scaled up by hand, to copy snapshots out of the volume (docs/etcd.md, "Scheduled backups").
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: quotaapi-backup-reader
+  namespace: {{ .Release.Namespace }}
+spec:
+  replicas: 0
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: quotaapi-backup-reader
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: quotaapi-backup-reader
+    spec:
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: 1
+      containers:
+      - name: reader
+        image: {{ include "quotaapi.image" . }}
+        command: [sleep, infinity]
+        resources:
+          requests:
+            cpu: 10m
+            memory: 16Mi
+          limits:
+            memory: 128Mi
+        {{- include "quotaapi.container" . | nindent 8 }}
+        volumeMounts:
+        - name: backup
+          mountPath: /backup
+          readOnly: true
+      volumes:
+      - name: backup
+        persistentVolumeClaim:
+          claimName: {{ .Values.backup.claim }}
+      {{- include "quotaapi.pod" . | nindent 6 }}
 {{- end }}

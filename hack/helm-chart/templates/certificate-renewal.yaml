@@ -1,4 +1,4 @@
-# Renews the serving certificate that `quotaapi register` has issued, a month before it expires. Its service account may
+# Renews the certificates that `quotaapi register` has issued, a month before they expire. Its service account may
 # do nothing else, and the server itself needs no right to write Secrets.
 apiVersion: batch/v1
 kind: CronJob
@@ -22,12 +22,6 @@ spec:
         spec:
           restartPolicy: Never
           serviceAccountName: quotaapi-certificate-renewal
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 10001
-            runAsGroup: 10001
-            seccompProfile:
-              type: RuntimeDefault
           containers:
           - name: register
             image: {{ include "quotaapi.image" . }}
@@ -41,11 +35,7 @@ spec:
                 memory: 128Mi
               limits:
                 memory: 256Mi
-            securityContext:
-              allowPrivilegeEscalation: false
-              readOnlyRootFilesystem: true
-              capabilities:
-                drop: ["ALL"]
+            {{- include "quotaapi.container" . | nindent 12 }}
           {{- include "quotaapi.pod" . | nindent 10 }}
 ---
 apiVersion: v1
@@ -62,7 +52,7 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: ["secrets"]
-  resourceNames: ["quotaapi-serving"]
+  resourceNames: ["quotaapi-serving", "quotaapi-etcd"]
   verbs: ["get", "patch"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

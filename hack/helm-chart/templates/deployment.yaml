@@ -20,6 +20,7 @@ spec:
         app.kubernetes.io/name: quotaapi
     spec:
       serviceAccountName: quotaapi
+      priorityClassName: {{ quote .Values.priorityClassName }}
       # Longer than preStop, twice --shutdown-grace and admission's ten seconds together: nothing that
       # was begun is cut off.
       terminationGracePeriodSeconds: 60
@@ -36,13 +37,6 @@ spec:
         labelSelector:
           matchLabels:
             app.kubernetes.io/name: quotaapi
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        seccompProfile:
-          type: RuntimeDefault
       containers:
       - name: quotaapi
         image: {{ include "quotaapi.image" . }}
@@ -89,11 +83,7 @@ spec:
               command: ["sleep", "5"]
         resources:
           {{- toYaml .Values.resources | nindent 10 }}
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: ["ALL"]
+        {{- include "quotaapi.container" . | nindent 8 }}
         volumeMounts:
         - name: serving
           mountPath: /serving
@@ -117,16 +107,7 @@ spec:
       {{- end }}
       {{- include "quotaapi.pod" . | nindent 6 }}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: quotaapi
-  namespace: {{ .Release.Namespace }}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: quotaapi
+{{ include "quotaapi.disruptionBudget" (dict "name" "quotaapi" "namespace" .Release.Namespace) }}
 ---
 # When kube-apiserver is overloaded, access reviews of quotaapi go before requests of other service accounts.
 apiVersion: flowcontrol.apiserver.k8s.io/v1

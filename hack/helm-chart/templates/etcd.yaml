@@ -1,5 +1,24 @@
-{{- if .Values.etcd.trial }}
-# For trying: one member, no TLS, reachable by quotaapi alone where NetworkPolicies are enforced.
+{{- if .Values.etcd.members }}
+{{- $members := int .Values.etcd.members }}
+{{- $domain := printf "quotaapi-etcd.%s.svc" .Release.Namespace }}
+{{- $cluster := list }}
+{{- range until $members }}
+{{- $cluster = append $cluster (printf "quotaapi-etcd-%d=https://quotaapi-etcd-%d.%s:2380" . . $domain) }}
+# For clients. Unlike a pod's address, that of a Service outlasts a restart, so no cached name leads nowhere.
+apiVersion: v1
+kind: Service
+metadata:
+  name: quotaapi-etcd-{{ . }}
+  namespace: {{ $.Release.Namespace }}
+spec:
+  selector:
+    statefulset.kubernetes.io/pod-name: quotaapi-etcd-{{ . }}
+  ports:
+  - name: client
+    port: 2379
+---
+{{- end }}
+# For the members, which need each other to become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -7,20 +26,34 @@ metadata:
   namespace: {{ .Release.Namespace }}
 spec:
   clusterIP: None
+  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: quotaapi-etcd
   ports:
-  - name: client
-    port: 2379
+  - name: peer
+    port: 2380
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: quotaapi-etcd
+  namespace: {{ .Release.Namespace }}
+data:
+  {{- (.Files.Glob "etcd/*").AsConfig | nindent 2 }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: quotaapi-etcd
   namespace: {{ .Release.Namespace }}
+  annotations:
+    quota.garden.sapcloud.io/members: {{ quote $members }}
 spec:
   serviceName: quotaapi-etcd
-  replicas: 1
+  replicas: {{ $members }}
+  podManagementPolicy: Parallel
+  # Clients reach a restarted member before the next one stops.
+  minReadySeconds: 5
   selector:
     matchLabels:
       app.kubernetes.io/name: quotaapi-etcd
@@ -30,62 +63,113 @@ spec:
         app.kubernetes.io/name: quotaapi-etcd
     spec:
       automountServiceAccountToken: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10002
-        runAsGroup: 10002
-        fsGroup: 10002
-        seccompProfile:
-          type: RuntimeDefault
+      priorityClassName: {{ quote .Values.priorityClassName }}
+      topologySpreadConstraints:
+      # Members share a node only if there are fewer nodes than members.
+      - maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: DoNotSchedule
+        nodeTaintsPolicy: Honor
+        labelSelector:
+          matchLabels:
+            app.kubernetes.io/name: quotaapi-etcd
+      - maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector:
+          matchLabels:
+            app.kubernetes.io/name: quotaapi-etcd
       containers:
       - name: etcd
-        image: quay.io/coreos/etcd:v3.6.4
-        command:
-        - etcd
-        - --name=quotaapi-etcd
-        - --data-dir=/etcd/data
-        - --listen-client-urls=http://0.0.0.0:2379
-        - --advertise-client-urls=http://quotaapi-etcd:2379
-        - --listen-peer-urls=http://127.0.0.1:2380
-        - --quota-backend-bytes=4294967296
+        image: {{ include "quotaapi.image" . }}
+        command: [sh, /scripts/start]
+        env:
+        - name: ETCD_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - {name: ETCD_DATA_DIR, value: /etcd/data}
+        - {name: ETCD_INITIAL_CLUSTER, value: {{ join "," $cluster | quote }}}
+        - {name: ETCD_LISTEN_CLIENT_URLS, value: "https://0.0.0.0:2379"}
+        - {name: ETCD_LISTEN_PEER_URLS, value: "https://0.0.0.0:2380"}
+        - {name: ETCD_LISTEN_METRICS_URLS, value: "http://0.0.0.0:2381"}
+        - {name: ETCD_ADVERTISE_CLIENT_URLS, value: "https://$(ETCD_NAME).{{ .Release.Namespace }}.svc:2379"}
+        - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "https://$(ETCD_NAME).{{ $domain }}:2380"}
+        {{- range list "ETCD" "ETCD_PEER" }}
+        - {name: {{ . }}_CLIENT_CERT_AUTH, value: "true"}
+        - {name: {{ . }}_TRUSTED_CA_FILE, value: /etcd-tls/ca.crt}
+        - {name: {{ . }}_CERT_FILE, value: /etcd-tls/tls.crt}
+        - {name: {{ . }}_KEY_FILE, value: /etcd-tls/tls.key}
+        {{- end }}
+        # The CA signs nothing else. Checking a peer's address in DNS, too, would refuse it after each restart.
+        - {name: ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION, value: "true"}
+        - {name: ETCDCTL_ENDPOINTS, value: {{ include "quotaapi.etcdServers" . | quote }}}
+        - {name: ETCDCTL_CACERT, value: /etcd-tls/ca.crt}
+        - {name: ETCDCTL_CERT, value: /etcd-tls/tls.crt}
+        - {name: ETCDCTL_KEY, value: /etcd-tls/tls.key}
         ports:
         - name: client
           containerPort: 2379
+        - name: peer
+          containerPort: 2380
+        - name: metrics
+          containerPort: 2381
+        # Half an hour, since a restore copies its snapshot meanwhile.
         startupProbe:
           httpGet:
-            path: /health
-            port: client
+            path: /livez
+            port: metrics
           periodSeconds: 2
-          failureThreshold: 60
+          failureThreshold: 900
         livenessProbe:
           httpGet:
-            path: /health?serializable=true
-            port: client
+            path: /livez
+            port: metrics
           periodSeconds: 10
+          timeoutSeconds: 5
+          failureThreshold: 12
+        readinessProbe:
+          httpGet:
+            path: /readyz
+            port: metrics
+          periodSeconds: 3
           timeoutSeconds: 5
         resources:
           requests:
-            cpu: 250m
+            cpu: 100m
             memory: 256Mi
           limits:
             memory: 2Gi
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: ["ALL"]
+        {{- include "quotaapi.container" . | nindent 8 }}
         volumeMounts:
-        - name: etcd
+        # A cluster of three must never start on the volume that a cluster of one has left.
+        {{- $volume := eq $members 1 | ternary "single" "data" }}
+        - name: {{ $volume }}
           mountPath: /etcd
+        - name: scripts
+          mountPath: /scripts
+          readOnly: true
+        {{- include "quotaapi.etcdMount" . | nindent 8 }}
+      volumes:
+      - name: scripts
+        configMap:
+          name: quotaapi-etcd
+      {{- include "quotaapi.etcdVolume" . | nindent 6 }}
       {{- include "quotaapi.pod" . | nindent 6 }}
   volumeClaimTemplates:
   - metadata:
-      name: etcd
+      name: {{ $volume }}
     spec:
       accessModes: ["ReadWriteOnce"]
+      {{- with .Values.etcd.storageClass }}
+      storageClassName: {{ . }}
+      {{- end }}
       resources:
         requests:
+          # A restore needs three times etcd's quota of 2 GiB.
           storage: 8Gi
+---
+{{ include "quotaapi.disruptionBudget" (dict "name" "quotaapi-etcd" "namespace" .Release.Namespace) }}
 {{- if .Values.networkPolicy }}
 ---
 apiVersion: networking.k8s.io/v1
@@ -104,9 +188,17 @@ spec:
         matchExpressions:
         - key: app.kubernetes.io/name
           operator: In
-          values: [quotaapi, quotaapi-audit, quotaapi-backup]
+          values: [quotaapi, quotaapi-audit, quotaapi-backup, quotaapi-etcd]
     ports:
     - port: 2379
       protocol: TCP
+    - port: 2380
+      protocol: TCP
+  egress:
+  - to:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/name: quotaapi-etcd
+  {{- include "quotaapi.dnsEgress" . | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -21,6 +21,7 @@ spec:
         app.kubernetes.io/name: quotaapi-meter
     spec:
       serviceAccountName: quotaapi-meter
+      priorityClassName: {{ quote .Values.priorityClassName }}
       # A restart takes seconds. The rest is for releasing all claims when the meter is uninstalled.
       terminationGracePeriodSeconds: 600
       topologySpreadConstraints:
@@ -30,12 +31,6 @@ spec:
         labelSelector:
           matchLabels:
             app.kubernetes.io/name: quotaapi-meter
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        seccompProfile:
-          type: RuntimeDefault
       containers:
       - name: meter
         image: {{ include "quotaapi.image" . }}
@@ -74,11 +69,7 @@ spec:
           timeoutSeconds: 3
         resources:
           {{- toYaml .Values.meter.resources | nindent 10 }}
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: ["ALL"]
+        {{- include "quotaapi.container" . | nindent 8 }}
         volumeMounts:
         - name: tmp
           mountPath: /tmp
@@ -105,16 +96,7 @@ spec:
     port: 443
     targetPort: https
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: quotaapi-meter
-  namespace: {{ .Release.Namespace }}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: quotaapi-meter
+{{ include "quotaapi.disruptionBudget" (dict "name" "quotaapi-meter" "namespace" .Release.Namespace) }}
 ---
 # Writes wait for the meter's requests. In the priority level of those writes, a burst could leave no seat for them.
 apiVersion: flowcontrol.apiserver.k8s.io/v1
@@ -160,15 +142,6 @@ spec:
     {{- toYaml . | nindent 4 }}
     {{- end }}
   egress:
-  # Names, and kube-apiserver behind its service or at its own port.
-  - ports:
-    - port: 53
-      protocol: UDP
-    - port: 53
-      protocol: TCP
-    - port: 443
-      protocol: TCP
-    - port: 6443
-      protocol: TCP
+  {{- include "quotaapi.clusterEgress" . | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -34,16 +34,7 @@ spec:
     - port: 2379
       protocol: TCP
   {{- end }}
-  # Names, and kube-apiserver behind its service or at its own port.
-  - ports:
-    - port: 53
-      protocol: UDP
-    - port: 53
-      protocol: TCP
-    - port: 443
-      protocol: TCP
-    - port: 6443
-      protocol: TCP
+  {{- include "quotaapi.clusterEgress" . | nindent 2 }}
   {{- with .Values.webhookPorts }}
   # Admission webhooks. These are ports of their pods, not of their services.
   - ports:

@@ -36,29 +36,25 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 2
+  # Shorter than Helm's five minutes: a pod that cannot start must not use these rights later.
+  activeDeadlineSeconds: 240
   template:
     spec:
       restartPolicy: Never
       serviceAccountName: quotaapi-register
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        seccompProfile:
-          type: RuntimeDefault
       containers:
       - name: {{ $command }}
         image: {{ include "quotaapi.image" $ }}
         args:
         - {{ $command }}
         - --namespace={{ $.Release.Namespace }}
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: ["ALL"]
+        {{- include "quotaapi.container" $ | nindent 8 }}
       {{- include "quotaapi.pod" $ | nindent 6 }}
 {{- end }}
-{{- else if and (lookup "v1" "Namespace" "" "kube-system") (not (lookup "v1" "Secret" .Release.Namespace "quotaapi-serving")) }}
-{{- fail (printf "there is no serving certificate: run `quotaapi register --namespace=%s` first, or set register=true" .Release.Namespace) }}
+{{- else if lookup "v1" "Namespace" "" "kube-system" }}
+{{- range list "quotaapi-serving" (ternary "quotaapi-etcd" "" (gt (int .Values.etcd.members) 0)) | compact }}
+{{- if not (lookup "v1" "Secret" $.Release.Namespace .) }}
+{{- fail (printf "there is no Secret %s: run `quotaapi register --namespace=%s` first, or set register=true" . $.Release.Namespace) }}
+{{- end }}
+{{- end }}
 {{- end }}

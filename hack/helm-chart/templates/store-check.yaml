@@ -2,10 +2,17 @@
 Renders nothing, but refuses values that would put the servers on another store by accident. Clients would see every
 object deleted, and a provisioner might act on that.
 */}}
-{{- if and .Values.etcd.trial .Values.etcd.servers }}
-{{- fail "set either etcd.servers or etcd.trial=true, not both" }}
-{{- else if not (or .Values.etcd.trial .Values.etcd.servers) }}
-{{- fail "set etcd.servers, or etcd.trial=true for an etcd with one member. An upgrade with --set or --values drops the earlier values, unless it has --reset-then-reuse-values" }}
+{{- if and .Values.etcd.members .Values.etcd.servers }}
+{{- fail "set either etcd.servers or etcd.members, not both" }}
+{{- else if not (or .Values.etcd.members .Values.etcd.servers) }}
+{{- fail "set etcd.members to 3, or to 1 for a trial, or etcd.servers for your own etcd. An upgrade with --set or --values drops the earlier values, unless it has --reset-then-reuse-values" }}
+{{- end }}
+
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "quotaapi-etcd" }}
+{{- $old := get (.metadata.annotations | default dict) "quota.garden.sapcloud.io/members" }}
+{{- if and $.Values.etcd.members (ne $old (toString $.Values.etcd.members)) }}
+{{- fail (printf "etcd.members is %s and cannot be changed: take a snapshot, uninstall, install again and restore it (docs/etcd.md)" $old) }}
+{{- end }}
 {{- end }}
 
 {{- with lookup "apps/v1" "Deployment" .Release.Namespace "quotaapi" }}

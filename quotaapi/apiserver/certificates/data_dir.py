@@ -31,7 +31,7 @@ from quotaapi.https.pki import (
     subject,
 )
 
-_ADMIN = LeafTemplate(subject("admin", "system:masters"), ExtendedKeyUsageOID.CLIENT_AUTH)
+_ADMIN = LeafTemplate(subject("admin", "system:masters"), (ExtendedKeyUsageOID.CLIENT_AUTH,))
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +86,7 @@ def _server_template(bind_address: str) -> LeafTemplate:
     addresses = dict.fromkeys(ipaddress.ip_address(a) for a in ("127.0.0.1", "::1", bind_address))
     names: list[x509.GeneralName] = [x509.DNSName("localhost")]
     names += [x509.IPAddress(address) for address in addresses]
-    return LeafTemplate(subject("quotaapi"), ExtendedKeyUsageOID.SERVER_AUTH, tuple(names))
+    return LeafTemplate(subject("quotaapi"), (ExtendedKeyUsageOID.SERVER_AUTH,), tuple(names))
 
 
 def _ensure_leaf(

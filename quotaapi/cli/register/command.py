@@ -20,12 +20,14 @@ from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, o
 from quotaapi.cli.parser import CommandParser, unreadable_files
 from quotaapi.cli.register import certificate_check
 from quotaapi.cli.register.certificate_check import RejectedCertificate
+from quotaapi.cli.register.etcd_secret import current_or_new_etcd_secret
 from quotaapi.cli.register.objects import (
     NAME,
     SERVING_SECRET,
     Object,
     ServiceLocation,
     describe,
+    etcd_secret,
     path_of,
     registration,
     serving_secret,
@@ -46,8 +48,9 @@ _AGGREGATION: Final = "/apis/apiregistration.k8s.io/v1"
 
 _ABOUT: Final = {
     "register": f"Register this server in a cluster, which then serves {GROUP}. Creates or updates a "
-    "Namespace, a ServiceAccount, RBAC roles, a Service, the serving certificate and the APIService. "
-    "Requires the rights of a cluster-admin. Can be repeated, and changes only what differs: the "
+    "Namespace, a ServiceAccount, RBAC roles, a Service, the serving certificate, the APIService, "
+    "and a certificate for the Helm chart's etcd. "
+    "Requires the rights of a cluster-admin. Can be repeated, and changes only what differs: a "
     "certificate is renewed if it is missing, about to expire or lacks a name.",
     "unregister": "Delete the objects that `quotaapi register` created, except the Namespace. The data "
     "in etcd is kept.",
@@ -119,7 +122,7 @@ def _add_register_flags(parser: argparse.ArgumentParser) -> None:
     add(
         "--renew",
         action="store_true",
-        help="only renew the generated certificate, if it expires soon. Needs rights on two objects only "
+        help="only renew the generated certificates, if they expire soon. Needs rights on three objects only "
         "(the Helm chart runs this every day)",
     )
 
@@ -220,12 +223,17 @@ async def _register(client: KubeClient, location: ServiceLocation, given: bytes)
     if not given:
         # Last, since kube-apiserver has to trust a new certificate before servers use it.
         print(await _apply(client, serving_secret(location, serving)))
+    if not location.external_name:
+        stored = await find(client, path_of(etcd_secret(location, {})))
+        print(await _apply(client, current_or_new_etcd_secret(stored, location, datetime.now(UTC))))
     certificates = serving.ca_bundle.count(b"BEGIN CERTIFICATE")
     print(f"registered {objects[-1]['metadata']['name']} with {certificates} CA(s) in its caBundle")
 
 
 async def _renew(client: KubeClient, location: ServiceLocation) -> None:
     print(await renew(client, location, datetime.now(UTC)))
+    if stored := await find(client, path_of(etcd_secret(location, {}))):
+        print(await _apply(client, current_or_new_etcd_secret(stored, location, datetime.now(UTC))))
 
 
 async def _check_given(client: KubeClient, location: ServiceLocation, bundle: bytes) -> None:
@@ -255,4 +263,5 @@ async def _unregister(client: KubeClient, location: ServiceLocation) -> None:
 def _created_objects(location: ServiceLocation) -> Sequence[Object]:
     """Returns all that `register` creates except the namespace, which may contain other objects."""
     _, *objects = registration(location, b"")
-    return [*reversed(objects), serving_secret(location, ServiceCertificate())]
+    secrets = serving_secret(location, ServiceCertificate()), etcd_secret(location, {})
+    return [*reversed(objects), *secrets]

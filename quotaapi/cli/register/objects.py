@@ -15,6 +15,8 @@ NAME: Final = "quotaapi"
 LABELS: Final = {"app.kubernetes.io/name": NAME}
 SECURE_PORT: Final = 8443
 SERVING_SECRET: Final = f"{NAME}-serving"
+ETCD: Final = f"{NAME}-etcd"
+"""The name of the Helm chart's etcd, and of the Secret with its certificate."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +52,11 @@ def serving_secret(location: ServiceLocation, serving: ServiceCertificate) -> Ob
         "type": "kubernetes.io/tls",
         "data": secret_data(serving),
     }
+
+
+def etcd_secret(location: ServiceLocation, data: Mapping[str, str]) -> Object:
+    """Returns the Secret of the Helm chart's etcd. The values of `data` are base64."""
+    return {**_object("v1", "Secret", ETCD, location.namespace), "data": data}
 
 
 def secret_data(serving: ServiceCertificate) -> Mapping[str, str]:

@@ -1,0 +1,40 @@
+"""A certificate for both ends of mutual TLS, from a CA that keeps its name and key when it is renewed."""
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import load_pem_private_key
+from cryptography.x509.oid import ExtendedKeyUsageOID
+
+from quotaapi.https import pki
+from quotaapi.https.service_certificate import ServiceCertificate, is_usable
+
+
+def current_or_new_files(
+    found: Mapping[str, bytes], names: Sequence[str], now: datetime
+) -> dict[str, bytes]:
+    """Returns `ca.crt`, `ca.key`, `tls.crt` and `tls.key` as PEM, for the DNS names.
+
+    Files that were found are kept unless they are unusable or expire soon. Raises KeyError, TypeError or ValueError
+    if there are files, but no usable CA.
+    """
+    authority = _authority(found) if found else pki.issue_authority(now)
+    if pki.needs_renewal(authority.cert, now):
+        authority = pki.renew_authority(authority, now)
+    files = {**found, "ca.crt": authority.cert_pem, "ca.key": authority.key_pem}
+    cert, key = found.get("tls.crt", b""), found.get("tls.key", b"")
+    if is_usable(ServiceCertificate(cert, key, authority.cert_pem), names, now):
+        return files
+    usages = (ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH)
+    template = pki.LeafTemplate(pki.subject("quotaapi"), usages, tuple(map(x509.DNSName, names)))
+    leaf = pki.issue_leaf(authority, now, template)
+    return {**files, "tls.crt": leaf.cert_pem, "tls.key": leaf.key_pem}
+
+
+def _authority(files: Mapping[str, bytes]) -> pki.KeyPair:
+    key = load_pem_private_key(files["ca.key"], None)
+    if not isinstance(key, ec.EllipticCurvePrivateKey):
+        raise TypeError("ca.key is not an ECDSA key")
+    return pki.KeyPair(x509.load_pem_x509_certificate(files["ca.crt"]), key)

@@ -1,0 +1,158 @@
+"""The chart's etcd, with its scripts, environment and certificate. Local processes stand in for its pods."""
+
+import asyncio
+import os
+import re
+import shutil
+import subprocess
+from collections.abc import AsyncIterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+import requests
+
+from hack.chart_values import CHART
+from quotaapi.cli import backup
+from quotaapi.cli.register.etcd_secret import etcd_files
+from tests.harness.chart import rendered
+from tests.harness.ports import reserved_port
+from tests.waiting import until
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
+
+NAMES = [f"quotaapi-etcd-{number}" for number in range(3)]
+
+
+class Members:
+    """Three members on loopback, each with a directory as its volume."""
+
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        pod = rendered({"etcd": {"members": 3}})["StatefulSet", "quotaapi-etcd"]["spec"]["template"]
+        self._env = {e["name"]: e.get("value", "") for e in pod["spec"]["containers"][0]["env"]}
+        self._ports = {(n, p): reserved_port() for n in NAMES for p in ("2379", "2380", "2381")}
+        self._running: dict[str, subprocess.Popen[bytes]] = {}
+        self.files: dict[str, bytes] = {}
+        self.renew(datetime.now(UTC) - timedelta(days=340))
+
+    def renew(self, now: datetime) -> None:
+        self.files = etcd_files(self.files, "quotaapi", now)
+        for name, content in self.files.items():
+            (self.directory / name).write_bytes(content)
+
+    def environment(self, name: str) -> dict[str, str]:
+        """Returns a pod's environment, with local addresses and paths."""
+
+        def local(value: str) -> str:
+            value = value.replace("$(ETCD_NAME)", name)
+            value = re.sub(
+                r"(quotaapi-etcd-\d)\.[\w.-]+:(\d+)",
+                lambda found: f"localhost:{self._ports[found[1], found[2]]}",
+                value,
+            )
+            value = re.sub(
+                r"0\.0\.0\.0:(\d+)", lambda f: f"127.0.0.1:{self._ports[name, f[1]]}", value
+            )
+            value = re.sub("^/etcd/", f"{self.directory}/{name}/", value)
+            return re.sub("^/etcd-tls/", f"{self.directory}/", value)
+
+        given = {key: local(value) for key, value in self._env.items()}
+        return {**given, "ETCD_NAME": name, "PATH": os.environ["PATH"]}
+
+    def run(
+        self, *command: str, on: str = NAMES[0], stdin: bytes = b"", **env: str
+    ) -> subprocess.CompletedProcess[bytes]:
+        """Runs a command as `kubectl exec` would."""
+        env = {**self.environment(on), **env}
+        return subprocess.run(
+            command, env=env, input=stdin, capture_output=True, timeout=60, check=False
+        )
+
+    def start(self, *names: str) -> None:
+        for name in names:
+            (self.directory / name).mkdir(exist_ok=True)
+            with (self.directory / f"{name}.log").open("ab") as log:
+                self._running[name] = subprocess.Popen(
+                    ["sh", CHART / "etcd/start"], env=self.environment(name), stdout=log, stderr=log
+                )
+
+    def stop(self, *names: str) -> None:
+        for name in names:
+            self._running[name].kill()
+            self._running[name].wait()
+
+    def exit_code(self, name: str) -> int:
+        return self._running[name].wait(60)
+
+    def are_ready(self) -> bool:
+        try:
+            with requests.Session() as session:
+                session.trust_env = False
+                urls = (f"http://127.0.0.1:{self._ports[name, '2381']}/readyz" for name in NAMES)
+                return all(session.get(url, timeout=5).ok for url in urls)
+        except requests.RequestException:
+            return False
+
+    def values(self, key: str) -> list[bytes]:
+        """Returns what each member has stored."""
+        urls = self.environment(NAMES[0])["ETCDCTL_ENDPOINTS"].split(",")
+        get = ("etcdctl", "get", key, "--print-value-only")
+        return [self.run(*get, ETCDCTL_ENDPOINTS=url).stdout.strip() for url in urls]
+
+    def lose_volume(self, name: str) -> None:
+        self.stop(name)
+        shutil.rmtree(self.directory / name)
+
+
+@pytest.fixture
+async def members(tmp_path: Path) -> AsyncIterator[Members]:
+    if not shutil.which("etcdutl"):
+        assert not os.environ.get("CI"), "the image's etcd is not on the PATH"
+        pytest.skip("needs etcd 3.5, with etcdctl and etcdutl, on the PATH")
+    members = Members(tmp_path)
+    members.start(*NAMES)
+    try:
+        await until(members.are_ready, seconds=90)
+        assert members.run("etcdctl", "put", "key", "first").returncode == 0
+        yield members
+    finally:
+        members.stop(*NAMES)
+
+
+async def test_a_member_without_its_volume_rejoins_also_after_a_renewal(members: Members) -> None:
+    before = members.files
+    members.renew(datetime.now(UTC))
+    assert members.files["tls.crt"] != before["tls.crt"]
+    assert members.run("etcdctl", "get", "key", ETCDCTL_CERT="", ETCDCTL_KEY="").returncode != 0
+
+    members.lose_volume(NAMES[0])
+    members.start(NAMES[0])
+
+    await until(members.are_ready, seconds=90)
+    assert members.values("key") == [b"first"] * 3
+    assert len(members.run("etcdctl", "member", "list").stdout.splitlines()) == 3
+
+
+async def test_two_lost_volumes_make_no_empty_cluster_and_a_snapshot_restores_all(members) -> None:
+    env, snapshot = members.environment(NAMES[0]), members.directory / "snapshot.db"
+    options = {"servers": "ENDPOINTS", "cafile": "CACERT", "certfile": "CERT", "keyfile": "KEY"}
+    flags = [f"--etcd-{flag}={env[f'ETCDCTL_{name}']}" for flag, name in options.items()]
+    assert await asyncio.to_thread(backup.run, "backup", [str(snapshot), *flags]) == 0
+    members.run("etcdctl", "put", "key", "second")
+    for name in NAMES[1:]:
+        members.lose_volume(name)
+
+    members.start(*NAMES[1:])
+    assert [members.exit_code(name) for name in NAMES[1:]] == [1, 1]
+
+    members.stop(NAMES[0])
+    restore, content = ("sh", str(CHART / "etcd/restore")), snapshot.read_bytes()
+    assert members.run(*restore, stdin=content).returncode != 0
+    assert members.run(*restore, stdin=content[:-5000], PAUSED="true").returncode != 0
+    assert (members.directory / NAMES[0] / "data/member/wal").exists()
+    for name in NAMES:
+        assert members.run(*restore, on=name, stdin=content, PAUSED="true").returncode == 0
+    members.start(*NAMES)
+    await until(members.are_ready, seconds=90)
+    assert members.values("key") == [b"first"] * 3
