@@ -219,11 +219,8 @@ class Balances:
     def usage_ledger(self, key: str, quota: QuotaView) -> UsageLedger:
         if key in self._ledgers:
             return self._ledger(UsageLedger, key)
-        # A total has counted all its projects from its start, also those without spending of their own.
-        total = self._snapshots[quota.key].record
-        since = (total.header.spending or {}).get("since") if total is not None else None
         idle = self._idle_spending(key)
-        return self._ledger(UsageLedger, key, idle, quota, self.dependencies, self.now, since)
+        return self._ledger(UsageLedger, key, idle, quota, self.dependencies, self.now)
 
     def stray_usage(self, key: str) -> ProjectLedger:
         """Returns a ledger whose write removes a QuotaUsage without a quota, and keeps its history."""

@@ -106,10 +106,9 @@ class UsageLedger(ProjectLedger):
         quota: QuotaView,
         dependencies: Dependencies,
         now: int,
-        since: int | None,
     ) -> None:
         self._is_new = record is None or is_left_behind(record, quota)
-        super().__init__(key, record, idle, now, quota.uid, None if self._is_new else since)
+        super().__init__(key, record, idle, now, quota.uid)
         self.grants: Grants = self._header.grants or {}
         self._quota = quota
         self._dependencies = dependencies

@@ -13,8 +13,8 @@ sum in the namespace's ledger. If that sum is wrong, the quotas' ledgers become 
 of bindings and namespaces are repaired first, and the others after another recount.
 `changes/repair_change.py` explains why a repair is safe.
 
-A recount that meets a ledger or a charged object of an unknown kind stops. A later release has stored
-it, and every sum that includes it would look like drift.
+A recount that meets a ledger or a charged object of an unknown kind stops. Every sum that includes
+such a record would look like drift, and the repair would erase its charge.
 """
 
 from collections import Counter
@@ -77,8 +77,6 @@ class Recount:
         self._ledgers: dict[str, Record] = {}
         self._namespace_totals: dict[str, _Total] = {}
         self._namespace_ledgers: dict[str, Record] = {}
-        self._need_ledger: set[str] = set()
-        """The namespaces with an object that no binding counts. Others get their ledger with the next write."""
 
     def add(self, records: Iterable[Record]) -> None:
         """Counts records. Raises LookupError for a ledger or a charge of an unknown kind."""
@@ -106,8 +104,6 @@ class Recount:
         self._namespace_totals.setdefault(namespace, _Total()).add(charge)
         for binding in bindings:
             self._totals.setdefault(binding, _Total()).add(charge)
-        if not bindings:
-            self._need_ledger.add(namespace)
 
     def _add_ledger(self, record: Record) -> None:
         if record.key.startswith(NAMESPACE_LEDGERS):
@@ -145,7 +141,7 @@ class Recount:
             yield self._counted(LedgerKind.BINDING, key, expected.get(key, nothing), "")
 
     def _of_namespaces(self) -> Iterator[LedgerDiscrepancy | None]:
-        for namespace in sorted(self._namespace_ledgers.keys() | self._need_ledger):
+        for namespace in sorted(self._namespace_ledgers.keys() | self._namespace_totals.keys()):
             total = self._namespace_totals.get(namespace, _Total())
             yield self._counted(LedgerKind.NAMESPACE, namespace_ledger_key(namespace), total, "")
 
@@ -219,7 +215,7 @@ class Recount:
         drift = drift or (record is not None and not (expected or grants))
         drift = drift or (record is not None and is_left_behind(record, view))
         drift = drift or not _shows(listed, expected, view)
-        if not drift and (record is None or view is None or self._is_current(record, view)):
+        if not drift and (record is None or view is None or shows_limits(record, view)):
             return None
         found = f"{encode(used)}, shown {dict(listed)}"
         uid = view.uid if view is not None else ""
@@ -235,11 +231,6 @@ class Recount:
             grants,
             uid,
         )
-
-    def _is_current(self, usage: Record, quota: QuotaView) -> bool:
-        """Returns whether a QuotaUsage shows its limits and has spending. The latter starts after its total's."""
-        waits = quota.scope.has_total and self._quotas[quota.key].header.spending is None
-        return shows_limits(usage, quota) and (usage.header.spending is not None or waits)
 
     def _awaits_removal(self, usage: Record) -> bool:
         """Returns whether a QuotaUsage is that of a void entry, with which it will be removed."""
@@ -257,13 +248,12 @@ class Recount:
         before = dict(obj.get("status") or {})
         spending = total_spending(record.header, view.uid, 0).at_rate(expected)
         fill_status(obj, obj.get("status"), view, spending, any_time)
-        drift = used != expected or before != obj["status"]
-        if not drift and record.header.spending is not None:
+        if used == expected and before == obj["status"]:
             return None
         found = f"{encode(used)}, shown {before.get('used')}"
         mod_revision = record.mod_revision
         return LedgerDiscrepancy(
-            LedgerKind.QUOTA, record.key, mod_revision, expected, 0, record.key, drift, found
+            LedgerKind.QUOTA, record.key, mod_revision, expected, 0, record.key, True, found
         )
 
     def _view(self, quota: str) -> QuotaView | None:

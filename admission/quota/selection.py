@@ -150,11 +150,9 @@ class Resolution:
     """A new selection for a namespace, and what must still hold when it is stored.
 
     It `replaces` the stored selection, or None if the namespace has no ledger, and follows the selectors
-    as of `marker`. `inherited` are the ledgers of the namespace's bindings, if it has charges but no
-    ledger of its own: the charges are from a release without ledgers for namespaces.
+    as of `marker`.
     """
 
     selection: Selection
     replaces: Selection | None
     marker: Record | None
-    inherited: Sequence[Record] = ()

@@ -211,7 +211,7 @@ class Spending:
 
 
 def spending_of(header: Header) -> Spending | None:
-    """Returns the spending of a stored ledger, or None if a release that kept none has written it."""
+    """Returns the spending of a stored ledger, or None if the record has none, as a `project` quota."""
     if (stored := header.spending) is None:
         return None
     day, month, total = {}, {}, {}

@@ -10,7 +10,7 @@ from admission.quota.usage import decode, encode
 from admission.quota.views import QuotaView
 from apis.garden.storage_keys import idle_spending_key, resource_prefix
 from apis.garden.v1beta1.quotausage import QUOTA_USAGE
-from apis.meta.storage.record import Header, Record
+from apis.meta.storage.record import NO_HEADER, Header, Record
 from apis.meta.storage.transaction import Delete, Put, Write
 
 _USAGES = resource_prefix(QUOTA_USAGE.plural)
@@ -63,24 +63,11 @@ class ProjectLedger(SpendingLedger):
     """
 
     def __init__(
-        self,
-        key: str,
-        record: Record | None,
-        idle: Record | None,
-        now: int,
-        uid: str = "",
-        since: int | None = None,
+        self, key: str, record: Record | None, idle: Record | None, now: int, uid: str = ""
     ) -> None:
-        """Takes the quota's `uid` from the stored spending if it is empty.
-
-        A QuotaUsage that an earlier release has written has no spending. It starts at `since`, or else `now`.
-        """
-        stored = spending_of(record.header) if record is not None else None
-        if stored is None:
-            start = now if since is None else since
-            earlier = spending_of(idle.header) if idle is not None else None
-            used = decode(record.header.charge) if record is not None else {}
-            stored = (earlier or Spending(uid, start, start)).at_rate(used)
+        """If `uid` is empty, the quota's uid is taken from the stored spending."""
+        holder = record or idle
+        stored = total_spending(holder.header if holder else NO_HEADER, uid, now)
         super().__init__(key, record, stored, uid or stored.uid, now)
         self.idle_key = idle_spending_key(key)
         self._idle = idle

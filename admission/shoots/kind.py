@@ -33,9 +33,8 @@ from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND, SHOOT
 from apis.meta import errors
 from apis.meta.field_errors import MAX_ERRORS, go_quote, object_not_found
-from apis.meta.storage.record import Charge, Header, Record
+from apis.meta.storage.record import Header, Record
 from apis.meta.storage.transaction import Snapshot
-from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object, valueclass
 
 
@@ -90,8 +89,7 @@ class ShootKind:
                     priced = admitted
         except TypesNotOffered as unknown:
             raise attributes.invalid(*unknown.errors) from unknown
-        charged = _at_most(priced.charge, stored.charge or {}) if shrinks else priced.charge
-        header = Header(charge=charged, prices=priced.prices)
+        header = Header(charge=priced.charge, prices=priced.prices)
         return ShootCost(header, must_fit, shrinks, priced.machines, unknown_cost)
 
     def prolongs(self, attributes: Attributes, shoot: Object) -> bool:
@@ -134,18 +132,6 @@ def _missing_prices(quota: QuotaView, shoot: Object, types: Set[TypeName]) -> It
             f"price: choose another type, or ask the operator to set its {price} in CloudProfile "
             f"{shoot['spec']['cloud']['profile']}"
         )
-
-
-def _at_most(charged: Charge, stored: Charge) -> Charge:
-    """Returns the smaller amount of each metric, for a write that no limit is checked for.
-
-    The stored charge is too low if a release that counted less has computed it. Only `Repricing` may add the rest.
-    """
-    return {
-        metric: min(amount, stored[metric], key=nanos_of)
-        for metric, amount in charged.items()
-        if metric in stored
-    }
 
 
 def _check_lifetimes(attributes: Attributes, accounts: Sequence[QuotaAccount]) -> None:

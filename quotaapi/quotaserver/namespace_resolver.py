@@ -6,12 +6,10 @@ from admission.quota.selection import Resolution, Selection, Selectors
 from admission.quota.view_cache import ViewCache
 from apis.garden.storage_keys import (
     SELECTORS,
-    binding_ledger_key,
     namespace_ledger_key,
     resource_prefix,
 )
 from apis.garden.v1beta1.quota import QUOTA, SELECTOR_INDEX
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
 from apis.meta.storage.transactor import Transactor
@@ -71,22 +69,7 @@ class SelectionResolver:
         selectors, source = await self.selectors(), self._namespaces
         look_up = source.live_namespace if selectors.quotas else source.namespace
         namespace = await look_up(name)
-        inherited = await self._binding_ledgers(name) if stored is None else ()
-        selection = selectors.select(name, namespace, stored)
-        return Resolution(selection, stored, selectors.marker, inherited)
-
-    async def _binding_ledgers(self, namespace: str) -> Sequence[Record]:
-        # The cache will do. A binding's ledger that is newer than this server was written together with
-        # the namespace's ledger, and then the resolution is outdated anyway.
-        keys = [
-            record.key
-            for plural in BINDING_PLURALS.values()
-            for record in await self._list(
-                binding_ledger_key(plural, namespace, ""), ListOptions(0)
-            )
-        ]
-        newest = await self._transactor.newest(keys)
-        return [each.record for each in newest.values() if each.record is not None]
+        return Resolution(selectors.select(name, namespace, stored), stored, selectors.marker)
 
     async def _list(self, prefix: str, options: ListOptions) -> Sequence[Record]:
         try:

@@ -8,14 +8,9 @@ write's position in the Txn, and `t`, the Txn's ID. Its width is fixed and a mul
 base64 of a value is the base64 of the write ID followed by that of the rest. The rest is encoded
 once, even if the transaction is sent several times.
 
-`v` is the format, one digit. During an upgrade, neighbouring releases serve the same etcd, in
-either direction. A new format therefore takes two releases: the first reads it, the second writes
-it (`docs/decisions/0018`). A record in a format that is not in `READABLE`, or with a field that
-this release does not know, is refused as a whole.
-
-Formats 1 to 3 are encoded alike. Format 2 keeps out the servers that know only Shoots and bindings:
-their resync would take every other charge for drift, and erase it. Format 3 keeps out those
-that change a ledger without advancing its spending.
+`v` is the format, one digit. A record in another format, or with a field that this server does not know, is
+refused as a whole: it may hold a charge that would otherwise count as nothing. A server that meets such a record
+stops serving and gives up leadership, so it deletes, recounts and repairs nothing.
 """
 
 from functools import lru_cache
@@ -24,13 +19,10 @@ from apis.meta.storage.record import NO_HEADER, Header, Record
 from storage.etcd import wire
 from storage.interface import UnreadableRecord
 
-WRITTEN = 3
-READABLE = (1, 2, 3)
-"""The formats that are read: `WRITTEN`, the one before it while such records may be left, and the one that the next release
-writes."""
+FORMAT = 3
 
-_STARTS = tuple(b'{"v":%d,"p":"' % version for version in READABLE)
-_WRITE_ID = b'{"v":%d,"p":"%%03d","t":"%%b"' % WRITTEN
+_START = b'{"v":%d,"p":"' % FORMAT
+_WRITE_ID = _START + b'%03d","t":"%b"'
 _POSITION = slice(12, 15)
 _TXN_ID = slice(22, 38)
 WRITE_ID_BYTES = 39
@@ -82,19 +74,19 @@ def _header_rest(header: Header) -> bytes:
 
 def txn_id_of(value: bytes) -> bytes:
     """Returns the ID of the Txn that stored `value`; empty if it is not a record of this server."""
-    return value[_TXN_ID] if value.startswith(_STARTS) else b""
+    return value[_TXN_ID] if value.startswith(_START) else b""
 
 
 def write_id_of(value: bytes) -> bytes:
     """Returns the write ID of a stored value without its last quote; empty if it is not a record."""
-    return value[: _TXN_ID.stop] if value.startswith(_STARTS) else b""
+    return value[: _TXN_ID.stop] if value.startswith(_START) else b""
 
 
 def decode(key: str, mod_revision: int, value: bytes) -> Record:
     """Decodes a stored value. Raises UnreadableRecord."""
     end = value.find(b"\n", WRITE_ID_BYTES)
     position = value[_POSITION]
-    if end < 0 or not value.startswith(_STARTS) or not position.isdigit():
+    if end < 0 or not value.startswith(_START) or not position.isdigit():
         raise _unreadable(key, mod_revision, value)
     encoded = value[WRITE_ID_BYTES:end]
     header = NO_HEADER if encoded == _EMPTY_HEADER else _header(encoded)
@@ -127,7 +119,7 @@ def _unreadable(key: str, mod_revision: int, value: bytes) -> UnreadableRecord:
         version = wire.decode(line).get("v") if newline else None
     except (ValueError, AttributeError):
         version = None
-    if version is not None and version not in READABLE:
+    if version not in (None, FORMAT):
         what = f"is stored in format {version!r}, which this server does not know"
     else:
         what = "is not a record of this server"

@@ -87,12 +87,7 @@ class QuotaSimulator:
         selection = Selectors(marker, quotas).select(
             name, self.namespaces.cluster.get(name), stored
         )
-        inherited = [
-            record
-            for key, record in self.records.items()
-            if stored is None and key.startswith(".ledger/bindings/") and key.split("/")[3] == name
-        ]
-        return Resolution(selection, stored, marker, inherited)
+        return Resolution(selection, stored, marker)
 
     def follow(self, namespace: str) -> None:
         """Updates the selection of a namespace, as the leader does."""

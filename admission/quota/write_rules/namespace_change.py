@@ -1,11 +1,6 @@
 """Changes of a namespace's selection: its sum moves between quotas.
 
 `admission.quota.selection` explains the design.
-
-A namespace without a ledger may still have charges, from a release that kept no such ledgers. Its first
-ledger then starts with the sum of its bindings' ledgers, and it is enough to guard one of those. Any charged
-write in the meantime creates the namespace's ledger, whose absence is guarded. If that ledger has been
-removed again, then so have the ledgers of all bindings.
 """
 
 from collections.abc import Mapping
@@ -14,7 +9,7 @@ from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.ledgers import NamespaceLedger
 from admission.quota.selection import Resolution, Selection
-from admission.quota.usage import add, decode, difference
+from admission.quota.usage import add, difference
 from apis.garden.storage_keys import SELECTORS, namespace_ledger_key
 from apis.meta.storage.transaction import Snapshot
 
@@ -23,8 +18,7 @@ def resolution_keys(resolution: Resolution) -> RequiredKeys:
     """Returns the keys that `resolve` needs."""
     new = resolution.selection
     old = resolution.replaces or new
-    guarded = {SELECTORS, *(ledger.key for ledger in resolution.inherited[:1])}
-    return RequiredKeys(old.exclusive | new.exclusive, old.shared | new.shared | guarded)
+    return RequiredKeys(old.exclusive | new.exclusive, old.shared | new.shared | {SELECTORS})
 
 
 def resolve(balances: Balances, resolution: Resolution) -> bool:
@@ -33,15 +27,8 @@ def resolve(balances: Balances, resolution: Resolution) -> bool:
     The change is stored only if something else is entered in the balances, or the ledger is `touched`.
     """
     ledger = balances.namespace_ledger(resolution.selection.namespace)
-    if (
-        ledger.selection != resolution.replaces
-        or balances.read(SELECTORS) != resolution.marker
-        or any(balances.read(each.key) != each for each in resolution.inherited[:1])
-    ):
+    if ledger.selection != resolution.replaces or balances.read(SELECTORS) != resolution.marker:
         return False
-    for inherited in resolution.inherited:
-        add(ledger.used, decode(inherited.header.charge))
-        ledger.count += inherited.header.count or 0
     _move(balances, ledger, resolution.selection)
     return True
 

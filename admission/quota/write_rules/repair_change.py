@@ -39,7 +39,7 @@ class LedgerDiscrepancy:
     `used`, `count` and `grants` are the right values, and `quota` is the key of the quota concerned.
     `quota_uid` is its uid, if it exists and the ledger is a QuotaUsage.
     `drift` means that a sum is wrong. Otherwise only the displayed limits are outdated, which happens
-    if very many namespaces use a quota, or an earlier release has stored the ledger without spending.
+    if very many namespaces use a quota.
     """
 
     kind: LedgerKind

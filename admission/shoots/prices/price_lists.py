@@ -15,7 +15,6 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from admission.parsed_records import ParsedRecords
-from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE, VOLUME_PRICE
 from apis.garden.v1beta1.workers import PROVIDERS
 from apis.meta.storage.record import Record
@@ -158,9 +157,8 @@ def _machine(item: Mapping[str, Any]) -> MachinePrice:
 
 
 def _money(value: object) -> int | None:
-    """Returns a price in nanos, or None. A release that knew no prices has stored such fields unchecked."""
-    amount = parsed_nanos(coerce(value))
-    return None if amount is None or amount < 0 else amount
+    """Returns a price in nanos, or None if there is none."""
+    return None if value is None else nanos(value)
 
 
 def _usable(item: Mapping[str, Any]) -> bool:

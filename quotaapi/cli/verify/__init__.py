@@ -2,5 +2,5 @@
 
 Only `command`, `revisions` and `sources` do I/O. The other modules only ask a charged kind for the
 bindings of an object, and share no arithmetic with quota admission, so that an error there is not
-repeated here. Elsewhere in this repository, "audit" means Kubernetes' audit log of requests.
+repeated here.
 """

@@ -71,24 +71,23 @@ def check(state: AuditState, affected: Affected, findings: Findings) -> None:
 
 def _check_binding(state: AuditState, key: str, findings: Findings) -> None:
     findings.checks += 1
-    ledger = binding_ledger_key(*split_object_key(key))
     expected = state.by_binding.get(key, NO_BALANCE)
-    found = state.ledgers.get(ledger, NO_BALANCE)
-    if found.count != expected.count:
-        findings.add(ledger, f"number of {_CHARGED}", expected.count, found.count)
-    findings.compare(ledger, "charge", expected.charge, found.charge)
+    _check_sum(state, binding_ledger_key(*split_object_key(key)), expected, findings)
     if expected.count and key not in state.bindings:
         findings.add(key, "binding", f"to exist for {expected.count} {_CHARGED}", "no such binding")
 
 
 def _check_namespace(state: AuditState, namespace: str, findings: Findings) -> None:
-    """Checks the ledger of a namespace. It has none if all its charges are from an earlier server."""
-    key, expected = namespace_ledger_key(namespace), state.by_namespace[namespace]
-    if (found := state.ledgers.get(key)) is not None:
-        findings.checks += 1
-        if found.count != expected.count:
-            findings.add(key, f"number of {_CHARGED}", expected.count, found.count)
-        findings.compare(key, "charge", expected.charge, found.charge)
+    findings.checks += 1
+    key = namespace_ledger_key(namespace)
+    _check_sum(state, key, state.by_namespace[namespace], findings)
+
+
+def _check_sum(state: AuditState, ledger: str, expected: LedgerBalance, findings: Findings) -> None:
+    found = state.ledgers.get(ledger, NO_BALANCE)
+    if found.count != expected.count:
+        findings.add(ledger, f"number of {_CHARGED}", expected.count, found.count)
+    findings.compare(ledger, "charge", expected.charge, found.charge)
 
 
 def _check_references(state: AuditState, key: str, findings: Findings) -> None:

@@ -152,8 +152,7 @@ class SpendingAudit:
         findings.checks += 1
         self._now = max(self._now, after.at)
         if before is None:
-            charge = sums_of(old.header.charge if old is not None else None)
-            before = StoredSpending(after.uid, after.since, after.since, charge)
+            before = StoredSpending(after.uid, after.since, after.since, Counter())
         if after.at < before.at:
             findings.add(key, "time of spending", f"at least {before.at}", after.at)
             return

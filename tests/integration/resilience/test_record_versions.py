@@ -1,4 +1,4 @@
-"""Records of other releases: those of a later one are refused, and those of an earlier one stay exact."""
+"""Records that this server does not understand are refused, and stay as they are."""
 
 import asyncio
 import base64
@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import requests
 
-from tests.builders import a_binding, a_claim, a_profile, a_quota, a_shoot
+from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api
 from tests.harness.etcd import assert_exact
 from tests.harness.server import ROOT, ServerProcess
@@ -117,25 +117,6 @@ async def test_nothing_is_admitted_to_a_quota_with_a_metric_that_only_a_later_re
                 "shoot",
                 "another",
             }
-
-
-async def test_a_store_in_format_1_opens_and_stays_exact(tmp_path: Path, own_etcd_url: str) -> None:
-    """The records are those of a server that knew no claims: two Shoots with 4 of 10 CPUs."""
-    lines = iter(Path(__file__).with_name("format_1_records.txt").read_text().splitlines())
-    for key, header, body in zip(lines, lines, lines, strict=True):
-        put(own_etcd_url, key, f"{header}\n{body}".encode())
-    loaded = _revision(own_etcd_url)
-
-    with ServerProcess(tmp_path / "one", etcd_servers=own_etcd_url) as server:
-        async with server.client() as session:
-            api = Api(session)
-            assert (await api.create(a_claim(metrics={"cpu": "7"}))).status == 403
-            await api.have(a_claim(metrics={"cpu": "6"}))
-            await api.delete("Shoot", "garden-dev", "a")
-
-            assert await api.used("garden-trial", "quota") == {"cpu": "8"}
-    assert read(own_etcd_url, QUOTA).startswith(b'{"v":3,')
-    assert_exact(own_etcd_url, "--from-revision", str(loaded))
 
 
 async def until_listed(api: Api, metric: str) -> None:

@@ -8,7 +8,13 @@ from dataclasses import dataclass, replace
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from apis.garden.storage_keys import binding_ledger_key, object_key, quota_references_key
+from admission.quota.selection import Selection
+from apis.garden.storage_keys import (
+    binding_ledger_key,
+    namespace_ledger_key,
+    object_key,
+    quota_references_key,
+)
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta.storage.record import Header, Record, encode_body
 from apis.meta.values import Object
@@ -90,6 +96,10 @@ def render(objects: Objects) -> Values:
         if charges:
             ledger = binding_ledger_key("crosssecretbindings", namespace, name)
             found[ledger] = (b"{}", Header(charge=texts(total(charges)), count=len(charges)))
+    for namespace in NAMESPACES:
+        if charges := [c for (ns, _), (_, c) in objects.shoots.items() if ns == namespace]:
+            header = Header(charge=texts(total(charges)), count=len(charges))
+            found[namespace_ledger_key(namespace)] = (Selection(namespace).body, header)
     for (namespace, name), (binding, charge) in objects.shoots.items():
         shoot = a_shoot(name=name, namespace=namespace, binding=binding)
         put(object_key("shoots", namespace, name), shoot, Header(charge=texts(charge)))

@@ -231,23 +231,6 @@ def test_a_repair_keeps_what_was_spent(simulator: QuotaSimulator) -> None:
     assert spending_in(simulator, QUOTA).total["cpu"] == 63 * CPU_HOUR
 
 
-def test_ledgers_of_an_earlier_release_start_together_with_their_total(
-    simulator: QuotaSimulator,
-) -> None:
-    for key, record in simulator.records.items():
-        simulator.records[key] = replace(record, header=replace(record.header, spending=None))
-    simulator.now += timedelta(days=5)
-    simulator.put(a_binding(namespace="other", quotas=["quota"]))
-    simulator.put(cpus(1, namespace="other"))
-    simulator.now += timedelta(hours=3)
-
-    assert resync(simulator) == [False]
-    assert [spending_in(simulator, key).total["cpu"] // CPU_HOUR for key in (QUOTA, USAGE)] == [
-        9,
-        6,
-    ]
-
-
 def test_all_quotas_of_a_namespace_can_be_exchanged_after_midnight_and_no_day_is_lost() -> None:
     """Each move needs more operations than a transaction has, unless some history waits."""
     simulator, teams = QuotaSimulator(), ("red", "blue")

@@ -32,17 +32,3 @@ def test_a_later_format_is_named_in_the_error() -> None:
 
     with pytest.raises(UnreadableRecord, match="k at revision 5 is stored in format 4"):
         records.decode("k", 5, value)
-
-
-def test_a_record_in_format_1_is_read() -> None:
-    recorded = b'{"v":1,"p":"002","t":"5f0c1d7e9a3b2c41","charge":{"cpu":"2"},"count":1}\n{}'
-
-    record = records.decode("k", 5, recorded)
-
-    assert (record.position, record.header) == (2, Header(charge={"cpu": "2"}, count=1))
-    assert records.txn_id_of(recorded) == b"5f0c1d7e9a3b2c41"
-
-
-def test_nothing_is_written_in_format_1_whose_servers_would_erase_the_charges_of_claims() -> None:
-    for value in (stored(Header()), stored(Header(charge={"cpu": "1"})), records.EMPTY):
-        assert not value.startswith(b'{"v":1,')

@@ -106,7 +106,7 @@ def test_any_value_is_either_decoded_or_unreadable(stored: bytes) -> None:
         records.decode("k", 5, stored)
     except UnreadableRecord:
         return
-    assert stored.startswith((b'{"v":1,"p":"', b'{"v":2,"p":"', b'{"v":3,"p":"'))
+    assert stored.startswith(b'{"v":3,"p":"')
 
 
 def test_twenty_thousand_records_fit_their_memory_budget() -> None:
