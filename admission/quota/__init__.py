@@ -2,12 +2,12 @@
 
 The create of a Shoot or a claim passes these modules, in this order:
 
-    evaluator.py                turns the write into a change; start here
-    changes/charge_path.py      finds the ledgers of its bindings and of its namespace
-    scheduler.py, queues.py     gather the changes that write the same ledgers, and lock those
-    batch.py                    reads the ledgers once, applies each change, and commits
-    changes/charged_change.py   asks the kind for the cost (`charged_kind.py`), checks it and posts it
-    balances.py, *ledgers.py    keep the running sums, and turn them into one transaction
+    evaluator.py                    turns the write into a change; start here
+    write_rules/charge_path.py      finds the ledgers of its bindings and of its namespace
+    scheduler.py, queues.py         gather the changes that write the same ledgers, and lock those
+    batch.py                        reads the ledgers once, applies each change, and commits
+    write_rules/charged_change.py   asks the kind for the cost (`charged_kind.py`), checks it and posts it
+    balances.py, *ledgers.py        keep the running sums, and turn them into one transaction
 
 Only `evaluator.py`, `scheduler.py` and `batch.py` do I/O. The other modules are about
 

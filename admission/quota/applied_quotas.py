@@ -53,7 +53,7 @@ class AppliedQuotas:
         self._selection = Selection(namespace)
 
     def add(self, record: Record) -> None:
-        """Adds a binding, a QuotaUsage or idle spending of the namespace, or its ledger."""
+        """Adds one record of the namespace: a binding, a QuotaUsage, idle spending, or the ledger."""
         if record.key.startswith(NAMESPACE_LEDGERS):
             self._selection = self._views.selection(record)
             return
@@ -68,7 +68,7 @@ class AppliedQuotas:
                 self._terminating.setdefault(key, set()).add(name)
 
     def _in_force(self, quotas: Mapping[str, Record]) -> Iterator[QuotaView]:
-        """Yields the quotas that the namespace's bindings or its selection have."""
+        """Yields the quotas that the namespace's bindings name, and the quotas that select it."""
         selected = {quota.key: quota.uid for quota in self._selection.quotas}
         for key in {*self._bindings, *selected}:
             if key in quotas:
@@ -97,7 +97,7 @@ class AppliedQuotas:
 
 
 def _object(account: QuotaAccount, quota: Object, status: Object) -> Object:
-    """Returns an AppliedQuota with the name of the QuotaUsage and the age of the quota."""
+    """Returns an AppliedQuota. It has the QuotaUsage's name and the quota's creationTimestamp."""
     _, namespace, name = split_object_key(account.usage.key)
     spec, created = quota["spec"], quota["metadata"].get("creationTimestamp")
     return {

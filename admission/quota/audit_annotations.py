@@ -34,7 +34,7 @@ _NONE: Final = "none"
 def note_write(
     write: ObjectWrite, kinds: ChargedKinds, ledgers: Collection[str], committed: Committed | None
 ) -> None:
-    """Annotates a write that was charged on the keys `ledgers`. `committed` is None for a dry run."""
+    """Adds audit annotations for a write. `ledgers` are the keys that it was charged on. `committed` is None for a dry run."""
     annotations = _recorded()
     if annotations is None or committed is None:
         return
@@ -104,7 +104,7 @@ def _note_grant(annotations: dict[str, str], write: ObjectWrite) -> None:
 
 
 def _quotas_by_usage(ledgers: Collection[str]) -> Mapping[str, str]:
-    """Maps the key of each QuotaUsage to `namespace/name` of its quota, as its name tells."""
+    """Maps the key of each QuotaUsage to its quota's `namespace/name`, which is read from the key."""
     return {
         key: parsed[2].replace(".", "/", 1)
         for key in ledgers

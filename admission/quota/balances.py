@@ -82,7 +82,7 @@ class QuotaAccount:
         return self.usage.spending if self.total is None else self.total.spending
 
     def spending_with(self, added: Usage) -> Spending:
-        """Returns the spending until now, at the rate that it has once `added` is charged."""
+        """Returns the spending until now, with the rate raised by `added`."""
         used = self.used
         return self.spending.at_rate(used | {m: used.get(m, 0) + n for m, n in added.items()})
 
@@ -129,7 +129,7 @@ class Balances:
         self.dependencies = dependencies
         self.views = views
         self.object_counts: dict[str, int] = {}
-        """The counts of `changes/object_counts.py`, by key prefix."""
+        """The counts of `write_rules/object_counts.py`, by key prefix."""
         self._snapshots = snapshots
         self._guarded: set[str] = set()
         self._objects: dict[str, Write] = {}
@@ -196,7 +196,7 @@ class Balances:
         return [account for account in accounts if account is not None]
 
     def selected_account(self, selection: Selection, entry: SelectingQuota) -> QuotaAccount | None:
-        """Returns None if the entry is void: its quota has been deleted."""
+        """Returns the account of one entry of a selection, or None if the entry's quota has been deleted."""
         quota = self.quota(entry.key)
         if quota is None or quota.uid != entry.uid:
             return None
@@ -223,11 +223,11 @@ class Balances:
         return self._ledger(UsageLedger, key, idle, quota, self.dependencies, self.now)
 
     def stray_usage(self, key: str) -> ProjectLedger:
-        """Returns a ledger whose write removes a QuotaUsage without a quota, and keeps its history."""
+        """Returns the ledger of a QuotaUsage whose quota is gone. Writing it removes the QuotaUsage and keeps its history."""
         return self._ledger(ProjectLedger, key, self._idle_spending(key), self.now)
 
     def _idle_spending(self, usage_key: str) -> Record | None:
-        """Returns the spending that a QuotaUsage has left. It is guarded unless the QuotaUsage exists."""
+        """Returns the hidden record with the spending of a removed QuotaUsage. It is guarded only if the QuotaUsage is absent."""
         key = idle_spending_key(usage_key)
         return self.read(key) if self.read(usage_key) is None else self._snapshots[key].record
 

@@ -22,7 +22,10 @@ from apis.meta.storage.transactor import Lock, Transactor
 log = logging.getLogger(__name__)
 
 BACK_OFF_SECONDS = 1.0
-"""After a lost race. Much longer than a commit, so that two replicas settle into taking turns."""
+"""How long after a lost race a replica pauses after each commit, so that two replicas settle into taking turns.
+
+Retries alone do not suffice: if both write one ledger without pause, one batch in sixteen loses four races in a row.
+"""
 MAX_PAUSE_SECONDS = 0.05
 """The locks are held during a pause, so a slow etcd must not make it long."""
 
@@ -88,7 +91,7 @@ class BatchProcessor:
         self._commit_seconds = 0.005
 
     async def decide(self, batch: Batch) -> None:
-        """Resolves every waiter, or leaves it in `batch.again`.
+        """Gives each waiter its outcome, or puts it in `batch.again` to be queued again.
 
         An error that this raises applies to all waiters without an outcome.
         """
@@ -210,7 +213,7 @@ class BatchProcessor:
     async def _fail_faulty(
         self, batch: Batch, faults: Mapping[Waiter, Exception], snapshots: Mapping[str, Snapshot]
     ) -> bool:
-        """Fails the waiters whose fault is in the stored values. Returns False if these were outdated."""
+        """Fails the waiters whose changes raised unexpected errors. Returns False, and fails none, if the values read were outdated."""
         if not faults:
             return True
         seen = {key: snapshot.mod_revision for key, snapshot in snapshots.items()}
@@ -234,7 +237,7 @@ class BatchProcessor:
                 waiter.settle(None if waiter.dry_run else committed)
 
     async def _return_stale(self, batch: Batch) -> None:
-        """Returns waiters whose own object has changed to their callers, which start over."""
+        """Tells the waiters whose own object has changed to start over."""
         own = await self._transactor.newest(
             [waiter.seen.key for waiter in batch.waiters if waiter.seen is not None]
         )

@@ -14,7 +14,7 @@ from apis.meta.values import Object
 
 
 def budget_uses(budget: QuotaBudget | None, spending: Spending) -> Sequence[BudgetUse]:
-    """Returns the use of each metric of the budget, at the time of `spending`."""
+    """Returns how much of each metric's budget is spent, as of the time of `spending`."""
     if budget is None:
         return ()
     spent, uses = spending.spent(budget.period), []
@@ -65,7 +65,7 @@ def outdated_at(quota: QuotaView, ledger: Header) -> int | None:
 
 
 def expiring_metrics(quota: QuotaView, ledger: Header, now: int) -> set[str]:
-    """Returns the metrics whose budget a stored ledger has spent by `now`, if the quota says `whenSpent: Expire`.
+    """Returns the metrics whose budget is spent at the time `now`; none unless the quota has `whenSpent: Expire`.
 
     A ledger whose time has not come yet has none: a wrong clock has charged it in advance, and no cluster is
     deleted for that.

@@ -50,7 +50,7 @@ def charge_target(quota: QuotaView, namespace: str) -> ChargeTarget:
 
 
 def targets_of(binding: BindingView, quotas: Sequence[QuotaView]) -> ChargeTargets:
-    """Returns the targets of a binding, given those of its quotas that exist."""
+    """Returns the ledgers that a binding charges. `quotas` are the quotas that it names and that exist."""
     _, namespace, _ = split_object_key(binding.key)
     targets = tuple(charge_target(quota, namespace) for quota in quotas if not quota.selects)
     ledger = binding_ledger_of(binding.key)

@@ -11,7 +11,7 @@ an argument (`admission.charged_kinds`), and asks each of them three things abou
    and guards them in the transaction.
 3. *What does it cost?* The answer is stored in the object's header, and is its charge from then on.
 
-Everything else is the same for all kinds (`changes/charged_change.py`): take the difference between
+Everything else is the same for all kinds (`write_rules/charged_change.py`): take the difference between
 the cost and the stored charge, check it against every quota, and post it to every ledger in the
 transaction that stores the object. A kind never changes a ledger. It can get a price wrong, but it
 cannot make a ledger differ from the sum of the stored charges.
@@ -72,7 +72,7 @@ class ChargedKind(Protocol):
         """Returns the keys that `cost` may read."""
 
     def needs_check(self, attributes: Attributes, obj: Object, /) -> bool:
-        """Returns whether an update to `obj` concerns quotas. If not, it keeps the stored charge."""
+        """Returns whether an update to `obj` concerns quotas. If not, the object keeps its stored charge."""
 
     def cost(self, attributes: Attributes, obj: Object, stored: Header, read: Read, /) -> Cost:
         """Returns the cost of `obj`, given its header before the write. Raises StatusError."""

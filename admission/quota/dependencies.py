@@ -35,17 +35,17 @@ class NamespaceResolver(Protocol):
     """Finds the quotas that select a namespace, for a write that cannot wait for the leader."""
 
     async def for_write(self, namespace: str, *, creates: bool, again: bool) -> Resolution | None:
-        """Returns a selection if the namespace has no ledger, and otherwise usually None.
+        """Returns the selection that a write must store for its namespace, or None if the stored one will do.
 
-        A write that `creates` an object also gets one if the ledger is that of an earlier namespace. One
-        that asks `again`, because the first answer did not suffice, always gets one. Raises StatusError
-        and Unavailable.
+        A selection is returned if the namespace has no ledger; if the write `creates` an object and the ledger
+        belongs to an earlier namespace of the same name; and if the write asks `again` because the first
+        answer was outdated. Raises StatusError and Unavailable.
         """
 
 
 @valueclass
 class Dependencies:
-    """The things that changes need besides stored records."""
+    """The services that changes need besides stored records."""
 
     references: ReferenceIndex
     namespaces: NamespaceResolver

@@ -38,7 +38,7 @@ def stored_spans(record: Record) -> list[Span]:
 
 
 def open_spans(spending: Spending) -> list[Span]:
-    """Returns the days that a ledger has and the history has not. The last one ends at `spending.at`."""
+    """Returns the days that are still in the ledger, and not yet in the history. The last day ends at `spending.at`."""
     today = day_of(spending.at)
     return [*spending.ended, *([Span(today, today, spending.day)] if spending.day else ())]
 

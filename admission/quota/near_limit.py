@@ -1,7 +1,7 @@
 """Reports usage and spending that have reached a quota's `warnAtPercent`, in the condition `NearLimit` and in warnings.
 
 The condition is part of the ledger's record. So it changes in the transaction that changes the usage,
-and costs no write of its own. Spending also grows without one: see `changes/budget_refresh.py`.
+and costs no write of its own. Spending also grows without one: see `write_rules/budget_refresh.py`.
 """
 
 from collections.abc import Callable, Sequence

@@ -17,7 +17,7 @@ from apis.meta.storage.transaction import Committed, Snapshot
 from apis.meta.trace import Trace
 
 MAX_BATCH_BYTES = 1_000_000
-"""Objects of one batch. As base64 and with the ledgers they fit into etcd's 1.5 MiB."""
+"""The total size of one batch's objects. As base64, and with the ledgers, they fit into etcd's 1.5 MiB."""
 
 LedgerSet = frozenset[str]
 """The ledgers that all waiters of one queue write."""
@@ -104,7 +104,7 @@ class LedgerQueues:
         return True
 
     def heads(self) -> list[Waiter]:
-        """Returns the oldest waiter of each queue, and all that go alone; oldest first."""
+        """Returns the oldest waiter of each queue, and all waiters that need a batch of their own; oldest first."""
         heads = [*self._alone.values(), *(queue[0] for queue in self._queues.values())]
         return sorted(heads, key=lambda waiter: waiter.sequence)
 

@@ -160,7 +160,7 @@ class UsageLedger(ProjectLedger):
 
 
 def is_left_behind(usage: Record, quota: QuotaView | None) -> bool:
-    """Returns whether a QuotaUsage is that of a deleted quota with a selector. `quota` has its name now."""
+    """Returns whether a QuotaUsage belongs to a deleted quota with a selector. `quota` is the present quota of that name, if any."""
     uid = usage.object()["spec"].get("quotaUID")
     return uid is not None and (quota is None or quota.uid != uid)
 
@@ -187,7 +187,7 @@ def any_time() -> datetime:
 
 
 def shows_limits(usage: Record, quota: QuotaView) -> bool:
-    """Returns whether the status of a QuotaUsage is what its balance and its quota give, as of its last write."""
+    """Returns whether a QuotaUsage's status agrees with its balance and with its quota's present limits."""
     status, header = usage.object().get("status"), usage.header
     spending = total_spending(header, quota.uid, 0).for_quota(quota.uid)
     return bool(status == usage_status(status, quota, header.grants or {}, spending, any_time))

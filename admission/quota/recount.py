@@ -11,7 +11,7 @@ For a quota with a selector, the namespaces whose selections have it take the pl
 A change of a binding's quotas moves the sum in the binding's ledger, and a change of a selection moves the
 sum in the namespace's ledger. If that sum is wrong, the quotas' ledgers become wrong, too. So the ledgers
 of bindings and namespaces are repaired first, and the others after another recount.
-`changes/repair_change.py` explains why a repair is safe.
+`write_rules/repair_change.py` explains why a repair is safe.
 
 A recount that meets a ledger or a charged object of an unknown kind stops. Every sum that includes
 such a record would look like drift, and the repair would erase its charge.
@@ -233,7 +233,7 @@ class Recount:
         )
 
     def _awaits_removal(self, usage: Record) -> bool:
-        """Returns whether a QuotaUsage is that of a void entry, with which it will be removed."""
+        """Returns whether a QuotaUsage's quota is deleted but still in the namespace's selection. The leader will remove both."""
         quota = object_key("quotas", *quota_of(usage.object()))
         ledger = self._namespace_ledgers.get(split_object_key(usage.key)[1])
         listed = Selection.of_record(ledger).quotas if ledger is not None else ()

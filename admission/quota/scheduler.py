@@ -39,7 +39,7 @@ from apis.meta.storage.transactor import Transactor
 log = logging.getLogger(__name__)
 
 STARVING_SECONDS = 0.25
-"""Many times the duration of a batch, and a fraction of the timeout."""
+"""The wait after which a waiter holds back younger ones: many batches long, and a fraction of the timeout."""
 
 QUEUE_NAME = "admission_quota_controller"
 """The name of this queue in the metrics of kube-apiserver."""
@@ -65,7 +65,7 @@ _LOCK_ORDER = (*sorted(BINDING_PLURALS.values()), "cloudprofiles", "quotas")
 
 
 def _lockable_objects(keys: Iterable[str]) -> list[str]:
-    """Returns the objects among `keys` whose writers queue, in the order in which to lock them."""
+    """Returns the keys of the objects that clients' writes lock, in the lock order."""
     ranked = (
         (_LOCK_ORDER.index(parsed[0]), key)
         for key in keys

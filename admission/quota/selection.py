@@ -11,9 +11,9 @@ the same transaction. The ledger is to a namespace what a binding and its ledger
 The promises hold relative to it, and the cost of a write does not depend on the number of namespaces.
 
 **A change of the selection** moves the whole sum from the quotas that leave to those that join, in one
-transaction (`changes/namespace_change.py`). No limit refuses it, since the objects exist. The leader makes these
+transaction (`write_rules/namespace_change.py`). No limit refuses it, since the objects exist. The leader makes these
 changes when labels or selectors change (`quotaapi.controllers.namespace_selection`), and then reports the
-quota as `Ready` (`changes/readiness.py`).
+quota as `Ready` (`write_rules/readiness.py`).
 
 **The first write** in a namespace cannot wait for the leader, or a namespace that is created and filled
 at once would escape its quotas. If there is no ledger, or only that of an earlier namespace of the same

@@ -114,7 +114,7 @@ class Spending:
     ended: tuple[Span, ...] = ()
 
     def advanced(self, now: int) -> "Spending":
-        """Returns the spending as of `now`, or this one if its own time is not earlier."""
+        """Returns the spending advanced to the time `now`. It is unchanged if `now` is not after `at`."""
         at, rate = self.at, self.rate
         if now <= at:
             return self
@@ -167,7 +167,7 @@ class Spending:
         return Spending(self.uid, self.since, self.at, self.rate, {}, self.month, self.total)
 
     def for_quota(self, uid: str) -> "Spending":
-        """Returns the spending on the quota with `uid`. That of an earlier quota stays only in the days."""
+        """Returns the spending on the quota with `uid`. What an earlier quota of that name spent stays only in the daily sums."""
         if uid == self.uid:
             return self
         return replace(self, uid=uid, since=self.at, month={}, total={})

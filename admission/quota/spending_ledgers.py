@@ -25,12 +25,12 @@ def idle_spending_keys(keys: Collection[str]) -> list[str]:
 
 
 def total_spending(header: Header, uid: str, now: int) -> Spending:
-    """Returns the stored spending of a Quota or QuotaUsage. If it has none yet, it starts `now`."""
+    """Returns the spending in a ledger's header. The spending of a new ledger starts at the time `now`."""
     return spending_of(header) or Spending(uid, now, now, decode(header.charge))
 
 
 def total_header(spending: Spending, quota: QuotaView) -> Header:
-    """Returns the header of a quota with a total. It has no days, since its projects have them."""
+    """Returns the header of a quota with a total. It has no daily sums, since the projects' ledgers keep them."""
     kept = spending.without_days().trimmed(quota.restricts)
     return Header(charge=encode(spending.rate), spending=kept.encode())
 

@@ -66,7 +66,7 @@ class ViewCache:
         return targets
 
     def _agree(self, cached: ChargeTargets, known: Mapping[str, Snapshot]) -> bool:
-        """Returns whether the targets fit those of their quotas that are known. A batch knows all.
+        """Returns whether cached targets still match their quotas. Only quotas in `known` are compared; a batch has read all.
 
         Targets may have been computed from an outdated quota, which has been deleted or replaced since.
         """

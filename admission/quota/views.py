@@ -69,7 +69,7 @@ class BindingView:
 
 
 def quota_view(key: str, obj: Object) -> QuotaView:
-    """Returns a view that shares its metrics with `obj`."""
+    """Decodes a quota. The view shares its map of metrics with `obj`."""
     metadata, spec = obj["metadata"], obj["spec"]
     types = spec.get("machineTypes")
     hard = spec.get("metrics") or {}
@@ -91,7 +91,7 @@ def quota_view(key: str, obj: Object) -> QuotaView:
 
 
 def budget_of(quota: Object) -> QuotaBudget | None:
-    """Returns None if the quota has no budget."""
+    """Returns a quota's budget, or None if it has none."""
     if (budget := quota["spec"].get("budget")) is None:
         return None
     return QuotaBudget(
@@ -102,7 +102,7 @@ def budget_of(quota: Object) -> QuotaBudget | None:
 
 
 def lifetime_of(quota: Object) -> QuotaLifetime | None:
-    """Returns None if the quota sets no lifetime."""
+    """Returns the lifetime that a quota allows, or None if it sets none."""
     days = (quota.get("spec") or {}).get("clusterLifetimeDays")
     metadata = quota["metadata"]
     return None if days is None else QuotaLifetime((metadata["namespace"], metadata["name"]), days)

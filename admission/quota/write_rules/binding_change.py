@@ -64,7 +64,7 @@ def no_machine_type_in_common(quotas: Sequence[QuotaView]) -> Iterator[str]:
 
 
 def _charged_quotas(balances: Balances, keys: Sequence[str]) -> list[QuotaView]:
-    """Returns those of the quotas that a binding's charges are on. With any other, it has no charges."""
+    """Returns the quotas under `keys` that a binding can charge: they exist and have no selector."""
     return [quota for quota in map(balances.quota, keys) if quota is not None and not quota.selects]
 
 

@@ -26,7 +26,7 @@ class Change(Protocol):
     goes_alone: bool
 
     def required_keys(self, known: Mapping[str, Snapshot], /) -> RequiredKeys:
-        """Returns the keys that the decision depends on, as far as `known` tells."""
+        """Returns the keys that the decision depends on, as far as they follow from the records in `known`."""
 
     def apply(self, balances: Balances, *, enter: bool) -> None:
         """Checks the change against the balances, and enters it in them if `enter` is set.

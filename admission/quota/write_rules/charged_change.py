@@ -25,7 +25,7 @@ from apis.meta.storage.transaction import Snapshot
 from apis.meta.values import Object, valueclass
 
 CHECKED_BINDINGS: Final = "checked bindings"
-"""The key in `Attributes.relied_on` of the uids of the bindings whose secrets a plugin has looked for."""
+"""A key of `Attributes.relied_on`. Its value has the uids of the bindings whose secrets a plugin has checked."""
 
 _BINDING_KINDS = {plural: kind for kind, plural in BINDING_PLURALS.items()}
 
@@ -135,7 +135,7 @@ class ChargedChange(ObjectChange):
                 )
 
     def _blocked(self, balances: Balances, *, needs_room: bool) -> str:
-        """Returns why a binding or the namespace refuses the write, whatever room the quotas have; or ""."""
+        """Returns why a binding or the namespace refuses the write regardless of limits; otherwise ""."""
         for key in self._bindings:
             binding, why = balances.binding(key), balances.targets(key).fault
             if needs_room and binding and binding.terminating:

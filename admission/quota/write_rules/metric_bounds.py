@@ -43,6 +43,6 @@ def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount])
 
 
 def _beyond(most: int, used: Usage, names: Collection[str]) -> str:
-    """Returns one of the names that `used` lacks, if it would have more than `most` with them; or ""."""
+    """Returns a new metric name if the new names would take `used` above `most` names; otherwise ""."""
     new = [name for name in names if name not in used]
     return min(new) if new and count_names((*used, *new)) > most else ""

@@ -121,6 +121,6 @@ class CountedCreate:
 
 
 async def count_objects(changes: Iterable[Change]) -> dict[str, int]:
-    """Carries out step 2 for a batch. Returns the counts by key prefix."""
+    """Counts the stored objects for the counted creates of a batch, and returns the counts by key prefix."""
     counts = {c.limits.prefix: c.limits.count for c in changes if isinstance(c, CountedCreate)}
     return {prefix: await count(prefix) for prefix, count in counts.items()}

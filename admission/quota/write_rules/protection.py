@@ -33,11 +33,11 @@ from apis.garden.v1beta1.common import is_protected
 MAX_NAMED_USERS: Final = 10
 
 GRANTS: Final = "quotarequests"
-"""A metric in the ledger of references: how many of them are grants. Only a quota with a selector has it."""
+"""The metric that counts grants in a quota's ledger of references. Only quotas with a selector have it."""
 
 
 def ends_protection(attributes: Attributes) -> bool:
-    """Returns whether a write is allowed only if its object has no users."""
+    """Returns whether a write removes an object or its finalizer, which requires that the object has no users."""
     obj, old = attributes.obj, attributes.old
     if obj is None:
         return True
@@ -47,7 +47,7 @@ def ends_protection(attributes: Attributes) -> bool:
 
 
 def describe_users(count: int, noun: str, names: Sequence[str]) -> str:
-    """Describes `count` users, each a `noun`. `names` has some of them, and may miss the latest."""
+    """Describes an object's users for a message. `count` is exact; `names` are examples, and may lack the newest users."""
     named = names[:MAX_NAMED_USERS]
     text = f"{count} {noun}" if count == 1 else f"{count} {noun}s"
     if named:

@@ -65,7 +65,7 @@ def set_ready(quota: Object, before: Object | None, state: Object, now: datetime
 
 
 class ReadinessChange:
-    """Sets the condition of a quota, unless its spec has changed since it was `seen`."""
+    """Sets the condition `Ready` of a quota, unless its spec differs from the one in `seen`."""
 
     goes_alone = True
     size_bytes = 0

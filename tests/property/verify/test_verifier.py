@@ -96,13 +96,18 @@ def render(objects: Objects) -> Values:
         if charges:
             ledger = binding_ledger_key("crosssecretbindings", namespace, name)
             found[ledger] = (b"{}", Header(charge=texts(total(charges)), count=len(charges)))
+    for (namespace, name), (binding, charge) in objects.shoots.items():
+        shoot = a_shoot(name=name, namespace=namespace, binding=binding)
+        put(object_key("shoots", namespace, name), shoot, Header(charge=texts(charge)))
+    return found | render_namespace_ledgers(objects)
+
+
+def render_namespace_ledgers(objects: Objects) -> Values:
+    found: Values = {}
     for namespace in NAMESPACES:
         if charges := [c for (ns, _), (_, c) in objects.shoots.items() if ns == namespace]:
             header = Header(charge=texts(total(charges)), count=len(charges))
             found[namespace_ledger_key(namespace)] = (Selection(namespace).body, header)
-    for (namespace, name), (binding, charge) in objects.shoots.items():
-        shoot = a_shoot(name=name, namespace=namespace, binding=binding)
-        put(object_key("shoots", namespace, name), shoot, Header(charge=texts(charge)))
     return found
 
 

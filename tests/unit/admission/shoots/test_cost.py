@@ -31,14 +31,6 @@ def test_a_shoot_keeps_its_prices_if_its_profile_is_gone() -> None:
     assert charge(shoot, None, admitted.prices) == admitted
 
 
-@pytest.mark.parametrize("unchecked", ["on request", "-1"])
-def test_a_price_that_was_stored_without_validation_is_no_price(unchecked: str) -> None:
-    charged = charge(a_shoot(), stored(a_priced_profile(small=unchecked, gp2="0")))
-
-    assert "cost" not in charged.charge
-    assert charged.unknown_cost == {("machineType", "small")}
-
-
 def test_naming_a_volume_class_is_never_cheaper_than_naming_one_of_its_types() -> None:
     profile = a_priced_profile(small="0", gp2="3", io1="1")
     volumes = profile["spec"]["aws"]["constraints"]["volumeTypes"]

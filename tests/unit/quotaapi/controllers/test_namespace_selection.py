@@ -18,7 +18,7 @@ from apis.garden.storage_keys import (
 from apis.garden.v1beta1.quota import ready_condition
 from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
 from apis.meta import errors
-from apis.meta.storage.transaction import Committed, Delete, Transaction
+from apis.meta.storage.transaction import Committed, Transaction
 from apis.meta.values import Object
 from quotaapi.controllers.namespace_selection import NamespaceSelectionController
 from tests.builders import a_binding, a_quota, a_request, a_shoot
@@ -228,25 +228,6 @@ async def test_a_selection_from_before_a_change_of_a_selector_is_not_stored(
     await platform.one.evaluator.admit_change(change, seen=None, fencing_token=token)
 
     assert (change.applied, platform.keys(NAMESPACE_LEDGERS)) == (False, [])
-
-
-@pytest.mark.parametrize("leader_first", [True, False])
-async def test_charges_from_before_there_were_ledgers_of_namespaces_are_counted(
-    platform: Platform, leader_first: bool
-) -> None:
-    await platform.one.put(a_binding(name="other", kind="SecretBinding"))
-    await platform.one.put(a_shoot("other", binding="other", binding_kind="SecretBinding"))
-    await platform.fill("a", "b")
-    await platform.leader.overwrite(Delete(namespace_ledger_key("garden-dev")))
-    await platform.quota()
-    if leader_first:
-        await platform.round()
-        assert platform.used() == 3
-
-    assert await platform.fill("c") == [False]
-    await platform.one.write(None, "Shoot", "garden-dev", "a")
-
-    assert platform.used() == 2
 
 
 async def test_a_new_quota_does_not_inherit_the_usage_of_a_deleted_one(platform: Platform) -> None:

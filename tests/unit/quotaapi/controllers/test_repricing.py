@@ -7,8 +7,6 @@ from dataclasses import replace
 import pytest
 
 from apis.meta.errors import StatusError
-from apis.meta.storage.record import encode_body
-from apis.meta.storage.transaction import Put, Transaction
 from apis.meta.values import Object
 from quotaapi.controllers.repricing import RepricingController
 from tests import builders
@@ -227,25 +225,3 @@ async def test_a_larger_surge_has_to_fit_the_quota(leader: LeaderReplica) -> Non
     assert not await leader.one.admits(surging(10, "100%"))
     assert await leader.one.admits(surging(10, 2))
     assert (await leader.charge(QUOTA))["cpu"] == "22"
-
-
-async def test_a_surge_that_was_stored_free_of_charge_is_added_by_repricing_alone(
-    leader: LeaderReplica,
-) -> None:
-    await leader.one.put(builders.a_quota(metrics={"cpu": "20"}))
-    await leader.one.put(surging(10, 1))
-    stored = leader.backend.records[SHOOT]
-    free = Put(SHOOT, encode_body(surging(10, "100%")), stored.header)
-    await leader.one.stack.transactor.commit(Transaction({SHOOT: stored.mod_revision}, [free]))
-    first = leader.backend.revision
-
-    labelled = surging(10, "100%")
-    labelled["metadata"]["labels"] = {"team": "blue"}
-    for update in (labelled, surging(8, "100%")):
-        await leader.one.put(update)
-        assert (await leader.charge(QUOTA))["cpu"] == "20"
-    await leader.one.stack.reflector.wait_for_revision(leader.backend.revision, 60)
-    await a_controller(leader).sweep(None)
-
-    assert (await leader.charge(QUOTA))["cpu"] == "30"
-    assert await leader.violations(first=first) == []

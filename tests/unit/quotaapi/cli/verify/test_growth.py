@@ -2,7 +2,13 @@
 
 import pytest
 
-from apis.garden.storage_keys import binding_ledger_key, object_key, quota_references_key
+from admission.quota.selection import Selection
+from apis.garden.storage_keys import (
+    binding_ledger_key,
+    namespace_ledger_key,
+    object_key,
+    quota_references_key,
+)
 from apis.meta.storage.record import Header, Record, encode_body
 from apis.meta.values import Object
 from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
@@ -38,11 +44,18 @@ def at(revision: int, *, limit: int, used: int, machines: int = 0, more: int = 0
         spec=spec,
         status={"used": charge},
     )
+    namespace = namespace_ledger_key("garden-dev")
     return [
         stored(revision, object_key("quotas", "garden-trial", "quota"), quota, charge=charge),
         stored(revision, quota_references_key("garden-trial", "quota"), {}, count=1),
         stored(revision, object_key(*BINDING), a_binding(quotas=["quota"])),
         stored(revision, binding_ledger_key(*BINDING), {}, charge=charge, count=len(shoots)),
+        (
+            namespace,
+            Record(
+                namespace, revision, 0, Selection("garden-dev").body, Header(charge, len(shoots))
+            ),
+        ),
         *(
             stored(
                 revision,
