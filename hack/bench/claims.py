@@ -63,9 +63,9 @@ class ClaimComparison:
         self._size.add("claims after the load", name, _counted(self._large, _ALL))
         self._size.add("peak RSS up to then, MB", name, self._large.peak_resident_mb())
         yield self._size
-        say("auditing every revision")
+        say("verifying every revision")
         with ThreadPoolExecutor() as threads:
-            list(threads.map(Server.audit, (self._large, self._small)))
+            list(threads.map(Server.verify, (self._large, self._small)))
 
     def _fill(self) -> None:
         """Creates the claims first and the quota last, so that it has to take over all of them."""

@@ -114,8 +114,8 @@ class Comparison:
                 if server.is_quotaapi and used != existing:
                     raise BenchError(f"{server.name} counts {used} of {existing} {workload.name}")
             if server.is_quotaapi:
-                say(f"{server.name}: auditing every revision")
-                server.audit()
+                say(f"{server.name}: verifying every revision")
+                server.verify()
         return table
 
     def _turns(self, what: str) -> Iterator[Server]:

@@ -25,7 +25,7 @@ from hack.bench.workloads import CUSTOM_SHOOTS, SHOOTS, Object, Workload
 TOKEN = "bench-token"  # noqa: S105 -- for temporary servers on loopback
 KUBERNETES_VERSION = "1.34.3"
 _START_SECONDS = 120
-_AUDIT_SECONDS = 600
+_VERIFY_SECONDS = 600
 
 
 class BenchError(Exception):
@@ -63,7 +63,7 @@ class Server(Process):
     directory: Path
     etcd: Process
     workloads: Sequence[Workload]
-    audit_command: Sequence[str] = ()
+    verify_command: Sequence[str] = ()
     """The command that checks the ledgers. It is empty for kube-apiserver."""
 
     @property
@@ -73,15 +73,19 @@ class Server(Process):
 
     @property
     def is_quotaapi(self) -> bool:
-        return bool(self.audit_command)
+        return bool(self.verify_command)
 
-    def audit(self) -> None:
+    def verify(self) -> None:
         """Raises BenchError unless every ledger was exact at every revision."""
         done = subprocess.run(
-            self.audit_command, capture_output=True, text=True, timeout=_AUDIT_SECONDS, check=False
+            self.verify_command,
+            capture_output=True,
+            text=True,
+            timeout=_VERIFY_SECONDS,
+            check=False,
         )
         if done.returncode:
-            raise BenchError(f"the audit of {self.name} failed:\n{done.stdout}{done.stderr}")
+            raise BenchError(f"the verification of {self.name} failed:\n{done.stdout}{done.stderr}")
 
 
 @contextmanager
@@ -103,8 +107,8 @@ def quotaapi(
             (manifests / "namespaces.yaml").write_text("\n---\n".join(map(json.dumps, namespaces)))
             command.append(f"--admission-manifests-dir={manifests}")
         with _process(command, directory / "server.log", f"{url}/readyz") as pid:
-            audit = (program, "verify", "--growth", f"--etcd-servers={etcd_url}")
-            yield Server(name, pid, url, directory / "server", etcd, [workload], audit)
+            verify = (program, "verify", "--growth", f"--etcd-servers={etcd_url}")
+            yield Server(name, pid, url, directory / "server", etcd, [workload], verify)
 
 
 @contextmanager

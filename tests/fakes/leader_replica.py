@@ -1,4 +1,4 @@
-"""A replica on an in-memory etcd that is the leader, and the ledger audit for its writes."""
+"""A replica on an in-memory etcd that is the leader, and the verification for its writes."""
 
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager
@@ -78,7 +78,7 @@ class LeaderReplica:
         return dict(record.header.charge or {}) if record is not None else {}
 
     async def violations(self, *, first: int = 0, growth: bool = False) -> list[LedgerViolation]:
-        """The result of a ledger audit of all revisions from `first` on. Default: only the newest."""
+        """The result of a verification of all revisions from `first` on. Default: only the newest."""
         found: list[LedgerViolation] = []
         span = RevisionRange(first or self.backend.revision, self.backend.revision)
         await verify(self.backend, span, Verifier(growth=growth), found.append)

@@ -19,7 +19,7 @@ def etcd_url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
 @pytest.fixture(scope="module")
 def server(etcd_url: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
-    """Every revision that its tests made is audited at the end."""
+    """Every revision that its tests made is verified at the end."""
     directory = tmp_path_factory.mktemp("server") / "data"
     with ServerProcess(directory, etcd_servers=etcd_url) as process:
         assert process.request("POST", "cloudprofiles", a_profile()).status_code == 201

@@ -46,7 +46,7 @@ class Bounds:
     writes          total number of writes
     window          events that a server keeps for resuming watches
     listers         clients that list `objects` objects at the same time
-    audit_seconds   interval between ledger audits; 0: only one at the end
+    verify_seconds   interval between verifications; 0: only one at the end
     """
 
     rounds: int = 2
@@ -61,7 +61,7 @@ class Bounds:
     connections: int = 300
     listers: int = 60
     objects: int = 5_000
-    audit_seconds: float = 0.0
+    verify_seconds: float = 0.0
     seed: int = 1
     say: Callable[[str], None] = lambda _text: None
 
@@ -76,8 +76,8 @@ class Rig:
     bounds: Bounds
     tolerated: tuple[str, ...] = ()
     _loads: int = field(default=0)
-    _audited: int = field(default=0)
-    """All revisions up to this one have been audited."""
+    _verified: int = field(default=0)
+    """All revisions up to this one have been verified."""
 
     @property
     def apis(self) -> Sequence[Api]:
@@ -167,33 +167,33 @@ class Rig:
             await asyncio.sleep(0.5)
         raise AssertionError(f"cannot delete {shoot['metadata']['name']}: {outcome}")
 
-    def audit(self) -> dict[str, int]:
-        """Audit every revision that has not been audited yet and that etcd still has."""
-        since = ("--from-revision", str(self._audited)) if self._audited else ()
+    def verify(self) -> dict[str, int]:
+        """Verify every revision that has not been verified yet and that etcd still has."""
+        since = ("--from-revision", str(self._verified)) if self._verified else ()
         return assert_exact(self.etcd_url, *since)
 
     @asynccontextmanager
-    async def audited_continuously(self) -> AsyncIterator[None]:
-        """Audit regularly while the block runs, so that no revision is compacted before it is audited."""
-        if not self.bounds.audit_seconds:
+    async def verified_continuously(self) -> AsyncIterator[None]:
+        """Verify regularly while the block runs, so that no revision is compacted before it is verified."""
+        if not self.bounds.verify_seconds:
             yield
             return
         async with asyncio.TaskGroup() as group:
-            auditing = group.create_task(self._audit_repeatedly())
+            verifying = group.create_task(self._verify_repeatedly())
             yield
-            auditing.cancel()
+            verifying.cancel()
 
-    async def _audit_repeatedly(self) -> None:
+    async def _verify_repeatedly(self) -> None:
         revisions = changes = 0
         try:
             while True:
-                await asyncio.sleep(self.bounds.audit_seconds)
-                found = await asyncio.to_thread(self.audit)
-                self._audited = found["lastRevision"]
+                await asyncio.sleep(self.bounds.verify_seconds)
+                found = await asyncio.to_thread(self.verify)
+                self._verified = found["lastRevision"]
                 revisions += found["revisions"]
                 changes += found["changes"]
         finally:
-            self.bounds.say(f"audited {revisions} revisions with {changes} changes")
+            self.bounds.say(f"verified {revisions} revisions with {changes} changes")
 
     async def figures(self) -> str:
         """Metrics and resource usage of each replica."""
@@ -229,7 +229,7 @@ async def rig(
 ) -> AsyncIterator[Rig]:
     """Start replicas and create quotas. `etcd_servers`: the address of etcd for each replica, e.g. a proxy.
 
-    At the end, audits every revision and asserts that no log has a traceback.
+    At the end, verifies every revision and asserts that no log has a traceback.
     """
     async with AsyncExitStack() as ending:
         directory = Path(ending.enter_context(tempfile.TemporaryDirectory(prefix="faults-")))
@@ -258,11 +258,11 @@ async def rig(
         yield built
         await built.ready()
         bounds.say(await built.figures())
-        # Before the audit, because servers compact the history that it reads.
+        # Before the verification, because servers compact the history that it reads.
         for server in servers:
             await asyncio.to_thread(server.stop)
         built.check_logs()
-        await asyncio.to_thread(built.audit)
+        await asyncio.to_thread(built.verify)
 
 
 @asynccontextmanager

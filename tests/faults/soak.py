@@ -1,6 +1,6 @@
 """Runs fault and scale scenarios against whole installations under load, one after another.
 
-Each scenario checks all responses to its clients and audits the ledgers at every revision.
+Each scenario checks all responses to its clients and verifies the ledgers at every revision.
 With --minutes, scenarios run in random order and at random sizes. With --full, each one runs once at
 the largest supported size, which takes about two hours on two cores.
 The exit code is 1 if a scenario fails.

@@ -45,7 +45,7 @@ async def test_a_create_its_dry_run_and_its_review_agree(
     assert await create(second, "?dryRun=All") == (code, refusal)
     assert (review["status"]["allowed"], review["status"]["reason"]) == (False, refusal["message"])
     await until(lambda: used() == {SHOOT_COUNT: "1"}, in_thread=True)
-    audit = await asyncio.create_subprocess_exec(
+    verify = await asyncio.create_subprocess_exec(
         sys.executable, "-m", "quotaapi", "verify", "--etcd-servers", etcd_url, cwd=ROOT
     )
-    assert await audit.wait() == 0
+    assert await verify.wait() == 0

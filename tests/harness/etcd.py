@@ -1,4 +1,4 @@
-"""Starts etcd, reads its counters, and audits the ledgers in it."""
+"""Starts etcd, reads its counters, and verifies the ledgers in it."""
 
 import subprocess
 import sys
@@ -14,7 +14,7 @@ from apis.meta.encoding.codec import decode_json
 from tests.etcd_process import EtcdProcess
 from tests.harness.server import ROOT
 
-AUDIT_SECONDS = 400
+VERIFY_SECONDS = 400
 
 
 @contextmanager
@@ -91,7 +91,7 @@ def assert_exact(etcd_url: str, *arguments: str) -> dict[str, int]:
         [*command, "--growth", "--json", *arguments],
         cwd=ROOT,
         capture_output=True,
-        timeout=AUDIT_SECONDS,
+        timeout=VERIFY_SECONDS,
         check=False,
     )
     assert done.returncode == 0, (done.stdout.decode() + done.stderr.decode())[:4000]

@@ -1,5 +1,5 @@
 {{- if .Values.audit }}
-# Checks all balances at every revision (docs/operations.md, "Auditing the balances"). There is an alert for failed jobs.
+# Checks all balances at every revision (docs/operations.md, "Verifying the balances"). There is an alert for failed jobs.
 apiVersion: batch/v1
 kind: CronJob
 metadata:

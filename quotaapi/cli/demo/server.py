@@ -1,7 +1,7 @@
 """Runs a stand-alone server that first lives through the demo's story, and then continues in the present.
 
 The history consists of ordinary requests under a clock that is set to the time of each. So it is admitted, charged and
-audited like any other. The controllers start afterwards, since the clock's jumps would race with them.
+verified like any other. The controllers start afterwards, since the clock's jumps would race with them.
 """
 
 import asyncio

@@ -15,7 +15,7 @@ from apis.garden.storage_keys import (
 )
 from apis.garden.v1beta1.metric_names import format_of
 from apis.meta.types.quantity import nanos_of, text_of
-from quotaapi.cli.verify.state import Affected, AuditState, QuotaInNamespace
+from quotaapi.cli.verify.state import Affected, QuotaInNamespace, VerifiedState
 from quotaapi.cli.verify.stored_objects import (
     GrantedTerms,
     LedgerBalance,
@@ -49,7 +49,7 @@ class Findings:
             self.add(subject, what, text_of_sums(expected), text_of_sums(found))
 
 
-def check(state: AuditState, affected: Affected, findings: Findings) -> None:
+def check(state: VerifiedState, affected: Affected, findings: Findings) -> None:
     """Checks everything that the changes of a revision affect."""
     for key in affected.charged & state.charged.keys():
         findings.checks += 1
@@ -69,7 +69,7 @@ def check(state: AuditState, affected: Affected, findings: Findings) -> None:
         _check_usages(state, quota_in_namespace, affected.usages, findings)
 
 
-def _check_binding(state: AuditState, key: str, findings: Findings) -> None:
+def _check_binding(state: VerifiedState, key: str, findings: Findings) -> None:
     findings.checks += 1
     expected = state.by_binding.get(key, NO_BALANCE)
     _check_sum(state, binding_ledger_key(*split_object_key(key)), expected, findings)
@@ -77,20 +77,22 @@ def _check_binding(state: AuditState, key: str, findings: Findings) -> None:
         findings.add(key, "binding", f"to exist for {expected.count} {_CHARGED}", "no such binding")
 
 
-def _check_namespace(state: AuditState, namespace: str, findings: Findings) -> None:
+def _check_namespace(state: VerifiedState, namespace: str, findings: Findings) -> None:
     findings.checks += 1
     key = namespace_ledger_key(namespace)
     _check_sum(state, key, state.by_namespace[namespace], findings)
 
 
-def _check_sum(state: AuditState, ledger: str, expected: LedgerBalance, findings: Findings) -> None:
+def _check_sum(
+    state: VerifiedState, ledger: str, expected: LedgerBalance, findings: Findings
+) -> None:
     found = state.ledgers.get(ledger, NO_BALANCE)
     if found.count != expected.count:
         findings.add(ledger, f"number of {_CHARGED}", expected.count, found.count)
     findings.compare(ledger, "charge", expected.charge, found.charge)
 
 
-def _check_references(state: AuditState, key: str, findings: Findings) -> None:
+def _check_references(state: VerifiedState, key: str, findings: Findings) -> None:
     findings.checks += 1
     ledger = quota_references_key(*split_object_key(key)[1:])
     expected = state.references[key]
@@ -102,7 +104,7 @@ def _check_references(state: AuditState, key: str, findings: Findings) -> None:
         findings.add(key, "quota", f"to exist for {expected} bindings and grants", "no such quota")
 
 
-def _check_quota(state: AuditState, key: str, findings: Findings) -> None:
+def _check_quota(state: VerifiedState, key: str, findings: Findings) -> None:
     quota = state.quotas[key]
     if not quota.has_total:
         return
@@ -118,7 +120,10 @@ def _check_quota(state: AuditState, key: str, findings: Findings) -> None:
 
 
 def _check_usages(
-    state: AuditState, quota_in_namespace: QuotaInNamespace, written: set[str], findings: Findings
+    state: VerifiedState,
+    quota_in_namespace: QuotaInNamespace,
+    written: set[str],
+    findings: Findings,
 ) -> None:
     """Checks that a namespace has one QuotaUsage while it has grants or charges on a quota, and its content.
 
@@ -155,7 +160,7 @@ def _check_usages(
         _check_near_limit(key, reason, usage.near_limit, findings)
 
 
-def _limits_in(state: AuditState, quota: StoredQuota, of: QuotaInNamespace) -> Sums:
+def _limits_in(state: VerifiedState, quota: StoredQuota, of: QuotaInNamespace) -> Sums:
     """Returns the limits of a namespace on a `project` quota: the quota's own and the grants."""
     hard = sums_of(quota.hard)
     for terms in state.grants_of[of].values():
@@ -193,7 +198,7 @@ def _check_shown(key: str, expected: Sums, shown: Mapping[str, str], findings: F
         findings.add(key, "status.used", text_of_sums(wanted), text_of_sums(found))
 
 
-def check_growth(state: AuditState, affected: Affected, findings: Findings) -> None:
+def check_growth(state: VerifiedState, affected: Affected, findings: Findings) -> None:
     """Checks that no revision raises a usage above its limit, except by exempt changes (see `Affected`).
 
     If a revision has other growth too, that must have been within the limit: before an exempt change that

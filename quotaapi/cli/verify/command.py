@@ -28,7 +28,7 @@ SHOWN_VIOLATIONS = 20
 DESCRIPTION = (
     "Check at every revision in etcd's history that all quotas and ledgers equal the sum of the charges "
     "of the stored shoots and claims, and that what they have spent, and its daily history, equal those sums "
-    "over time. The audit can run while servers are running, and only reads, except for the key "
+    "over time. The verification can run while servers are running, and only reads, except for the key "
     "that --continue needs. Exit codes: "
     "0, all balances are exact; 1, violations were found; 2, the history is empty or cannot be read."
 )
@@ -55,7 +55,7 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
     )  # fmt: skip
     start.add_argument(
         "--continue", action="store_true", dest="continued",
-        help="start where the last audit with --continue ended; etcd keeps this revision",
+        help="start where the last verification with --continue ended; etcd keeps this revision",
     )  # fmt: skip
     add(
         "--to-revision", type=non_negative, metavar="N", default=0,
@@ -74,7 +74,7 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
 
 async def _run(options: argparse.Namespace) -> int:
     now = datetime.now(UTC)
-    auditor = Verifier(growth=options.growth, now=int(now.timestamp()))
+    verifier = Verifier(growth=options.growth, now=int(now.timestamp()))
     violations: list[LedgerViolation] = []
 
     def report(violation: LedgerViolation) -> None:
@@ -84,14 +84,14 @@ async def _run(options: argparse.Namespace) -> int:
     try:
         async with _open(options) as store:
             first = await load_checkpoint(store) if options.continued else options.from_revision
-            span = await verify(store, RevisionRange(first, options.to_revision), auditor, report)
+            span = await verify(store, RevisionRange(first, options.to_revision), verifier, report)
             if options.continued:
                 await save_checkpoint(store, span.last)
     except (Unreadable, StorageError, Unavailable, OSError) as error:
         where = options.etcd_servers or f"the etcd of {options.data_dir.absolute()}"
         print(f"quotaapi verify: {options.etcd_prefix} in {where}: {error}", file=sys.stderr)
         return 2
-    _print(span, auditor, violations, as_json=options.json)
+    _print(span, verifier, violations, as_json=options.json)
     return 1 if violations else 0
 
 
@@ -111,15 +111,15 @@ async def _open(options: argparse.Namespace) -> AsyncIterator[EtcdStore]:
 
 
 def _print(
-    span: RevisionRange, auditor: Verifier, violations: Sequence[LedgerViolation], *, as_json: bool
+    span: RevisionRange, verifier: Verifier, violations: Sequence[LedgerViolation], *, as_json: bool
 ) -> None:
-    statistics, state = auditor.statistics, auditor.state
+    statistics, state = verifier.statistics, verifier.state
     if as_json:
         result = {
             "firstRevision": span.first,
             "lastRevision": span.last,
             **asdict(statistics),
-            "objects": len(auditor.versions),
+            "objects": len(verifier.versions),
             "quotas": len(state.quotas),
             **state.counts,
             "firstViolations": [asdict(violation) for violation in violations],
@@ -130,7 +130,7 @@ def _print(
         print(violation)
     if statistics.violations > len(violations):
         print(f"... and {statistics.violations - len(violations)} more")
-    stored = {"keys": len(auditor.versions), "quotas": len(state.quotas), **state.counts}
+    stored = {"keys": len(verifier.versions), "quotas": len(state.quotas), **state.counts}
     counts = ", ".join(_counted(count, plural) for plural, count in stored.items())
     verdict = _counted(statistics.violations, "violations") if violations else "exact"
     print(

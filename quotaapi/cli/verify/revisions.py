@@ -1,4 +1,4 @@
-"""Reads etcd's history of a prefix, revision by revision, and passes it to an auditor."""
+"""Reads etcd's history of a prefix, revision by revision, and passes it to a verifier."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Sequence
@@ -14,13 +14,13 @@ from storage.interface import Backend, Expired, RawEvent
 from storage.paging import read_pages
 
 IDLE_SECONDS = 1.0
-"""After this long without events, the auditor's data is compared with the content of etcd."""
+"""After this long without events, the verifier's data is compared with the content of etcd."""
 LONGEST_IDLE_SECONDS = 8.0
 """Every new watch makes etcd search its history from the start, which takes a while if it is busy. So each
 further watch without events may take twice as long, up to this. The limit is below the time after which
-`storage.etcd.watch` writes the progress key, since an audit must not write."""
+`storage.etcd.watch` writes the progress key, since a verification must not write."""
 IDLE_ROUNDS = 12
-"""Watches in a row without events, after which the audit fails."""
+"""Watches in a row without events, after which the verification fails."""
 _PAGE_KEYS = 500
 
 
@@ -39,7 +39,7 @@ class RevisionRange:
 async def verify(
     backend: Backend,
     span: RevisionRange,
-    auditor: Verifier,
+    verifier: Verifier,
     report: Callable[[LedgerViolation], None],
 ) -> RevisionRange:
     """Checks every revision of a span. Returns the span with its actual limits.
@@ -54,18 +54,18 @@ async def verify(
     if last > newest:
         raise Unreadable(f"revision {last} does not exist yet: the newest is {newest}")
     try:
-        violations = auditor.load(first, await _read_all(backend, first))
+        violations = verifier.load(first, await _read_all(backend, first))
         async for page in read_pages(backend, HISTORY, revision=first, max_keys=_PAGE_KEYS):
-            auditor.spending.add_history(page)
+            verifier.spending.add_history(page)
     except Expired:
         oldest = await _oldest(backend, newest)
         raise Unreadable(
             f"revision {first} is compacted: the oldest that etcd has is {oldest}"
         ) from None
-    for violation in (*violations, *auditor.check_history(first)):
+    for violation in (*violations, *verifier.check_history(first)):
         report(violation)
-    await _follow(backend, RevisionRange(first, last), auditor, report)
-    if not (auditor.versions or auditor.statistics.changes):
+    await _follow(backend, RevisionRange(first, last), verifier, report)
+    if not (verifier.versions or verifier.statistics.changes):
         raise Unreadable(f"there are no keys from revision {first} to {last}")
     return RevisionRange(first, last)
 
@@ -97,13 +97,13 @@ async def _read_all(backend: Backend, revision: int) -> Sequence[Record]:
 async def _follow(
     backend: Backend,
     span: RevisionRange,
-    auditor: Verifier,
+    verifier: Verifier,
     report: Callable[[LedgerViolation], None],
 ) -> None:
     """Applies every revision after the first, up to the last.
 
     The last revision may have no event, if a client wrote outside the prefix. So the end is also
-    reached when no more events arrive and the auditor's data equals the content of etcd at the last
+    reached when no more events arrive and the verifier's data equals the content of etcd at the last
     revision.
     """
     reached, idle = span.first, 0
@@ -116,28 +116,28 @@ async def _follow(
                 if revision > span.last:
                     return
                 reached = max(reached, revision)
-                for violation in _check(auditor, revision, events):
+                for violation in _check(verifier, revision, events):
                     report(violation)
                 if reached == span.last:
                     return
-        if await _is_complete(backend, span.last, auditor):
+        if await _is_complete(backend, span.last, verifier):
             return
         idle = idle + 1 if reached == before else 0
         if idle == IDLE_ROUNDS:
             raise Unreadable(f"no history after revision {reached}")
 
 
-def _check(auditor: Verifier, revision: int, events: Sequence[RawEvent]) -> list[LedgerViolation]:
+def _check(verifier: Verifier, revision: int, events: Sequence[RawEvent]) -> list[LedgerViolation]:
     """Returns the violations of a revision, including wrong positions of events, by which watches resume."""
     if not events:
         return []
-    found = auditor.apply(revision, [(event.key, event.record) for event in events])
+    found = verifier.apply(revision, [(event.key, event.record) for event in events])
     for index, event in enumerate(events):
         if event.position != index:
             found.append(
                 LedgerViolation(revision, event.key, "position", str(index), str(event.position))
             )
-            auditor.statistics.violations += 1
+            verifier.statistics.violations += 1
     return found
 
 
@@ -155,9 +155,9 @@ async def _history(
         yield batch
 
 
-async def _is_complete(backend: Backend, last: int, auditor: Verifier) -> bool:
+async def _is_complete(backend: Backend, last: int, verifier: Verifier) -> bool:
     stored = {r.key: r.mod_revision for r in await _read_all(backend, last)}
-    read = auditor.versions
+    read = verifier.versions
     return _without_internal(stored) == _without_internal(read)
 
 

@@ -1,4 +1,4 @@
-"""Opens the etcd that an audit reads, by its URLs or its data directory, and keeps the checkpoint."""
+"""Opens the etcd that a verification reads, by its URLs or its data directory, and keeps the checkpoint."""
 
 import logging
 import ssl
@@ -51,7 +51,7 @@ async def embedded_endpoint(data_dir: Path) -> AsyncIterator[str]:
         await etcd.stop()
 
 
-_CHECKPOINT: Final = INTERNAL + "audited"
+_CHECKPOINT: Final = INTERNAL + "verified"
 """Holds the revision at which the last `quotaapi verify --continue` ended. It is kept in etcd, so it
 is still right after a restore, and a CronJob needs no volume."""
 
@@ -71,11 +71,11 @@ async def load_checkpoint(store: EtcdStore) -> int:
     try:
         await store.check_not_compacted(revision)
     except Expired:
-        _log.warning("some revisions after %d were compacted before they were audited", revision)
+        _log.warning("some revisions after %d were compacted before they were verified", revision)
         return 0
     return revision
 
 
 async def save_checkpoint(store: EtcdStore, revision: int) -> None:
-    """Stores the revision at which an audit ended. Raises Unavailable."""
+    """Stores the revision at which a verification ended. Raises Unavailable."""
     await store.put(_CHECKPOINT, encode({"revision": revision}))

@@ -56,7 +56,7 @@ class _Period:
             self.first.update(spent)
 
 
-class SpendingAudit:
+class SpendingVerifier:
     """Follows the records with spending, and checks them.
 
     History may have been pruned if it is too old at `now`, in Unix seconds, or at the time of any ledger.

@@ -69,7 +69,7 @@ class Affected:
     exempt: dict[str | QuotaInNamespace, Sums] = field(default_factory=dict)
 
 
-class AuditState:
+class VerifiedState:
     """The stored records by key, and the expected balances: `by_...` and `references`."""
 
     def __init__(self) -> None:

@@ -1,4 +1,4 @@
-"""The parts of stored objects that the auditor needs, and the violations that it reports."""
+"""The parts of stored objects that the verifier needs, and the violations that it reports."""
 
 from collections import Counter
 from collections.abc import Mapping

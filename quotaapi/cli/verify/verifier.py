@@ -1,6 +1,6 @@
 """Checks that at every revision each ledger equals the sum of the charges that it stands for.
 
-The auditor starts with the content of etcd at one revision and applies the changes of each later one.
+The verifier starts with the content of etcd at one revision and applies the changes of each later one.
 After each revision it checks only what the revision affects, so the work depends on the number of changes
 and not on the size of the data.
 """
@@ -11,13 +11,13 @@ from dataclasses import dataclass
 from apis.garden.storage_keys import HISTORY
 from apis.meta.storage.record import Record
 from quotaapi.cli.verify.checks import Findings, check, check_growth
-from quotaapi.cli.verify.spending_checks import SpendingAudit
-from quotaapi.cli.verify.state import AuditState
+from quotaapi.cli.verify.spending_checks import SpendingVerifier
+from quotaapi.cli.verify.state import VerifiedState
 from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
 
 
 @dataclass(slots=True)
-class AuditStatistics:
+class Statistics:
     """The counters in the command's JSON output. `checks` is the number of comparisons."""
 
     revisions: int = 0
@@ -34,9 +34,9 @@ class Verifier:
     """
 
     def __init__(self, *, growth: bool = False, now: int = 0) -> None:
-        self.statistics = AuditStatistics()
-        self.state = AuditState()
-        self.spending = SpendingAudit(now)
+        self.statistics = Statistics()
+        self.state = VerifiedState()
+        self.spending = SpendingVerifier(now)
         self.versions: dict[str, int] = {}
         """Key -> mod_revision of everything that is stored, except the history of spending."""
         self._growth = growth

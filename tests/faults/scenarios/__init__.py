@@ -26,11 +26,11 @@ LONG = Bounds(rounds=5, pause_seconds=7.5, clients=50)
 """Default sizes for `hack/soak --full`: every fault happens five times, and etcd is paused for 30 s."""
 
 FULL: Mapping[str, Bounds] = {
-    "two_replicas": Bounds(clients=200, load_seconds=600, audit_seconds=30),
-    "three_replicas": Bounds(clients=200, load_seconds=600, audit_seconds=30),
-    "many_come_and_go": Bounds(clients=50, projects=50, shoots=100, audit_seconds=30),
+    "two_replicas": Bounds(clients=200, load_seconds=600, verify_seconds=30),
+    "three_replicas": Bounds(clients=200, load_seconds=600, verify_seconds=30),
+    "many_come_and_go": Bounds(clients=50, projects=50, shoots=100, verify_seconds=30),
     "informers_miss_nothing": Bounds(rounds=10, clients=50, watchers=200),
-    "nothing_grows": Bounds(writes=1_000_000, watchers=12, window=1_000, audit_seconds=20),
+    "nothing_grows": Bounds(writes=1_000_000, watchers=12, window=1_000, verify_seconds=20),
     "connections_idle": Bounds(connections=10_000),
     "lists_unread": Bounds(listers=450, objects=20_000),
 }

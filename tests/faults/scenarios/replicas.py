@@ -26,7 +26,7 @@ async def _replicas(bounds: Bounds, count: int) -> None:
     async with (
         one_etcd(arguments=ROOMY) as etcd,
         rig(etcd.endpoint, bounds, replicas=count, room=room) as running,
-        running.audited_continuously(),
+        running.verified_continuously(),
     ):
         async with running.load() as load:
             await asyncio.sleep(bounds.load_seconds)
@@ -62,7 +62,7 @@ async def many_come_and_go(bounds: Bounds) -> None:
     async with (
         one_etcd(arguments=ROOMY) as etcd,
         rig(etcd.endpoint, bounds, replicas=2) as running,
-        running.audited_continuously(),
+        running.verified_continuously(),
     ):
         first = running.apis[0]
         before = await keys(etcd.endpoint)
@@ -97,7 +97,7 @@ async def many_come_and_go(bounds: Bounds) -> None:
         for obj in [*bindings, *quotas, others]:
             assert (await first.delete_object(obj)).status == 200
         assert await keys(etcd.endpoint) == before
-        left = await asyncio.to_thread(running.audit)
+        left = await asyncio.to_thread(running.verify)
         # The two quotas of `create_quotas`.
         assert (left["shoots"], left["quotas"]) == (0, 2)
 

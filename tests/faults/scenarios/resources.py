@@ -31,8 +31,8 @@ INFORMERS = 2
 
 async def nothing_grows(bounds: Bounds) -> None:
     """Shoots are created and deleted while watchers connect and disconnect."""
-    # Long enough that every revision is audited before it is compacted.
-    compaction = f"{max(5, 6 * bounds.audit_seconds):g}s"
+    # Long enough that every revision is verified before it is compacted.
+    compaction = f"{max(5, 6 * bounds.verify_seconds):g}s"
     arguments = (
         *("--watch-cache-size", str(bounds.window)),
         *("--etcd-compaction-interval", compaction),
@@ -40,7 +40,7 @@ async def nothing_grows(bounds: Bounds) -> None:
     async with (
         one_etcd(arguments=ROOMY) as etcd,
         rig(etcd.endpoint, bounds, arguments=arguments) as running,
-        running.audited_continuously(),
+        running.verified_continuously(),
     ):
         writers = [FastWriter(running.servers[0], f"writer-{number}") for number in range(WRITERS)]
         await running.apis[0].have(

@@ -25,7 +25,7 @@ def replica(etcd_url: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator
 
 @pytest.fixture
 async def apis(api: Api, replica: ServerProcess, etcd_url: str) -> AsyncIterator[Sequence[Api]]:
-    """A client of each replica. Every revision of the test is audited afterwards."""
+    """A client of each replica. Every revision of the test is verified afterwards."""
     first = current_revision(etcd_url)
     async with replica.client() as session:
         yield api, Api(session)

@@ -56,8 +56,8 @@ async def test_a_backup_under_load_is_exact_when_it_is_restored(tmp_path: Path) 
     assert damaged.returncode == 1
     done = quotaapi("restore", backup, "--data-dir", str(restored))
     assert done.returncode == 0, done.stderr
-    audited = quotaapi("verify", "--data-dir", str(restored))
-    assert audited.returncode == 0, audited.stdout
+    verified = quotaapi("verify", "--data-dir", str(restored))
+    assert verified.returncode == 0, verified.stdout
     with ServerProcess(restored) as server:
         async with server.client() as session:
             api = Api(session)

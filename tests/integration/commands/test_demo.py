@@ -80,7 +80,7 @@ async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now:
     on_weekends = max(hours for weekday, hours in cpu_hours if weekday >= 5)
     assert on_weekends < min(hours for weekday, hours in cpu_hours if weekday < 5)
 
-    audit = await asyncio.create_subprocess_exec(
+    verify = await asyncio.create_subprocess_exec(
         sys.executable, "-m", "quotaapi", "verify", "--growth", f"--data-dir={tmp_path}"
     )
-    assert await audit.wait() == 0
+    assert await verify.wait() == 0

@@ -20,8 +20,8 @@ def test_sigterm_ends_a_command_that_has_no_handler_of_its_own_yet(tmp_path: Pat
         pytest.skip("this machine allows no PID namespace")
     pipe = tmp_path / "ca.crt"
     os.mkfifo(pipe)
-    audit = ("verify", "--etcd-servers", "https://127.0.0.1:1", "--etcd-cafile", str(pipe))
-    with subprocess.Popen([*UNSHARE, sys.executable, "-m", "quotaapi", *audit]) as parent:
+    verify = ("verify", "--etcd-servers", "https://127.0.0.1:1", "--etcd-cafile", str(pipe))
+    with subprocess.Popen([*UNSHARE, sys.executable, "-m", "quotaapi", *verify]) as parent:
         try:
             with pipe.open("w"):  # returns when the command reads the file
                 first = int(Path(f"/proc/{parent.pid}/task/{parent.pid}/children").read_text())

@@ -21,11 +21,11 @@ from tests.harness.server import ROOT, ServerProcess
 QUOTA_KEY = "/registry/garden.sapcloud.io/quotas/garden-trial/quota"
 
 
-def audit(etcd_url: str, *arguments: str) -> tuple[int, str]:
+def verify(etcd_url: str, *arguments: str) -> tuple[int, str]:
     return run("--etcd-servers", etcd_url, *arguments)
 
 
-def audit_data(directory: Path) -> tuple[int, str]:
+def verify_data(directory: Path) -> tuple[int, str]:
     return run("--data-dir", str(directory))
 
 
@@ -56,10 +56,10 @@ def b64(text: str) -> str:
 
 
 @pytest.mark.slow
-async def test_an_installation_is_audited_while_clients_work(
+async def test_an_installation_is_verified_while_clients_work(
     tmp_path: Path, own_etcd_url: str
 ) -> None:
-    """Audit repeatedly, each time from the revision at which the previous audit ended."""
+    """Verify repeatedly, each time from the revision at which the previous verification ended."""
     with ServerProcess(tmp_path / "one", etcd_servers=own_etcd_url) as server:
         async with server.client() as session:
             api = Api(session)
@@ -104,13 +104,13 @@ async def test_an_account_that_somebody_spoilt_is_told_with_its_revision_and_num
     etcd(etcd_url, "put", key=b64(QUOTA_KEY), value=value)
     corrupted = counters(etcd_url).revision
 
-    code, text = audit(etcd_url)
+    code, text = verify(etcd_url)
 
     assert code == 1
     assert f"revision {corrupted}: garden.sapcloud.io/quotas/garden-trial/quota: charge:" in text
     assert "cpu=4" in text
     assert "cpu=2" in text
-    assert audit(etcd_url, "--to-revision", str(corrupted - 1))[0] == 0
+    assert verify(etcd_url, "--to-revision", str(corrupted - 1))[0] == 0
 
 
 @pytest.fixture(scope="module")
@@ -136,14 +136,14 @@ def test_a_history_that_was_compacted_is_read_from_where_it_begins(filled: str) 
     statistics = assert_exact(filled)
 
     assert (statistics["firstRevision"], statistics["lastRevision"]) == (newest - 2, newest)
-    code, text = audit(filled, "--from-revision", "1")
+    code, text = verify(filled, "--from-revision", "1")
     assert (code, f"the oldest that etcd has is {newest - 2}" in text) == (2, True), text
-    code, text = audit(filled, "--to-revision", str(newest + 1))
+    code, text = verify(filled, "--to-revision", str(newest + 1))
     assert (code, f"the newest is {newest}" in text) == (2, True), text
 
 
 def test_a_prefix_under_which_nothing_lies_is_no_verdict(filled: str) -> None:
-    code, text = audit(filled, "--etcd-prefix", "/registrie")
+    code, text = verify(filled, "--etcd-prefix", "/registrie")
 
     assert (code, f"/registrie in {filled}: " in text) == (2, True), text
     assert "there are no keys" in text
@@ -159,7 +159,7 @@ def test_a_prefix_under_which_nothing_lies_is_no_verdict(filled: str) -> None:
     ],
 )
 def test_files_that_cannot_be_used_are_no_verdict(filled: str, options: Sequence[str]) -> None:
-    code, text = audit(filled, *options)
+    code, text = verify(filled, *options)
 
     assert (code, len(text.splitlines())) == (2, 1), text
     assert options[1] in text or "belong together" in text
@@ -169,34 +169,34 @@ def test_what_others_keep_in_the_same_etcd_is_passed_over(filled: str) -> None:
     for number in range(3):
         etcd(filled, "put", key=b64(f"/others/{number}"), value=b64("x"))
 
-    code, text = audit(filled)
+    code, text = verify(filled)
 
     assert code == 0, text
     assert text.startswith("exact: ")
 
 
 def test_an_etcd_that_is_not_there_is_no_verdict() -> None:
-    code, text = audit(f"http://127.0.0.1:{reserved_port()}")
+    code, text = verify(f"http://127.0.0.1:{reserved_port()}")
 
     assert code == 2
     assert "Traceback" not in text
 
 
-def test_the_data_of_an_embedded_etcd_is_audited_while_its_server_runs_and_afterwards(
+def test_the_data_of_an_embedded_etcd_is_verified_while_its_server_runs_and_afterwards(
     tmp_path: Path,
 ) -> None:
     with ServerProcess(tmp_path / "data") as server:
         quota = a_quota()
         assert server.request("POST", path_of(quota), quota).status_code == 201
-        running = audit_data(tmp_path / "data")
-    afterwards = audit_data(tmp_path / "data")
+        running = verify_data(tmp_path / "data")
+    afterwards = verify_data(tmp_path / "data")
 
     for code, text in (running, afterwards):
         assert (code, "1 quota," in text) == (0, True), text
 
 
 def test_a_directory_without_data_is_no_verdict(tmp_path: Path) -> None:
-    code, text = audit_data(tmp_path)
+    code, text = verify_data(tmp_path)
 
     assert (code, "has no data of an embedded etcd" in text) == (2, True)
     assert list(tmp_path.iterdir()) == []
@@ -205,13 +205,13 @@ def test_a_directory_without_data_is_no_verdict(tmp_path: Path) -> None:
 def test_nor_is_a_directory_whose_etcd_never_began(tmp_path: Path) -> None:
     (tmp_path / "etcd").mkdir()
 
-    code, text = audit_data(tmp_path)
+    code, text = verify_data(tmp_path)
 
     assert (code, "has no data of an embedded etcd" in text) == (2, True)
     assert list((tmp_path / "etcd").iterdir()) == []
 
 
-async def test_an_audit_continues_where_the_last_one_ended(
+async def test_a_verification_continues_where_the_last_one_ended(
     tmp_path: Path, own_etcd_url: str
 ) -> None:
     with ServerProcess(tmp_path / "one", etcd_servers=own_etcd_url) as server:
@@ -225,8 +225,8 @@ async def test_an_audit_continues_where_the_last_one_ended(
 
             assert second["firstRevision"] == first["lastRevision"]
             assert second["changes"] > 0
-            assert server.is_ready()  # The server's own watch delivers the audit's key, too.
+            assert server.is_ready()  # The server's own watch delivers the verification's key, too.
 
     etcd(own_etcd_url, "compaction", revision=str(counters(own_etcd_url).revision))
-    code, text = audit(own_etcd_url, "--continue")
-    assert (code, "were compacted before they were audited" in text) == (0, True), text
+    code, text = verify(own_etcd_url, "--continue")
+    assert (code, "were compacted before they were verified" in text) == (0, True), text

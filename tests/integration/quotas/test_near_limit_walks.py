@@ -69,7 +69,7 @@ async def kill_again_and_again(replica: ServerProcess, stop: asyncio.Event) -> N
 
 
 async def test_condition_usage_and_warnings_agree(tmp_path: Path, own_etcd_url: str) -> None:
-    """The responses are compared here, and the conditions of every revision by the audit."""
+    """The responses are compared here, and the conditions of every revision by the verification."""
     with (
         ServerProcess(tmp_path / "one", etcd_servers=own_etcd_url) as one,
         ServerProcess(tmp_path / "two", etcd_servers=own_etcd_url) as two,

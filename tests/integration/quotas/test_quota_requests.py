@@ -219,7 +219,7 @@ async def test_a_grant_ends_at_its_time_and_evicts_nothing(api: Api) -> None:
 async def test_decisions_expiries_and_creates_at_once_end_exact(
     tmp_path: Path, own_etcd_url: str
 ) -> None:
-    """Two replicas; every revision is audited, grants and limits included."""
+    """Two replicas; every revision is verified, grants and limits included."""
     with (
         ServerProcess(tmp_path / "one", etcd_servers=own_etcd_url) as one,
         ServerProcess(tmp_path / "two", etcd_servers=own_etcd_url) as two,

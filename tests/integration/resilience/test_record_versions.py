@@ -41,7 +41,7 @@ def put(url: str, key: str, value: bytes) -> None:
     etcd(url, "put", key=name, value=base64.b64encode(value).decode())
 
 
-def audit(url: str) -> int:
+def verify(url: str) -> int:
     command = [sys.executable, "-m", "quotaapi", "verify", "--etcd-servers", url]
     return subprocess.run(
         command, cwd=ROOT, capture_output=True, timeout=60, check=False
@@ -78,7 +78,7 @@ async def test_what_a_later_release_stored_is_neither_served_nor_written_over(
 
             assert {answer.status for answer in answers} == {503}
             assert read(own_etcd_url, SHOOT) == unknown
-            assert audit(own_etcd_url) == 2
+            assert verify(own_etcd_url) == 2
             put(own_etcd_url, SHOOT, known)
             await until(server.is_ready)
             names = {shoot["metadata"]["name"] for shoot in await api.items("Shoot")}

@@ -117,7 +117,7 @@ async def test_new_prices_are_charged_at_once_and_exactly_under_load(
 async def test_new_prices_beyond_the_limit_are_charged_in_bounded_transactions_and_admit_nobody(
     tmp_path: Path, own_etcd_url: str
 ) -> None:
-    """After a price increase, existing shoots are charged even beyond the limit, but new ones are refused. The ledger audit
+    """After a price increase, existing shoots are charged even beyond the limit, but new ones are refused. The verification
     distinguishes the two."""
     dearer = {**MACHINES, "small": {"cpu": "3", "gpu": "0", "memory": "8Gi"}}
     with (
@@ -168,10 +168,10 @@ class Largest(Verifier):
 
 async def largest_transaction(etcd_url: str) -> int:
     """Changes of one revision, of all that etcd has."""
-    auditor = Largest()
+    verifier = Largest()
     async with open_backend([etcd_url]) as backend:
-        await verify(backend, RevisionRange(), auditor, lambda _violation: None)
-    return auditor.largest
+        await verify(backend, RevisionRange(), verifier, lambda _violation: None)
+    return verifier.largest
 
 
 @pytest.mark.slow

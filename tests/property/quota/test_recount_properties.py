@@ -1,4 +1,4 @@
-"""A recount against the auditor, which shares no accounting with it: they agree on what is wrong,
+"""A recount against the verifier, which shares no accounting with it: they agree on what is wrong,
 and nothing is left after the repairs."""
 
 from dataclasses import replace
@@ -72,7 +72,7 @@ def corrupt(
             del simulator.records[key]
         else:
             header = Header(
-                # The auditor does not look for charges where none are kept.
+                # The verifier does not look for charges where none are kept.
                 charge=charge if not key.startswith(".ledger/quotas/") else None,
                 count=count if key.startswith(".ledger/") else None,
             )
@@ -116,7 +116,7 @@ def test_what_admission_leaves_behind_is_right(shoots: list[tuple[str, bool, int
 
 
 @given(SHOOTS, FAULTS)
-def test_a_recount_finds_drift_exactly_where_the_auditor_finds_violations(
+def test_a_recount_finds_drift_exactly_where_the_verifier_finds_violations(
     shoots: list[tuple[str, bool, int]], faults: list[tuple[int, dict[str, str] | None, int]]
 ) -> None:
     simulator = a_simulator(shoots)

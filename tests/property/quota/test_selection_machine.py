@@ -36,7 +36,7 @@ class SelectionMachine(BalancesMachine):
         self.uids = (f"uid-{number}" for number in count())
         self.resolved: dict[str, tuple[str, set[str]]] = {}
         """The uid of each namespace that has a ledger, and the uids of its quotas."""
-        self.auditor = Verifier(growth=True)
+        self.verifier = Verifier(growth=True)
         return self.pure
 
     @initialize()
@@ -142,17 +142,17 @@ class SelectionMachine(BalancesMachine):
         assert stored == self.resolved.keys()
 
     @invariant()
-    def resync_and_audit_agree(self) -> None:
+    def resync_and_verify_agree(self) -> None:
         records = self.pure.records
         recount = Recount(CHARGED_KINDS, ViewCache())
         recount.add(records.values())
         assert [finding for finding in recount.findings() if finding is not None] == []
         written = [
-            r for r in records.values() if self.auditor.versions.get(r.key) != r.mod_revision
+            r for r in records.values() if self.verifier.versions.get(r.key) != r.mod_revision
         ]
-        removed = [(key, None) for key in self.auditor.versions.keys() - records.keys()]
+        removed = [(key, None) for key in self.verifier.versions.keys() - records.keys()]
         changes = [*removed, *((r.key, r) for r in sorted(written, key=lambda r: r.position))]
-        assert self.auditor.apply(self.pure.revision, changes) == []
+        assert self.verifier.apply(self.pure.revision, changes) == []
 
 
 TestSelections = SelectionMachine.TestCase

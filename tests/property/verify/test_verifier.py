@@ -1,4 +1,4 @@
-"""The auditor accepts generated states with recomputed ledgers, and finds every wrong ledger."""
+"""The verifier accepts generated states with recomputed ledgers, and finds every wrong ledger."""
 
 import itertools
 from collections import Counter
@@ -161,23 +161,23 @@ def object_sets(draw: st.DrawFn) -> Objects:
     return Objects(quotas, bindings, shoots)
 
 
-def audit(*states: Values) -> list[LedgerViolation]:
+def verify(*states: Values) -> list[LedgerViolation]:
     """The violations at the last state of a history."""
-    auditor = Verifier()
-    found = auditor.load(1, records(states[0], 1))
+    verifier = Verifier()
+    found = verifier.load(1, records(states[0], 1))
     for revision, (old, new) in enumerate(itertools.pairwise(states), start=2):
-        found = auditor.apply(revision, changes(old, new, revision))
+        found = verifier.apply(revision, changes(old, new, revision))
     return found
 
 
 @given(st.lists(object_sets(), min_size=1, max_size=5))
 def test_exact_ledgers_cause_no_violations(history: list[Objects]) -> None:
-    auditor = Verifier()
+    verifier = Verifier()
     states = [render(objects) for objects in history]
 
-    found = auditor.load(1, records(states[0], 1))
+    found = verifier.load(1, records(states[0], 1))
     for revision, (old, new) in enumerate(itertools.pairwise(states), start=2):
-        found += auditor.apply(revision, changes(old, new, revision))
+        found += verifier.apply(revision, changes(old, new, revision))
 
     assert found == []
 
@@ -197,7 +197,7 @@ def test_a_ledger_that_was_not_updated_is_found(
     else:
         del new[forgotten]
 
-    assert audit(old, new) != []
+    assert verify(old, new) != []
 
 
 @given(object_sets(), object_sets(), st.sampled_from(["metric", "count", "shown"]), st.data())
@@ -212,7 +212,7 @@ def test_a_ledger_with_a_wrong_value_is_found(
     key = data.draw(st.sampled_from(candidates))
     new[key] = corrupted[key]
 
-    assert audit(old, new) != []
+    assert verify(old, new) != []
 
 
 @given(object_sets(), object_sets(), st.data())
@@ -225,7 +225,7 @@ def test_a_dangling_reference_is_found(
     assume(in_use)
     del new[data.draw(st.sampled_from(in_use))]
 
-    assert audit(old, new) != []
+    assert verify(old, new) != []
 
 
 @given(object_sets(), object_sets())
@@ -233,10 +233,10 @@ def test_the_result_does_not_depend_on_the_order_of_changes_in_a_revision(
     before: Objects, after: Objects
 ) -> None:
     old, new = render(before), render(after)
-    auditor = Verifier()
-    auditor.load(1, records(old, 1))
+    verifier = Verifier()
+    verifier.load(1, records(old, 1))
 
-    assert auditor.apply(2, list(reversed(changes(old, new, 2)))) == []
+    assert verifier.apply(2, list(reversed(changes(old, new, 2)))) == []
 
 
 def accounts_only(values: Values) -> set[str]:

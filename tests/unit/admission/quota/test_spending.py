@@ -203,15 +203,15 @@ def test_a_flood_of_names_is_bounded_and_erases_neither_older_nor_limited_ones(
 def test_long_names_that_are_no_longer_used_take_no_more_room_than_short_ones(
     simulator: QuotaSimulator,
 ) -> None:
-    auditor, domain = Verifier(), ".".join(["a" * 60] * 4)
-    auditor.load(1, simulator.records.values())
+    verifier, domain = Verifier(), ".".join(["a" * 60] * 4)
+    verifier.load(1, simulator.records.values())
     for batch in range(8):
         before = dict(simulator.records)
         names = [] if batch % 2 else [f"{domain}/{batch}{n:060}" for n in range(32)]
         simulator.put(a_claim(metrics=dict.fromkeys(["cpu", *names], "1")))
         simulator.now += timedelta(minutes=1)
         changes = [(k, r) for k, r in simulator.records.items() if r != before.get(k)]
-        assert auditor.apply(simulator.revision, changes) == []
+        assert verifier.apply(simulator.revision, changes) == []
 
     for key in (QUOTA, USAGE):
         kept = (simulator.records[key].header.spending or {})["sums"]

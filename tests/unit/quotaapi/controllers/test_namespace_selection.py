@@ -86,7 +86,7 @@ class Platform:
 
 @pytest_asyncio.fixture
 async def platform() -> AsyncIterator[Platform]:
-    """Every revision of a test is audited."""
+    """Every revision of a test is verified."""
     async with leader_replica() as leader:
         first = leader.backend.revision
         leader.namespaces.put("garden-dev", BLUE)

@@ -131,7 +131,7 @@ async def test_a_terminating_shoot_is_charged_by_the_new_prices(leader: LeaderRe
 async def test_an_update_and_the_following_repricing_are_separate_changes(
     leader: LeaderReplica,
 ) -> None:
-    """The limit is overstepped by the prices alone, and the audit knows whose doing it is."""
+    """The limit is overstepped by the prices alone, and the verification knows whose doing it is."""
     first = leader.backend.revision
     await leader.one.put(builders.a_shoot(workers=[builders.a_worker(maximum=5)]))
     costly = {**builders.MACHINES, "small": {"cpu": "1M", "gpu": "0", "memory": "8Gi"}}

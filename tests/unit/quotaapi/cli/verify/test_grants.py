@@ -1,4 +1,4 @@
-"""The auditor compares what a QuotaUsage contains of grants with the QuotaRequests."""
+"""The verifier compares what a QuotaUsage contains of grants with the QuotaRequests."""
 
 from dataclasses import replace
 

@@ -75,10 +75,10 @@ def at(revision: int, *, limit: int, used: int, machines: int = 0, more: int = 0
 
 
 def verdict(*states: list[Change], growth: bool = True) -> list[LedgerViolation]:
-    auditor = Verifier(growth=growth)
-    found = auditor.load(1, [record for _, record in states[0] if record is not None])
+    verifier = Verifier(growth=growth)
+    found = verifier.load(1, [record for _, record in states[0] if record is not None])
     for revision, changes in enumerate(states[1:], start=2):
-        found += auditor.apply(revision, changes)
+        found += verifier.apply(revision, changes)
     return found
 
 

@@ -1,4 +1,4 @@
-"""The auditor allows a quota to be missing only for annotated bindings without charges."""
+"""The verifier allows a quota to be missing only for annotated bindings without charges."""
 
 import pytest
 

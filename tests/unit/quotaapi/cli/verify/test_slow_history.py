@@ -1,4 +1,4 @@
-"""An etcd that is busy takes long to find a long history: the audit waits, but not forever."""
+"""An etcd that is busy takes long to find a long history: the verification waits, but not forever."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Sequence
@@ -50,15 +50,15 @@ def _short_times(monkeypatch: pytest.MonkeyPatch) -> None:
 
 async def test_a_slow_history_is_read_completely() -> None:
     backend = await busy(0.05)
-    auditor = Verifier()
+    verifier = Verifier()
 
-    span = await verify(backend, RevisionRange(1), auditor, lambda _violation: None)
+    span = await verify(backend, RevisionRange(1), verifier, lambda _violation: None)
 
     assert span.last == backend.revision
-    assert auditor.statistics.revisions == REVISIONS + 1
+    assert verifier.statistics.revisions == REVISIONS + 1
 
 
-async def test_a_history_that_never_arrives_fails_the_audit() -> None:
+async def test_a_history_that_never_arrives_fails_the_verification() -> None:
     backend = await busy(60)
 
     async with asyncio.timeout(20):

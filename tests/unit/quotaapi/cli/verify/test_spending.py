@@ -1,4 +1,4 @@
-"""The audit finds spending and history that differ from the charges over time."""
+"""The verification finds spending and history that differ from the charges over time."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -69,12 +69,12 @@ def another_day(records: Records) -> None:
     ],
 )
 def test_each_write_is_checked_to_the_last_unit(tamper: Tampering, what: str | None) -> None:
-    (before, after), auditor = two_revisions(), Verifier()
-    assert auditor.load(1, (r for key, r in before.items() if not key.startswith(HISTORY))) == []
+    (before, after), verifier = two_revisions(), Verifier()
+    assert verifier.load(1, (r for key, r in before.items() if not key.startswith(HISTORY))) == []
     tamper(after)
 
     changes = [(key, after.get(key)) for key in before | after if after.get(key) != before.get(key)]
-    found = [violation.what for violation in auditor.apply(2, changes)]
+    found = [violation.what for violation in verifier.apply(2, changes)]
 
     assert what in found if what else found == []
 
@@ -90,10 +90,10 @@ def test_each_write_is_checked_to_the_last_unit(tamper: Tampering, what: str | N
     ],
 )
 def test_the_days_must_add_up_to_the_ledger(tamper: Tampering, *, is_right: bool) -> None:
-    (_, records), auditor = two_revisions(), Verifier()
+    (_, records), verifier = two_revisions(), Verifier()
     tamper(records)
 
-    auditor.load(1, (r for key, r in records.items() if not key.startswith(HISTORY)))
-    auditor.spending.add_history(r for key, r in records.items() if key.startswith(HISTORY))
+    verifier.load(1, (r for key, r in records.items() if not key.startswith(HISTORY)))
+    verifier.spending.add_history(r for key, r in records.items() if key.startswith(HISTORY))
 
-    assert (auditor.check_history(1) == []) == is_right
+    assert (verifier.check_history(1) == []) == is_right
