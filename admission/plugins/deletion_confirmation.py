@@ -1,4 +1,8 @@
-"""Refuses to delete a Shoot without an annotation, if its namespace or the server requires one."""
+"""Refuses to delete a Shoot without an annotation, if its namespace or the server requires one.
+
+It is off by default, because it breaks `kubectl delete -f`, pruning and GitOps tools. Deletions that follow from
+something else, such as a deleted owner or namespace, need no confirmation.
+"""
 
 from typing import Final
 

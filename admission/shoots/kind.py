@@ -2,6 +2,9 @@
 
 If the profile's prices have risen since a shoot was charged, an update is charged the difference at
 the old prices, but its growth must fit at both. `Repricing` then charges what the new prices add.
+
+A terminating Shoot may shrink but not grow: a finalizer would otherwise let its owner use it like any other, beyond its
+lifetime. A profile in use can be deleted, since protecting it would need a ledger that every write of every Shoot updates.
 """
 
 from collections.abc import Iterator, Mapping, Sequence, Set

@@ -1,7 +1,8 @@
 """Caches decisions of kube-apiserver for as long as every aggregated API server does.
 
 Concurrent requests for one decision share one review. Errors are not cached. While kube-apiserver is
-unavailable, its last decision stays valid for up to `UNAVAILABLE_TTL_SECONDS`.
+unavailable, its last decision stays valid for up to `UNAVAILABLE_TTL_SECONDS`. Without one the answer is a 503,
+since clients give up on a 401 or 403, and nothing is known about the client.
 """
 
 import asyncio

@@ -1,6 +1,7 @@
 """The embedded etcd: a child process of the server, with its own data directory.
 
-It opens no port. Its unix sockets are in a directory that only its user may enter.
+It opens no port. Its unix sockets are in a directory that only its user may enter. A loopback port would be
+open to every user of the machine, and mutual TLS costs etcd 40 % more CPU for each transaction.
 
 Two files in that directory are locked with flock(2). The server holds `lock`, which keeps a second
 server out. etcd itself holds `etcd.pid`, so the process ID in that file is valid exactly as long as

@@ -16,6 +16,9 @@ and no charges. Both the quotas and its ledger are guarded. This keeps the sums 
 * References are counted by name, also for a missing quota. So a quota is in use from its creation on,
   and cannot be replaced by another of its name while a binding names it.
 * The author's right to read a quota is checked by name, too. It does not depend on who creates the quota.
+
+**Machine types are not checked** when the quotas change. That would need proof, in the same transaction, that no Shoot of
+the binding has a forbidden type, and the binding's ledger holds only sums.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

@@ -9,6 +9,9 @@ every counted create writes a *marker*, and a batch
 
 If the guard holds, no counted create was committed since step 1. So there are at most as many
 objects as step 2 found.
+
+kube-apiserver reserves room in `status.used` instead. That is inexact both ways: its controller erases the reservations
+of running creates, and a create that fails later stays charged.
 """
 
 import sys

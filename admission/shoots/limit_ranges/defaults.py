@@ -7,6 +7,9 @@
 The size of a volume is both request and limit: `default`, `defaultRequest`, `max`, `min`. The first range
 by name that has a default counts. If none has one, the tightest bound of all ranges is used, which
 satisfies every other bound of its kind.
+
+Unlike a LimitRange, a range is stored as it was written, and the defaults are derived for each Shoot. A `default` that
+was copied from `max` would outlive its source, and refuse a later, lower `max`.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -2,6 +2,8 @@
 
 The folder is polled, which works on every file system and with every way to replace a file. A change is loaded when
 two reads in a row agree, so that files which are being written are left alone. It is loaded as a whole or not at all.
+
+Skipping an invalid file would turn its policies off, and admit what they refuse.
 """
 
 import asyncio

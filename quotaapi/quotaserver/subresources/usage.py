@@ -1,4 +1,8 @@
-"""Serves the subresource `usage` of Quotas and AppliedQuotas, and decodes its query parameters."""
+"""Serves the subresource `usage` of Quotas and AppliedQuotas, and decodes its query parameters.
+
+It has a right of its own, `get` on `quotas/usage`: members need `get` on a quota to bind it, and that must not show them
+the other projects.
+"""
 
 import re
 from contextlib import suppress

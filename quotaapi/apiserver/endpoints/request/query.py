@@ -2,6 +2,9 @@
 
 Clients know its errors: an invalid number is a 400 with Go's message, a value that is not allowed is a 422 that names
 the field.
+
+One difference: a parameter that cannot be parsed is a 400. Go drops it, so that a DELETE with `?labelSelector=a%3Db;x`
+would delete the whole collection.
 """
 
 import re
