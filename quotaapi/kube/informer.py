@@ -63,12 +63,15 @@ def without_managed_fields(obj: Object) -> Object:
 class Informer(Generic[T]):
     """Keeps `convert(object)` in `values` for each object at `path`, while `run` runs.
 
-    `changed(key, value before)` is called for each value that changes, and `updated()` after each list, event or
-    failure. `selector` is a field selector. Objects for which `key` returns None are left out. An `optional`
+    `changed(key, value before)` is called for each value that changes, `listed()` after each list, and `updated()`
+    after each list, event or failure.
+
+    `selector` is a field selector. Objects for which `key` returns None are left out. An `optional`
     collection is empty until the cluster first serves it. `relist_seconds` has it listed that often in any case,
     which is all that happens without `watch`.
 
     `synced` is set by the first list, and `tried` by each list or failure. `error` is the failure since the last list.
+    `is_watching` is false from the end of a watch that needs a new list until that list has been read.
     """
 
     def __init__(
@@ -78,6 +81,7 @@ class Informer(Generic[T]):
         convert: Callable[[Object], T],
         changed: Callable[[Key, T | None], None] = lambda _key, _before: None,
         *,
+        listed: Callable[[], None] = lambda: None,
         updated: Callable[[], None] = lambda: None,
         selector: str = "",
         key: Callable[[Object], Key | None] = key_of,
@@ -87,13 +91,14 @@ class Informer(Generic[T]):
     ) -> None:
         self._client, self.path = client, path
         self._convert, self._key = convert, key
-        self._changed, self._updated = changed, updated
+        self._changed, self._listed, self._updated = changed, listed, updated
         self._selection = {"fieldSelector": selector} if selector else {}
         self._optional, self._relist_seconds, self._watches = optional, relist_seconds, watch
         self._retry = RetryPauses(path)
         self.values: dict[Key, T] = {}
         self.synced, self.tried = asyncio.Event(), asyncio.Event()
         self.error: Exception | None = None
+        self.is_watching = False
 
     @property
     def fault(self) -> str:
@@ -114,9 +119,7 @@ class Informer(Generic[T]):
         """Runs until cancelled."""
         while True:
             try:
-                version = await self._list()
-                while self._watches and (version := await self._watch(version)):
-                    pass
+                await self._follow(await self._list())
             # No response of a cluster, however odd, may end the process. `fault` reports it.
             except Exception as error:  # noqa: BLE001
                 self._failed(error)
@@ -150,8 +153,18 @@ class Informer(Generic[T]):
         self._optional, self.error = False, None
         self.replace({key: value for key, value in items if key is not None})
         self.tried.set()
+        self._listed()
         self._updated()
         return version
+
+    async def _follow(self, version: str) -> None:
+        """Watches from a list's resourceVersion until a new list is due."""
+        self.is_watching = self._watches
+        try:
+            while self._watches and (version := await self._watch(version)):
+                pass
+        finally:
+            self.is_watching = False
 
     async def _watch(self, version: str) -> str:
         """Applies the events of one watch. Returns the resourceVersion to go on from, or "" if a list is due.

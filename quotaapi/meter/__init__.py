@@ -2,6 +2,8 @@
 
 service, runner    start and stop the work for each Meter
 webhook            raises a claim before a write; `scale` and `refusals` help it
+slow_start         bounds the pending creates of one workload
+backlog            the objects that exist without a claim
 controller         charges what exists, ends holds, and alone lowers claims
 reporter           writes the cluster's entry in a Meter's status
 inventory          the cached objects and claims of one Meter

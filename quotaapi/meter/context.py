@@ -31,15 +31,16 @@ class _Quota:
     """`shared_by` is the selector of a quota that has one sum for all of its namespaces."""
 
     metrics: frozenset[str]
-    shared_by: Object | None
+    shared_by: LabelSelector | None
 
 
 def _parse_quota(quota: Mapping[str, Any]) -> _Quota:
     names = (*dict_at(quota, "spec", "metrics"), *dict_at(quota, "spec", "budget", "metrics"))
-    is_shared = text_at(quota, "spec", "scope") == "shared"
+    selector = at(quota, "spec", "namespaceSelector")
+    is_shared = selector is not None and text_at(quota, "spec", "scope") == "shared"
     return _Quota(
         frozenset(canonical_metric(name) or name for name in names),
-        at(quota, "spec", "namespaceSelector") if is_shared else None,
+        LabelSelector.of_object(selector) if is_shared else None,
     )
 
 
@@ -118,7 +119,16 @@ class MeterContext:
         found, labels = self._quotas.values.get(quota), self.labels(namespace)
         if found is None or found.shared_by is None or labels is None:
             return False
-        return LabelSelector.of_object(found.shared_by).matches(labels)
+        return found.shared_by.matches(labels)
+
+    def shares_any_quota(self, namespace: str, others: Iterable[str]) -> bool:
+        """Guesses whether a namespace is among `others`, or has a quota in common with one of them."""
+        if not (names := set(others)):
+            return False
+        if self.settings.shoot or namespace in names:
+            return True
+        own = [quota for quota in self._quotas.values if self.shares_quota(quota, namespace)]
+        return any(self.shares_quota(quota, other) for quota in own for other in names)
 
     async def read_labels(self, namespace: str) -> Labels | None:
         found = (await read(self.cluster, _NAMESPACES, Key("", namespace))).obj

@@ -1,6 +1,8 @@
 """Makes the claims of one Meter follow what exists. `quotaapi.meter.rule` explains why this is safe."""
 
+import asyncio
 import time
+from contextlib import suppress
 from typing import Final
 
 from admission.quota.usage import Usage
@@ -45,18 +47,43 @@ class Controller:
             workers=WORKERS,
             longest_retry_seconds=LONGEST_PAUSE_SECONDS,
         )
+        self._backlog_loop: ControllerLoop[str] = ControllerLoop(
+            f"meter/{inventory.name}/backlog",
+            self._charge_backlog,
+            expected=(KubeError,),
+            workers=2,
+        )
         self._holds: dict[Key, rule.Holds] = {}
         self._retries: dict[Key, Backoff] = {}
         """The pauses of the keys that were compared with the cluster, and on which the watches still disagree."""
         self.refused: dict[Key, str] = {}
         inventory.enqueue = lambda key: self._loop.add(key, SETTLE_SECONDS)
+        inventory.enqueue_backlog = self._backlog_loop.add
 
     async def run(self) -> None:
         await self._inventory.objects.synced.wait()
-        await self._loop.run()
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._loop.run())
+            tasks.create_task(self._backlog_loop.run())
+
+    async def _charge_backlog(self, namespace: str) -> Again:
+        """Charges a few objects of a namespace's backlog, and then lets the next namespace have its turn."""
+        keys = self._inventory.backlog.some(namespace, WORKERS)
+        for outcome in await asyncio.gather(*map(self._charge, keys), return_exceptions=True):
+            if isinstance(outcome, BaseException):
+                raise outcome
+        return 0 if keys else None
+
+    async def _charge(self, key: Key) -> None:
+        with suppress(ClaimRefused):  # `_reconcile` tries again, and reports it.
+            if await self._counted_sync(key) == "conflict":
+                return
+        self._inventory.end_backlog(key)
 
     async def _reconcile(self, key: Key) -> Again:
         inventory = self._inventory
+        if key in inventory.backlog:
+            return None
         differs, is_waiting = inventory.differs(key), inventory.is_waiting(key)
         if not differs and not is_waiting:
             return self._forget(key)
@@ -65,6 +92,12 @@ class Controller:
         if not differs and wait_seconds > 0:
             self._retries.pop(key, None)
             return wait_seconds
+        await self._counted_sync(key)
+        # Also after a success: the key is unsettled until the watches agree.
+        return self._retries[key].next()
+
+    async def _counted_sync(self, key: Key) -> str:
+        """Compares a claim with its object in the cluster, and returns the result that it has counted."""
         result = "error"
         try:
             result = await self._sync(key)
@@ -75,10 +108,9 @@ class Controller:
             result, self.refused[key] = "refused", str(error)
             raise
         finally:
-            _SYNCS.labels(inventory.name, result).inc()
+            _SYNCS.labels(self._inventory.name, result).inc()
             self._retries.setdefault(key, Backoff(SETTLE_SECONDS, LONGEST_PAUSE_SECONDS))
-        # Also after a success: the key is unsettled until the watches agree.
-        return self._retries[key].next()
+        return result
 
     def _forget(self, key: Key) -> Again:
         """Drops the state of a settled key. Returns the seconds until time alone changes its price, if it will."""

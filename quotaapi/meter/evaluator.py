@@ -18,13 +18,14 @@ from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.live_reads import read
 from quotaapi.meter.pricing.pricer import Price, Pricer
 from quotaapi.meter.rule import Version
+from quotaapi.meter.slow_start import owner_of
 
 _log = logging.getLogger(__name__)
 
 
 @valueclass
 class PricedObject:
-    """The version and the price of an object, which is all that the meter keeps of it.
+    """The version, the controller and the price of an object, which is all that the meter keeps of it.
 
     If the object cannot be priced, `problem` says why, and `price` has only its count and its built-in amounts.
     `references` has the resourceVersion of
@@ -32,6 +33,7 @@ class PricedObject:
     """
 
     version: Version
+    owner: str
     price: Price
     problem: str
     references: tuple[tuple[ObjectKey, str], ...]
@@ -98,7 +100,7 @@ class Evaluator:
             _log.exception("cannot price %s", key_of(obj))
             price, problem, used = Price({}), "the meter has failed; its log says why", frozenset()
         references = tuple((key, _version(lookup(key))) for key in sorted(used))
-        return PricedObject(version_of(obj), price, problem, references)
+        return PricedObject(version_of(obj), owner_of(obj), price, problem, references)
 
     def _informer(self, resource: ReferencedResource) -> Informer[Object]:
         return Informer(

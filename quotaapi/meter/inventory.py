@@ -3,7 +3,7 @@
 import asyncio
 import time
 from collections import OrderedDict, defaultdict
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from itertools import islice
 from typing import Any, Final
 
@@ -17,11 +17,16 @@ from apis.meta.values import Object
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
+from quotaapi.meter.backlog import Backlog
 from quotaapi.meter.claims import Claim, ClaimStore, parse_claim
 from quotaapi.meter.context import Labels, MeterContext
 from quotaapi.meter.evaluator import Evaluator, PricedObject
 from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.pricing.pricer import Pricer
+from quotaapi.meter.slow_start import SlowStart, Workload
+
+_RELEASE_MARGIN: Final = 1.1
+"""A claim is released a little after its hold. Until then its create must count as pending."""
 
 _GRANT: Final = (
     ": grant the meter list and watch; if it is installed in the cluster, by a ClusterRole with the "
@@ -33,7 +38,8 @@ class Inventory:
     """Follows one generation of a Meter, and knows which claims differ from their objects.
 
     It may lag, so it decides nothing: it calls `enqueue(key)` if a claim may need the controller.
-    Such a key is unsettled until the controller calls `settled`.
+    Such a key is unsettled until the controller calls `settled`. It calls `enqueue_backlog(namespace)` if
+    `backlog` has grown.
     """
 
     def __init__(self, meter: Object, context: MeterContext) -> None:
@@ -46,6 +52,10 @@ class Inventory:
         self.action: str = OBSERVE if settings.observe else spec["action"]
         self.fails_closed = fails_closed(spec) and not settings.observe
         self.enqueue: Callable[[Key], None] = lambda _key: None
+        self.enqueue_backlog: Callable[[str], None] = lambda _namespace: None
+        self.backlog = Backlog()
+        self.slow_start = SlowStart(settings.hold_seconds * _RELEASE_MARGIN)
+        self._is_listed = False
         self._selector = LabelSelector.of_object(spec["namespaceSelector"])
         self._unsettled: defaultdict[str, set[Key]] = defaultdict(set)
         self._departed: OrderedDict[str, float] = OrderedDict()
@@ -58,12 +68,14 @@ class Inventory:
             self.resource.path(),
             lambda obj: self.evaluator.cached(obj, settings.clock()),
             self._object_changed,
+            listed=self._objects_listed,
         )
         self.claims = Informer(
             context.server,
             self.store.collection,
             parse_claim,
             lambda key, _before: self._touch(key),
+            listed=lambda: self._find_backlog(self.objects.values),
             selector=self.store.selector,
             key=self.store.key_of,
         )
@@ -172,8 +184,40 @@ class Inventory:
         return rule.excess(claim.holding.charged, self.cached_cost(key)) if claim else {}
 
     def relabelled(self, namespace: str) -> None:
-        for key in [key for key in self.objects.values if key.namespace == namespace]:
+        keys = [key for key in self.objects.values if key.namespace == namespace]
+        self._find_backlog(keys)
+        for key in keys:
             self._touch(key)
+
+    def knows_backlog(self, key: Key) -> bool:
+        """Reports whether the inventory has looked for a backlog in the namespace of an object under review.
+
+        kube-apiserver sends reviews for a namespace as soon as it has the label, which may not be seen here yet.
+        """
+        has_tried = self._is_listed or self.objects.missing or self.objects.forbidden
+        return has_tried and self.claims.is_watching and self.is_selected(key)
+
+    def end_backlog(self, key: Key) -> None:
+        """Takes a key out of the backlog, and leaves it to the controller's ordinary work."""
+        self.backlog.discard(key)
+        self._touch(key)
+
+    def _objects_listed(self) -> None:
+        if not self._is_listed:
+            self._is_listed = True
+            self._find_backlog(self.objects.values)
+
+    def _find_backlog(self, keys: Iterable[Key]) -> None:
+        for key in filter(self._lacks_claim, keys):
+            amounts = self.objects.values[key].amounts(self.context.limited)
+            if not isinstance(amounts, str):
+                self.backlog.add(key, amounts)
+                self.enqueue_backlog(key.namespace)
+
+    def _lacks_claim(self, key: Key) -> bool:
+        claim = self.claims.values.get(key)
+        is_charged = claim is not None and bool(claim.holding.charged)
+        return not is_charged and key in self.objects.values and self.is_selected(key)
 
     def limits_changed(self) -> None:
         for key, found in self.objects.values.items():
@@ -187,8 +231,12 @@ class Inventory:
 
     def _object_changed(self, key: Key, before: PricedObject | None) -> None:
         found = self.objects.values.get(key)
-        if before and (found is None or found.version.uid != before.version.uid):
-            self._remember(before.version.uid)
+        if (before and before.version.uid) != (found and found.version.uid):
+            if before:
+                self._remember(before.version.uid)
+            if found and found.owner and self._is_listed:
+                workload = Workload(key.namespace, found.owner)
+                self.slow_start.landed(workload, key.name, time.monotonic())
         self._touch(key)
 
     def _remember(self, uid: str) -> None:
@@ -199,6 +247,8 @@ class Inventory:
         departed[uid] = now + self.context.settings.hold_seconds
 
     def _touch(self, key: Key) -> None:
+        if key in self.backlog and not self._lacks_claim(key):
+            self.backlog.discard(key)
         self._unsettled[key.namespace].add(key)
         self.enqueue(key)
 

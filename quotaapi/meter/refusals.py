@@ -29,12 +29,36 @@ def unavailable(why: object) -> StatusError:
 
 def too_many_pending(inventory: Inventory, key: Key) -> StatusError:
     settings = inventory.context.settings
-    message = (
+    why = (
         f"{settings.max_pending} {inventory.name} were admitted in the namespace "
         f"{go_quote(key.namespace)} but do not exist, and each holds room on its quotas for "
         f"{settings.hold_seconds:g} s: find out what else refuses them, and try again later"
     )
-    return StatusError(429, "TooManyRequests", message)
+    return _temporary(inventory, key, "of pending creates", why)
+
+
+def refused_elsewhere(inventory: Inventory, key: Key, owner: str, earlier: str) -> StatusError:
+    """Returns the refusal of a create whose owner has not got the `earlier` object that was admitted."""
+    why = (
+        f"something else has refused {go_quote(earlier)} of the same {owner}, such as a ResourceQuota "
+        "or another webhook: look for that error in the earlier events. The next attempt is checked "
+        f"when that create no longer holds room, after about {inventory.context.settings.hold_seconds:g} s"
+    )
+    return _temporary(inventory, key, "of pending creates", why)
+
+
+def backlog(inventory: Inventory, key: Key, meter: str) -> StatusError:
+    """Returns the refusal of a write while the Meter named `meter` has a backlog."""
+    why = (
+        f"existing {meter} under the quotas of this namespace are still being charged, so it is not "
+        "known how much room is left: try again shortly"
+    )
+    return _temporary(inventory, key, "for now", why)
+
+
+def _temporary(inventory: Inventory, key: Key, qualifier: str, why: str) -> StatusError:
+    """Returns a refusal that waiting can end. Tekton, Argo and Jenkins retry only a 403 with these words."""
+    return forbidden(inventory, key, f"exceeded quota {qualifier}: {why}")
 
 
 def explained(

@@ -1,7 +1,7 @@
 """Keeps this cluster's entry in the status of a Meter.
 
-All replicas write the same entry. They take over each other's `Ready`, so that one that starts does not
-withdraw it, and they leave each other time, so that two that disagree do not flood the server.
+All replicas write the same entry. A replica that starts trusts the stored `Ready`, so that a restart does not
+withdraw it. Each replica pauses between its writes, so that two that disagree do not flood the server.
 """
 
 import asyncio
@@ -38,7 +38,7 @@ QUIET_SECONDS: Final = 3.0
 """The time between two looks at all objects, unless the readiness changes."""
 
 PATIENCE_SECONDS: Final = 15.0
-"""For this long a replica that is not ready itself trusts a stored `Ready`."""
+"""For this long a replica that is not ready itself trusts a stored `Ready`, unless it finds a backlog."""
 
 _READY: Final = metrics.gauge(
     "quotaapi_meter_ready", "1 if this replica finds a Meter ready in its cluster.", ("meter",)
@@ -64,6 +64,7 @@ class Readiness(NamedTuple):
 
 
 _CHARGED: Final = Readiness(True, "Charged", "all objects that exist are charged")
+_CHARGING: Final = Readiness(False, "Charging", "the objects that exist are being charged")
 
 
 class Reporter:
@@ -99,6 +100,8 @@ class Reporter:
                 readiness, now = self._readiness(), time.monotonic()
                 if readiness.ready:
                     self._good_until = now + PATIENCE_SECONDS
+                elif self._inventory.backlog:
+                    self._good_until = now
                 elif self._is_stored_as_ready() and now < self._good_until:
                     continue
                 if readiness != last or now >= quiet_until:
@@ -121,6 +124,8 @@ class Reporter:
         if has_webhook and self._in_force_since == math.inf:
             why = self._webhook_fault or "the webhook is being installed"
             return Readiness(False, "WebhookNotInForce", why)
+        if inventory.backlog:
+            return _CHARGING
         if self._is_stored_as_ready():
             return _CHARGED
         if has_webhook and time.monotonic() < self._in_force_since + self._settings.hold_seconds:
@@ -130,7 +135,7 @@ class Reporter:
             )
             return Readiness(False, "EarlierWrites", why)
         if any(map(self._is_uncharged, inventory.unsettled())):
-            return Readiness(False, "Charging", "the objects that exist are being charged")
+            return _CHARGING
         return _CHARGED
 
     def _is_uncharged(self, key: Key) -> bool:

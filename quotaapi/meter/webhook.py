@@ -1,12 +1,17 @@
-"""Decides about a write in the cluster: raises the object's claim, and admits the write if that succeeds."""
+"""Judges a write in the cluster: raises the object's claim, and admits the write if that succeeds.
+
+Before that, a review may wait for a `backlog` to end, and for earlier creates of its workload (`slow_start`).
+"""
 
 import asyncio
 import contextlib
 import secrets
-from collections.abc import Mapping, Sequence
+import time
+from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final
 from weakref import WeakValueDictionary
 
+from admission.quota.usage import Usage
 from apis.garden.v1beta1.meter import OBSERVE, WARN, fails_closed, meter_name
 from apis.meta import metrics
 from apis.meta.backoff import Backoff
@@ -20,11 +25,17 @@ from quotaapi.meter.claims import ClaimRefused, Outdated
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.inventory import Inventory
+from quotaapi.meter.live_reads import read
 from quotaapi.meter.scale import replicas_of, scaled
+from quotaapi.meter.slow_start import Workload, owner_of
 
 DEADLINE_SECONDS: Final = 8.0
 """Less than the webhook's timeout, so that the user learns what is wrong."""
 
+PATIENCE_SECONDS: Final = 3.0
+"""The time that a backlog gets to end, and an admitted create to land. Both together fit into the deadline."""
+
+_POLL_SECONDS: Final = 0.02
 _BUSY_SECONDS: Final = 0.2
 _FIRST_RESEND_SECONDS: Final = 0.05
 _RESENDS: Final = 6
@@ -49,7 +60,9 @@ class Webhook:
 
     def __init__(self, context: MeterContext, inventories: Mapping[str, Inventory]) -> None:
         self._context, self._inventories = context, inventories
-        self._locks: WeakValueDictionary[tuple[str, Key], asyncio.Lock] = WeakValueDictionary()
+        self._locks: WeakValueDictionary[tuple[str, Key | Workload], asyncio.Lock] = (
+            WeakValueDictionary()
+        )
 
     async def respond(self, request: Object) -> Object:
         """Returns the response, without its uid."""
@@ -114,10 +127,64 @@ class Webhook:
         write = await self._write(inventory, new, old, shrinks=shrinks)
         if write is None:
             return ()
+        if inventory.fails_closed:
+            await self._wait_for_backlogs(inventory, key, write.amounts)
         is_new = old is None and key not in inventory.claims.values
         if is_new and inventory.has_pending_creates(key.namespace, settings.max_pending):
             raise refusals.too_many_pending(inventory, key)
-        return await self._reserve(inventory, key, write, dry_run=bool(request.get("dryRun")))
+        dry_run = bool(request.get("dryRun"))
+        if old or dry_run or not (owner := owner_of(new)):
+            return await self._reserve(inventory, key, write, dry_run=dry_run)
+        async with self._slow_start(inventory, key, Workload(key.namespace, owner)):
+            return await self._reserve(inventory, key, write, dry_run=False)
+
+    async def _wait_for_backlogs(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
+        """Returns when the usage of the object's quotas can be trusted, or raises StatusError."""
+        give_up_at = time.monotonic() + PATIENCE_SECONDS
+        while True:
+            behind = self._meter_with_backlog(key.namespace, amounts)
+            if (not behind and inventory.knows_backlog(key)) or time.monotonic() > give_up_at:
+                break
+            await asyncio.sleep(_BUSY_SECONDS)
+        if behind:
+            raise refusals.backlog(inventory, key, behind)
+        # The server may be back with a restored store. But a long first list must not stop all writes.
+        if inventory.claims.synced.is_set() and inventory.claims.fault:
+            raise refusals.unavailable(inventory.claims.fault)
+
+    def _meter_with_backlog(self, namespace: str, amounts: Usage) -> str:
+        """Returns a Meter whose backlog may belong on a quota of the namespace, or an empty string."""
+        for name, each in self._inventories.items():
+            if self._context.shares_any_quota(namespace, each.backlog.namespaces(amounts)):
+                return name
+        return ""
+
+    @contextlib.asynccontextmanager
+    async def _slow_start(
+        self, inventory: Inventory, key: Key, workload: Workload
+    ) -> AsyncIterator[None]:
+        """Waits until the workload may have another create pending, or raises StatusError.
+
+        The create counts as admitted unless the body raises.
+        """
+        slow_start = inventory.slow_start
+        # Reviews take turns, so that they do not all read the same object.
+        async with self._locks.setdefault((inventory.name, workload), asyncio.Lock()):
+            while earlier := slow_start.begin(workload, key.name, time.monotonic()):
+                earlier_key = Key(key.namespace, earlier.name)
+                if time.monotonic() < earlier.admitted_at + PATIENCE_SECONDS:
+                    await asyncio.sleep(_POLL_SECONDS)
+                elif (await read(self._context.cluster, inventory.resource, earlier_key)).obj:
+                    slow_start.landed(workload, earlier.name, time.monotonic())
+                # The watch may have shown a landing during the read.
+                elif slow_start.begin(workload, key.name, time.monotonic()) == earlier:
+                    raise refusals.refused_elsewhere(inventory, key, workload.owner, earlier.name)
+        try:
+            yield
+        except BaseException:
+            slow_start.refused(workload, key.name, time.monotonic())
+            raise
+        slow_start.admitted(workload, key.name, time.monotonic())
 
     async def _write(
         self, inventory: Inventory, new: Object, old: Object | None, *, shrinks: bool

@@ -15,7 +15,7 @@ from uuid import uuid4
 from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
 from apis.garden.v1beta1.quotaclaim import METER_FINALIZER
 from quotaapi.meter.installation.configuration import NAME, SHOOT_NAME
-from tests.builders import a_core, a_meter, a_quota
+from tests.builders import a_core, a_meter, a_pod, a_quota
 from tests.e2e.cluster import Object, RealCluster
 from tests.harness.api import Answer, Api
 from tests.harness.balancer import Balancer
@@ -40,6 +40,17 @@ def a_definition(plural: str, **version: object) -> Object:
                 {"name": "v1", "served": True, "storage": True, "schema": schema, **version}
             ],
         },
+    }
+
+
+def a_deployment(name: str, namespace: str, *, replicas: int = 0) -> Object:
+    labels = {"app": name}
+    template = {"metadata": {"labels": labels}, "spec": a_pod(name, namespace)["spec"]}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": name, "namespace": namespace},
+        "spec": {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template},
     }
 
 

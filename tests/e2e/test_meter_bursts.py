@@ -12,7 +12,15 @@ import pytest
 
 from tests.builders import a_pod
 from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import Metering, Team, a_definition, create_namespaces, create_pod, pods_in
+from tests.e2e.metering import (
+    Metering,
+    Team,
+    a_definition,
+    a_deployment,
+    create_namespaces,
+    create_pod,
+    pods_in,
+)
 from tests.harness.api import Answer, Api
 from tests.harness.etcd import current_revision, most_keys, running_etcd
 from tests.harness.meter import MeterProcess
@@ -119,17 +127,6 @@ async def test_exactly_five_pods_are_created_in_two_clusters_of_which_one_has_tw
         await race_for_pods(team, [api, Api(first), Api(second)], rounds)
 
     assert_all_took_part(replicas)
-
-
-def a_deployment(name: str, namespace: str) -> Object:
-    labels = {"app": name}
-    template = {"metadata": {"labels": labels}, "spec": a_pod(name, namespace)["spec"]}
-    return {
-        "apiVersion": "apps/v1",
-        "kind": "Deployment",
-        "metadata": {"name": name, "namespace": namespace},
-        "spec": {"replicas": 0, "selector": {"matchLabels": labels}, "template": template},
-    }
 
 
 @sizes(1)

@@ -152,7 +152,7 @@ async def test_writes_that_do_not_land_hold_room_once_for_each_name_and_in_bound
     async def is_refused(pod: Object, why: str) -> bool:
         return why in await ask(service, pod, dryRun=True)
 
-    await until(lambda: is_refused(a_pod("db", first), "were admitted in the namespace"))
+    await until(lambda: is_refused(a_pod("db", first), "exceeded quota of pending creates: 1 pods"))
     large = a_pod("web", first, {"cpu": "3"})
     assert await ask(service, large) == ""
     await until(lambda: is_refused(a_pod("web", second, {"cpu": "4"}), "only pending writes"))

@@ -1,5 +1,6 @@
 """Starts etcd, reads its counters, and verifies the ledgers in it."""
 
+import shutil
 import subprocess
 import sys
 from base64 import b64encode
@@ -97,3 +98,20 @@ def assert_exact(etcd_url: str, *arguments: str) -> dict[str, int]:
     assert done.returncode == 0, (done.stdout.decode() + done.stderr.decode())[:4000]
     found: dict[str, int] = decode_json(done.stdout).value
     return found
+
+
+class Backup:
+    """A copy of an etcd's data directory. etcd is restarted to take it, and to restore it."""
+
+    def __init__(self, etcd: EtcdProcess) -> None:
+        self._etcd, self._copy = etcd, etcd.data_directory.with_name("backup")
+        self._replace(self._copy, etcd.data_directory)
+
+    def restore(self) -> None:
+        self._replace(self._etcd.data_directory, self._copy)
+
+    def _replace(self, target: Path, source: Path) -> None:
+        self._etcd.kill()
+        shutil.rmtree(target, ignore_errors=True)
+        shutil.copytree(source, target)
+        self._etcd.start()

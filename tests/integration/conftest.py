@@ -28,9 +28,14 @@ EMPTYING_ORDER = (
 
 
 @pytest.fixture(scope="module")
-def etcd_url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    with running_etcd(tmp_path_factory.mktemp("etcd")) as etcd:
-        yield etcd.endpoint
+def servers_etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
+    with running_etcd(tmp_path_factory.mktemp("etcd")) as process:
+        yield process
+
+
+@pytest.fixture(scope="module")
+def etcd_url(servers_etcd: EtcdProcess) -> str:
+    return servers_etcd.endpoint
 
 
 @pytest.fixture(scope="module")

@@ -1,0 +1,222 @@
+"""Outages, retries, backlogs and absurd objects: what must not make a meter the weakest part of its cluster.
+
+The cluster is a fake. `tests/e2e/test_meter_robustness.py` has the cases that need real controllers or many pods.
+"""
+
+import asyncio
+from collections import Counter
+from collections.abc import AsyncIterator, Mapping
+from pathlib import Path
+
+import pytest
+from aiohttp import web
+
+from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
+from tests.builders import a_meter, a_pod, a_quota
+from tests.etcd_process import EtcdProcess
+from tests.fakes.kube_apiserver import FakeKubeApiserver
+from tests.harness.api import Answer, Api
+from tests.harness.etcd import Backup
+from tests.harness.metered_cluster import MeteredCluster
+from tests.harness.ports import reserved_port
+from tests.harness.server import ServerProcess
+from tests.waiting import until
+
+MERGE = {"Content-Type": "application/merge-patch+json"}
+NAME_LABEL = "kubernetes.io/metadata.name"
+WAIT = "is forbidden: exceeded quota"
+"""The words for which Tekton, Argo and Jenkins try again."""
+
+
+class SlowCluster(FakeKubeApiserver):
+    """Does not answer reads of pods in the `stalled` namespaces, so a meter cannot charge what exists there."""
+
+    def __init__(self, directory: Path) -> None:
+        super().__init__(directory)
+        self.stalled: set[str] = set()
+
+    async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
+        if request.method == "GET":
+            await until(lambda: all(f"/{each}/pods" not in request.path for each in self.stalled))
+        return await super()._handle(request)
+
+
+@pytest.fixture
+def fake(tmp_path: Path) -> SlowCluster:
+    return SlowCluster(tmp_path)
+
+
+@pytest.fixture
+async def metered(
+    fake: SlowCluster, api: Api, server: ServerProcess, tmp_path: Path
+) -> AsyncIterator[MeteredCluster]:
+    admin = server.data_dir / "admin.kubeconfig"
+    arguments = f"--kubeconfig={fake.kubeconfig}", f"--quota-kubeconfig={admin}"
+    async with (
+        fake.serving() as session,
+        MeteredCluster(Api(session), api, tmp_path, *arguments) as cluster,
+    ):
+        yield cluster
+
+
+async def share(metered: MeteredCluster, limits: Mapping[str, str], *namespaces: str) -> None:
+    """Creates the quota `shared` in the first namespace, for all of them."""
+    quota = a_quota(name="shared", namespace=namespaces[0], scope="shared", metrics=limits)
+    names = {"key": NAME_LABEL, "operator": "In", "values": [*namespaces]}
+    quota["spec"]["namespaceSelector"] = {"matchExpressions": [names]}
+    await metered.api.have(quota)
+
+
+async def create_owned(metered: MeteredCluster, name: str, namespace: str, owner: str) -> Answer:
+    pod = a_pod(name, namespace)
+    pod["metadata"]["ownerReferences"] = [{"kind": "ReplicaSet", "name": owner, "controller": True}]
+    return await metered.kube.request("POST", f"/api/v1/namespaces/{namespace}/pods", pod)
+
+
+async def test_under_ignore_an_outage_refuses_nothing_and_is_charged_afterwards(
+    metered: MeteredCluster, server: ServerProcess
+) -> None:
+    team = await metered.namespace({"pods": "1"})
+    meter = await metered.start_meter()
+    await metered.enforce(failurePolicy="Ignore")
+    assert (await metered.create_pod("fits", team)).status == 201
+    assert WAIT in (await metered.create_pod("checked", team)).message
+
+    server.kill9()
+    try:
+        without_server = await metered.create_pod("without-server", team)
+        meter.kill9()
+        without_meter = await metered.create_pod("without-meter", team)
+    finally:
+        await asyncio.to_thread(server.start)
+    await asyncio.to_thread(meter.start)
+
+    assert (without_server.status, without_meter.status) == (201, 201)
+    assert "only because of the failurePolicy Ignore" in "".join(without_server.warnings)
+    await metered.until_used(team, {"pods": "3"})
+
+
+async def test_an_absurd_amount_or_a_failing_expression_makes_no_pod_free(
+    metered: MeteredCluster,
+) -> None:
+    team = await metered.namespace({"requests.cpu": "8", "requests.memory": "1Gi", "cost": "1"})
+    await metered.start_meter()
+    charge = {"metrics": "{'cost': podResources(object.spec)['requests.memory'] * 2}"}
+    await metered.enforce(action="Warn", charges=[charge])
+
+    for name, requests in (("absurd", {"cpu": "64", "memory": "10E"}), ("failing", {"cpu": "32"})):
+        path = f"/api/v1/namespaces/{team}/pods"
+        assert (await metered.kube.request("POST", path, a_pod(name, team, requests))).status == 201
+
+    largest = str(2**63 - 1)
+    used = {"requests.cpu": "96", "requests.memory": largest, "cost": largest}
+    await metered.until_used(team, used)
+
+
+async def test_retries_of_one_workload_hold_the_room_of_one_pod(metered: MeteredCluster) -> None:
+    team, sibling = [await metered.namespace({"pods": "99"}) for _ in range(2)]
+    await share(metered, {"pods": "8"}, team, sibling)
+    await metered.start_meter()
+    await metered.enforce()
+    own = (await metered.kube.request("GET", f"{CONFIGURATIONS}/{NAME}")).body["webhooks"][0]
+    unreachable = own | {
+        "name": "veto.example.com",
+        "clientConfig": {"url": f"https://127.0.0.1:{reserved_port(metered)}"},
+        "namespaceSelector": {"matchLabels": {NAME_LABEL: team}},
+    }
+    veto = {"metadata": {"name": "veto"}, "webhooks": [unreachable]}
+    assert (await metered.kube.request("POST", CONFIGURATIONS, veto)).status == 201
+
+    first, *retries = [await create_owned(metered, f"web-{n}", team, "web") for n in range(9)]
+
+    assert "veto" in first.message
+    assert {each.status for each in retries} == {403}
+    assert WAIT in retries[0].message
+    assert 'something else has refused "web-0" of the same ReplicaSet web' in retries[0].message
+    assert "veto" in (await create_owned(metered, "web-0", team, "web")).message
+    # Pods that land open the way for their siblings, even if all come at once.
+    burst = (create_owned(metered, f"web-{n}", sibling, "web") for n in range(9))
+    assert Counter(each.status for each in await asyncio.gather(*burst)) == {201: 7, 403: 2}
+
+
+async def test_a_namespace_that_joins_stops_growth_on_its_quotas_until_it_is_charged(
+    metered: MeteredCluster, fake: SlowCluster
+) -> None:
+    sibling, joining, stranger = [await metered.namespace({"pods": "99"}) for _ in range(3)]
+    await share(metered, {"pods": "21"}, sibling, joining)
+    path = f"/api/v1/namespaces/{joining}"
+    labelled = {
+        "metadata": {"labels": (await metered.kube.request("GET", path)).body["metadata"]["labels"]}
+    }
+    unlabelled = {"metadata": {"labels": {"metered": None}}}
+    await metered.kube.request("PATCH", path, unlabelled, headers=MERGE)
+    for number in range(20):
+        await metered.create_pod(f"old-{number}", joining)
+    await metered.start_meter("--hold=1s")
+    await metered.enforce()
+    await metered.until_reason("Charged")
+
+    fake.stalled.add(joining)
+    await metered.kube.request("PATCH", path, labelled, headers=MERGE)
+
+    await metered.until_reason("Charging")
+    for refusal in await asyncio.gather(
+        *(metered.create_pod("new", n) for n in (sibling, joining))
+    ):
+        assert refusal.status == 403
+        assert f"{WAIT} for now: existing pods" in refusal.message
+    assert (await metered.create_pod("new", stranger)).status == 201
+    await metered.delete_pod("new", stranger)
+    await metered.until_no_claims(stranger)
+    assert await metered.used(joining) == {"pods": "0"}
+
+    fake.stalled.clear()
+    await metered.until_reason("Charged")
+    assert [(await metered.create_pod(name, sibling)).status for name in "ab"] == [201, 403]
+
+
+async def test_under_ignore_a_backlog_refuses_nothing(
+    metered: MeteredCluster, fake: SlowCluster
+) -> None:
+    team = await metered.namespace({"pods": "1"})
+    await metered.create_pod("old", team)
+    fake.stalled.add(team)
+    await metered.start_meter()
+    await metered.api.have(a_meter(failurePolicy="Ignore"))
+    await metered.until_reason("Charging")
+
+    answer = await metered.create_pod("new", team)
+
+    assert answer.status == 201
+    fake.stalled.clear()
+    await metered.until_used(team, {"pods": "2"})
+
+
+async def test_after_a_restore_of_the_server_a_full_quota_admits_nothing(
+    metered: MeteredCluster, fake: SlowCluster, server: ServerProcess, servers_etcd: EtcdProcess
+) -> None:
+    team = await metered.namespace({"pods": "3"})
+    await metered.start_meter("--hold=1s")
+    await metered.enforce()
+    await metered.until_reason("Charged")
+    backup = await asyncio.to_thread(Backup, servers_etcd)
+    await until(lambda: is_admitted(metered, team))
+    for name in "abc":
+        assert (await metered.create_pod(name, team)).status == 201
+
+    fake.stalled.add(team)
+    server.kill9()
+    await asyncio.to_thread(backup.restore)
+    await asyncio.to_thread(server.start)
+
+    assert await metered.used(team) == {"pods": "0"}
+    assert not await is_admitted(metered, team)
+    await metered.until_reason("Charging")
+    assert f"{WAIT} for now" in (await metered.create_pod("more", team)).message
+    fake.stalled.clear()
+    await metered.until_reason("Charged")
+    assert await metered.used(team) == {"pods": "3"}
+
+
+async def is_admitted(metered: MeteredCluster, namespace: str) -> bool:
+    return (await metered.create_pod("trial", namespace, dry_run=True)).status == 201

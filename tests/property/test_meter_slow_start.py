@@ -1,0 +1,88 @@
+"""Slow start lets Kubernetes' controllers through, and bounds what one that is refused holds."""
+
+import math
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from quotaapi.meter.slow_start import PendingCreate, SlowStart, Workload, owner_of
+
+SECONDS = 45.0
+WEB = Workload("shop", "ReplicaSet web")
+
+
+@given(st.integers(1, 300), st.integers(1, 3), st.randoms())
+def test_batches_that_double_never_wait_at_any_replica(wanted, replicas, random) -> None:
+    meters, created = [SlowStart(SECONDS) for _ in range(replicas)], 0
+    while created < wanted:
+        batch = [f"pod-{n}" for n in range(created, min(2 * created + 1, wanted))]
+        for name in batch:
+            meter = random.choice(meters)
+            assert meter.begin(WEB, name, 0) is None
+            meter.admitted(WEB, name, 0)
+        for name in batch:
+            for meter in meters:
+                meter.landed(WEB, name, 0)
+        created += len(batch)
+
+
+steps = st.tuples(
+    st.sampled_from(["admit", "admit", "refuse", "land"]),
+    st.sampled_from([WEB, Workload("shop", "Job batch"), Workload("other", "ReplicaSet web")]),
+    st.sampled_from("abcde"),
+    st.sampled_from([0, 0, 0, 1, 20, 45]),
+)
+
+
+@given(st.lists(steps, max_size=60))
+def test_a_workload_has_one_create_pending_and_one_for_each_recent_landing(history) -> None:
+    slow_start, now = SlowStart(SECONDS), 0.0
+    admitted: dict[tuple[Workload, str], float] = {}
+    landed: dict[tuple[Workload, str], float] = {}
+
+    def recent(times: dict[tuple[Workload, str], float], of: Workload) -> dict[str, float]:
+        return {name: t for (each, name), t in times.items() if each == of and now - t < SECONDS}
+
+    for step, workload, name, pause in history:
+        now += pause
+        if step == "land":
+            slow_start.landed(workload, name, now)
+            admitted.pop((workload, name), None)
+            landed[workload, name] = now
+            continue
+        pending = recent(admitted, workload)
+        has_room = name in pending or len(pending) < 1 + len(recent(landed, workload))
+
+        in_the_way = slow_start.begin(workload, name, now)
+
+        assert (in_the_way is None) == has_room
+        if in_the_way:
+            assert in_the_way.admitted_at == pending[in_the_way.name] == min(pending.values())
+        elif step == "admit":
+            slow_start.admitted(workload, name, now)
+            admitted[workload, name] = now
+        else:
+            slow_start.refused(workload, name, now)
+
+
+def test_a_create_has_no_time_to_land_until_its_review_has_ended() -> None:
+    slow_start = SlowStart(SECONDS)
+    slow_start.begin(WEB, "first", 0)
+
+    assert slow_start.begin(WEB, "second", 7) == PendingCreate("first", math.inf)
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "controller", "owner"),
+    [
+        ("ReplicaSet", "web-29876543", True, "ReplicaSet web-29876543"),
+        ("Job", "nightly-29876543", True, "CronJob nightly"),
+        ("Job", "train-7", True, "Job train-7"),
+        ("ConfigMap", "settings", False, ""),
+    ],
+)
+def test_the_owner_is_the_controller_or_its_cron_job(kind, name, controller, owner) -> None:
+    reference = {"kind": kind, "name": name, "controller": controller}
+
+    assert owner_of({"metadata": {"ownerReferences": [reference]}}) == owner
