@@ -32,15 +32,15 @@ PENDING_WRITES: Final = f"quota.{GROUP}/pending-writes"
 
 _READABLE_LENGTH: Final = 60
 _DIGEST_LENGTH: Final = 32
-"""Tenants choose names, and must not find two that share a claim."""
+"""Long enough that tenants cannot find two object names that share a claim."""
 
 
 class Outdated(Exception):
-    """The claim is not as the write assumed: it has changed, has come or has gone."""
+    """A write of a claim has failed because the claim was changed, created or deleted since it was read."""
 
 
 class ClaimRefused(Exception):
-    """The server refuses a write of a claim. The text does not mention the claim if it can be helped."""
+    """The server refuses a write of a claim. The message is meant for the author of the claim's object."""
 
     def __init__(self, why: str, causes: Sequence[Object] = ()) -> None:
         super().__init__(why)
@@ -58,12 +58,12 @@ class Claim:
 
     @property
     def is_protected(self) -> bool:
-        """Reports whether it has the meter's finalizer, or cannot get it any more."""
+        """Reports whether the claim has the meter's finalizer, or is terminating and cannot get it any more."""
         return METER_FINALIZER in self.finalizers or self.terminating
 
     @property
     def is_released(self) -> bool:
-        """Reports whether only the finalizers of others keep it."""
+        """Reports whether the meter has released the claim, which stays only because of other finalizers."""
         return self.terminating and METER_FINALIZER not in self.finalizers
 
 
@@ -115,8 +115,8 @@ def _annotation(writes: tuple[AdmittedWrite, ...]) -> str | None:
 class ClaimStore:
     """Reads and writes the claims of one resource in one cluster, by the keys of their objects.
 
-    The methods raise Outdated, ClaimRefused and KubeError. `shoot` is the Shoot of `settings`, if that
-    exists.
+    The methods raise Outdated, ClaimRefused and KubeError. `shoot` is the Shoot that `settings.shoot` names, or
+    None if there is no such Shoot.
     """
 
     def __init__(
@@ -155,9 +155,10 @@ class ClaimStore:
     async def save(
         self, key: Key, claim: Claim | None, holding: Holding, *, dry_run: bool = False
     ) -> tuple[str, ...]:
-        """Makes `claim`, or a new one, hold `holding`. Returns the server's warnings.
+        """Stores `holding` in `claim`, or in a new claim if `claim` is None. Returns the server's warnings.
 
-        Between its two writes the claim is charged no less than both before and after.
+        Spec and status are two requests. Between them, the charge is at least the smaller of the old and the new
+        one.
         """
         before = claim.holding if claim else NOTHING
         version, warnings = claim.resource_version if claim else "", tuple[str, ...]()
@@ -176,7 +177,7 @@ class ClaimStore:
         return tuple(text for text in warnings if not text.startswith("spec."))
 
     async def release(self, key: Key, claim: Claim) -> None:
-        """Deletes a claim. The finalizer goes first, so that an admission in between can put it back."""
+        """Deletes a claim. The finalizer is removed first, so that a concurrent admission can still keep the claim."""
         version = claim.resource_version
         if METER_FINALIZER in claim.finalizers:
             metadata = {
@@ -254,7 +255,7 @@ class ClaimStore:
 
 
 def _meaning(error: Refused) -> Outdated | ClaimRefused:
-    """Returns what the refusal of a claim's write means for the claim's object."""
+    """Returns the error to raise if the server has refused a write of a claim."""
     if isinstance(error, NotFound) and error.details.get("kind") == "namespaces":
         return ClaimRefused(
             f'the quota server has no namespace "{error.details["name"]}", in which objects of '

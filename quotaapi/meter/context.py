@@ -28,7 +28,7 @@ Labels = Mapping[str, str]
 
 @valueclass
 class _Quota:
-    """`shared_by` is the selector of a quota that has one sum for all of its namespaces."""
+    """What the meter keeps of a quota. `shared_by` is its namespace selector if its scope is `shared`."""
 
     metrics: frozenset[str]
     shared_by: LabelSelector | None
@@ -53,7 +53,7 @@ def _labels(namespace: Object) -> Labels:
 
 
 def identity_and_spec(obj: Object) -> Object:
-    """Returns a Meter or Shoot without all that can change while its spec stays."""
+    """Returns the name, uid, generation and spec of a Meter or Shoot, without its status and other metadata."""
     metadata = {name: obj["metadata"].get(name) for name in ("name", "uid", "generation")}
     return {"metadata": metadata, "spec": obj["spec"]}
 
@@ -61,10 +61,8 @@ def identity_and_spec(obj: Object) -> Object:
 class MeterContext:
     """The clients, the settings, and the informers of namespaces, quotas and the Shoot.
 
-    The `read_` methods bypass the informers.
-
-    `limited` has the metrics that any quota names. The callbacks report that the labels of a
-    namespace, `limited`, or the Shoot have changed.
+    `limited` has the metrics that any quota names. The three callbacks are called when the labels of a namespace,
+    `limited`, or the Shoot have changed. The `read_` methods bypass the informers, and raise KubeError.
     """
 
     def __init__(
@@ -115,7 +113,10 @@ class MeterContext:
         return self._namespaces.values.get(Key("", namespace))
 
     def shares_quota(self, quota: Key, namespace: str) -> bool:
-        """Guesses whether a namespace is charged on a shared quota. Only the server's labels count."""
+        """Guesses whether a namespace is charged on a shared quota.
+
+        The guess uses the namespace's labels in this cluster, whereas the server uses its own.
+        """
         found, labels = self._quotas.values.get(quota), self.labels(namespace)
         if found is None or found.shared_by is None or labels is None:
             return False

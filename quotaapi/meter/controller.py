@@ -33,9 +33,9 @@ _SYNCS: Final = metrics.counter(
 
 
 class Controller:
-    """Writes the claims that differ from their objects, and ends holds.
+    """Writes the claims that differ from their objects, charges the backlog, and ends holds.
 
-    `refused` says for each object why the server does not take its claim.
+    `refused` has the objects whose claims the server refuses, each with the reason.
     """
 
     def __init__(self, inventory: Inventory) -> None:
@@ -55,7 +55,7 @@ class Controller:
         )
         self._holds: dict[Key, rule.Holds] = {}
         self._retries: dict[Key, Backoff] = {}
-        """The pauses of the keys that were compared with the cluster, and on which the watches still disagree."""
+        """The back-off of each key that was synced, but whose cached claim and object still disagree."""
         self.refused: dict[Key, str] = {}
         inventory.enqueue = lambda key: self._loop.add(key, SETTLE_SECONDS)
         inventory.enqueue_backlog = self._backlog_loop.add
@@ -113,7 +113,7 @@ class Controller:
         return result
 
     def _forget(self, key: Key) -> Again:
-        """Drops the state of a settled key. Returns the seconds until time alone changes its price, if it will."""
+        """Drops the state of a settled key. If its price ends at a known time, returns the seconds until then."""
         self._inventory.settled(key)
         for state in (self._holds, self._retries, self.refused):
             state.pop(key, None)
@@ -176,7 +176,7 @@ class Controller:
         return reading
 
     async def _confirmed_cost(self, key: Key, obj: Object, now: float, claim: Claim) -> Usage:
-        """Returns the cost of an object without relying on any cache, since it is about to be lowered."""
+        """Returns an object's cost from live reads alone. A claim is lowered only to such a cost."""
         inventory, context = self._inventory, self._context
         present = await context.read_meter(inventory.name), await context.read_shoot()
         if present != (inventory.meter, inventory.shoot):

@@ -28,8 +28,7 @@ class PricedObject:
     """The version, the controller and the price of an object, which is all that the meter keeps of it.
 
     If the object cannot be priced, `problem` says why, and `price` has only its count and its built-in amounts.
-    `references` has the resourceVersion of
-    each reference that was used; it is empty for one that was missing.
+    `references` has the resourceVersion of each referenced object, or an empty string if that object was missing.
     """
 
     version: Version
@@ -39,7 +38,10 @@ class PricedObject:
     references: tuple[tuple[ObjectKey, str], ...]
 
     def amounts(self, limited: Container[str]) -> Usage | str:
-        """Returns what the object is charged if quotas name the metrics `limited`, or why it has no price."""
+        """Returns the object's charge, or a text that says why it has no price.
+
+        `limited` has the metrics that any quota names.
+        """
         if self.problem:
             return self.problem
         try:
@@ -53,7 +55,10 @@ def version_of(obj: Object) -> Version:
 
 
 class Evaluator:
-    """Follows the resources that a Meter refers to, and calls `changed` for each object that changes."""
+    """Prices objects, and follows the resources that they refer to.
+
+    `changed` is called with the key of each object of those resources that changes.
+    """
 
     def __init__(
         self, context: MeterContext, pricer: Pricer, changed: Callable[[ObjectKey], None]
@@ -63,16 +68,17 @@ class Evaluator:
         self.informers = {resource: self._informer(resource) for resource in pricer.resources}
 
     def cached(self, obj: Object, now: float) -> PricedObject:
+        """Prices an object at `now`, in seconds since 1970, with references from the cache."""
         return self._evaluate(obj, now, self._lookup)
 
     def is_current(self, priced: PricedObject) -> bool:
-        """Reports whether the references of a price are still those in the cache."""
+        """Reports whether no object that a price refers to has changed in the cache."""
         return all(_version(self._lookup(key)) == was for key, was in priced.references)
 
     async def confirmed(self, obj: Object, now: float, *, trust_cache: bool) -> PricedObject:
-        """Prices an object with references from the cluster. Raises KubeError.
+        """Prices an object, and reads the objects that it refers to from the cluster. Raises KubeError.
 
-        If `trust_cache` is set, only those are read that the cache lacks: they may be new.
+        If `trust_cache` is set, it reads only the objects that the cache lacks, since they may be new.
         """
         known: dict[ObjectKey, Object | None] = {}
         while True:
@@ -114,7 +120,7 @@ class Evaluator:
         return self.informers[key.resource].values.get(Key(key.namespace, key.name))
 
     def _is_possible(self, key: ObjectKey) -> bool:
-        """Reports false if other objects of the resource show that the key has the wrong scope."""
+        """Reports whether an object can have this key: all objects of a resource have a namespace, or none has."""
         other = next(iter(self.informers[key.resource].values), None)
         return other is None or bool(other.namespace) == bool(key.namespace)
 

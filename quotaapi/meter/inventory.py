@@ -35,11 +35,11 @@ _GRANT: Final = (
 
 
 class Inventory:
-    """Follows one generation of a Meter, and knows which claims differ from their objects.
+    """Follows the objects and claims of one generation of a Meter, and knows which of them differ.
 
-    It may lag, so it decides nothing: it calls `enqueue(key)` if a claim may need the controller.
-    Such a key is unsettled until the controller calls `settled`. It calls `enqueue_backlog(namespace)` if
-    `backlog` has grown.
+    Its caches may lag, so it decides nothing. It calls `enqueue(key)` if a claim may need the controller, and the
+    key is then *unsettled* until the controller calls `settled`. It calls `enqueue_backlog(namespace)` if `backlog`
+    has grown.
     """
 
     def __init__(self, meter: Object, context: MeterContext) -> None:
@@ -93,7 +93,7 @@ class Inventory:
 
     @property
     def fault(self) -> str:
-        """Says why the inventory is incomplete or may be stale; it is empty if it is current."""
+        """The reason why the inventory is incomplete or may be stale, or an empty string if it is current."""
         optional = (each for each in self.evaluator.informers.values() if not each.missing)
         faults = [each.fault for each in (*self.context.informers, self.claims)]
         in_cluster: list[Informer[Any]] = [*optional, self.objects]
@@ -101,7 +101,10 @@ class Inventory:
         return next(filter(None, faults), "")
 
     def selects(self, namespace: str, labels: Labels | None, *, has_claim: bool) -> bool:
-        """Reports whether objects of a namespace are charged. If it is unknown, nothing changes."""
+        """Reports whether the objects of a namespace are charged.
+
+        If the namespace's labels are unknown, an object is charged only if it has a claim already.
+        """
         settings = self.context.settings
         if settings.shoot:
             return self.shoot is not None
@@ -132,7 +135,7 @@ class Inventory:
         return self.cost(found, self.claims.values.get(key), self.context.limited)
 
     def landed(self, key: Key, claim: Claim | None) -> set[str]:
-        """Returns the ids of the claim's creates whose objects this replica has seen."""
+        """Returns the ids of the creates in a claim whose objects this replica has seen."""
         found = self.objects.values.get(key)
         present = (found.version.uid,) if found else ()
         writes = claim.holding.writes if claim else ()
@@ -159,7 +162,7 @@ class Inventory:
         return holding is not claim.holding or not claim.is_protected
 
     def repriced(self, key: Key, found: PricedObject) -> None:
-        """Takes over a newer price for the same version of an object."""
+        """Replaces the cached price of an object, unless the cache has another version of the object."""
         if (cached := self.objects.values.get(key)) and cached.version == found.version:
             self.objects.values[key] = found
 
@@ -240,7 +243,7 @@ class Inventory:
         self._touch(key)
 
     def _remember(self, uid: str) -> None:
-        """Keeps the uid of a deleted object for a hold, since the other watch may bring its claim later."""
+        """Remembers the uid of a deleted object for one hold, since the watch of claims may show its create later."""
         now, departed = time.monotonic(), self._departed
         while departed and next(iter(departed.values())) < now:
             departed.popitem(last=False)

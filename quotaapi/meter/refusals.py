@@ -23,7 +23,7 @@ def forbidden(
 
 
 def unavailable(why: object) -> StatusError:
-    """Returns a 503 without Retry-After, after which client-go would try ten times in silence."""
+    """Returns a 503. It has no Retry-After, or client-go would silently try ten times."""
     return StatusError(503, "ServiceUnavailable", f"the quotas cannot be checked, try again: {why}")
 
 
@@ -38,7 +38,7 @@ def too_many_pending(inventory: Inventory, key: Key) -> StatusError:
 
 
 def refused_elsewhere(inventory: Inventory, key: Key, owner: str, earlier: str) -> StatusError:
-    """Returns the refusal of a create whose owner has not got the `earlier` object that was admitted."""
+    """Returns the refusal of a create because an `earlier` create of its owner was admitted, but has not landed."""
     why = (
         f"something else has refused {go_quote(earlier)} of the same {owner}, such as a ResourceQuota "
         "or another webhook: look for that error in the earlier events. The next attempt is checked "
@@ -64,7 +64,7 @@ def _temporary(inventory: Inventory, key: Key, qualifier: str, why: str) -> Stat
 def explained(
     inventory: Inventory, key: Key, refusal: ClaimRefused, inventories: Iterable[Inventory]
 ) -> StatusError:
-    """Returns the server's refusal, and adds if the object would fit without the pending writes."""
+    """Returns the server's refusal, with a note if the object would fit but for pending writes."""
     why, others = str(refusal), tuple(inventories)
     pending = [it for it in shortages_of(refusal.causes) if _is_pending(it, inventory, key, others)]
     if pending and len(pending) == len(refusal.causes):
@@ -78,7 +78,7 @@ def explained(
 def _is_pending(
     shortage: Shortage, own: Inventory, own_key: Key, inventories: Sequence[Inventory]
 ) -> bool:
-    """Reports whether pending writes of this cluster hold all that a quota lacks of a metric."""
+    """Reports whether a shortage would end if the pending writes of this cluster released their room."""
     if not isinstance(shortage, ExceededLimit):
         return False
     quota, metric, lacking = Key(*shortage.quota), shortage.metric, shortage.excess

@@ -35,10 +35,10 @@ _log = logging.getLogger(__name__)
 
 ROUND_SECONDS: Final = 0.5
 QUIET_SECONDS: Final = 3.0
-"""The time between two looks at all objects, unless the readiness changes."""
+"""The time between two counts of all objects, unless the readiness changes."""
 
 PATIENCE_SECONDS: Final = 15.0
-"""For this long a replica that is not ready itself trusts a stored `Ready`, unless it finds a backlog."""
+"""The time for which a replica that is not ready itself trusts a stored `Ready`, unless it finds a backlog."""
 
 _READY: Final = metrics.gauge(
     "quotaapi_meter_ready", "1 if this replica finds a Meter ready in its cluster.", ("meter",)
@@ -70,8 +70,8 @@ _CHARGING: Final = Readiness(False, "Charging", "the objects that exist are bein
 class Reporter:
     """Reports on one generation of a Meter.
 
-    `refused` has the objects whose claims the server refuses, and `stored` returns the present entry.
-    `skipped` is set by the owner while the resource is not metered at all.
+    `refused` has the objects whose claims the server refuses. `stored` returns the cluster's entry as the server
+    has it. While the resource is not metered at all, the runner sets `skipped` to the readiness to report.
     """
 
     def __init__(
@@ -87,7 +87,7 @@ class Reporter:
         self.skipped: Readiness | None = None
 
     def set_in_force(self, generation: int | None, fault: str) -> None:
-        """Records the generation of the Meter for which the cluster calls the webhook, or why it does not."""
+        """Records the generation of the Meter for which the cluster calls the webhook, or None and the reason."""
         self._webhook_fault = fault
         since = min(self._in_force_since, time.monotonic())
         self._in_force_since = since if generation == self._generation else math.inf
@@ -185,7 +185,7 @@ class Reporter:
         return entry
 
     def _count_objects(self) -> tuple[int, dict[Key, str]]:
-        """Returns the number of metered objects, and why some have no price."""
+        """Returns the number of metered objects, and the problem of each object that has no price."""
         inventory, count, unpriced = self._inventory, 0, {}
         selected: dict[str, bool] = {}
         for key, found in inventory.objects.values.items():

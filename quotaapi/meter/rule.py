@@ -37,7 +37,7 @@ MAX_WRITES: Final = 8
 """The most writes that a claim records. Further ones are merged into the last."""
 
 _ENDED_WRITES_KEPT: Final = MAX_WRITES // 2
-"""Leaves room for new writes, since a merged one can only end by its hold."""
+"""The most ended writes that stay in a claim. New writes need the rest, since a merged write ends only by its hold."""
 
 _DEADLINE_SHARE: Final = 0.76
 """The share of the hold after which kube-apiserver has given up on a write: 34 of 45 s."""
@@ -64,7 +64,7 @@ class AdmittedWrite:
     amounts: Usage
 
     def created(self, uids: Collection[str]) -> bool:
-        """Reports whether this is the create of an object with one of these uids."""
+        """Reports whether this write creates an object with one of the `uids`."""
         return self.base is not None and not self.base.resource_version and self.base.uid in uids
 
     def is_ended_by(self, found: Version | None) -> bool:
@@ -76,7 +76,10 @@ class AdmittedWrite:
 
 @valueclass
 class Holding:
-    """The content of a claim. Quotas can refuse growth of `asked`, but not of `observed`."""
+    """The content of a claim: its `spec.metrics`, its `status.observed`, and the writes that it records.
+
+    Quotas can refuse growth of `asked`, but not of `observed`.
+    """
 
     asked: Usage
     observed: Usage
@@ -91,6 +94,7 @@ NOTHING: Final = Holding({}, {}, ())
 
 
 def maximum(*amounts: Usage) -> Usage:
+    """Returns the largest amount of each metric."""
     largest: Usage = {}
     for each in amounts:
         largest |= {metric: n for metric, n in each.items() if n > largest.get(metric, 0)}
@@ -103,9 +107,9 @@ def excess(amounts: Usage, over: Usage) -> Usage:
 
 
 def admit(holding: Holding, write: AdmittedWrite, *, within_limits: bool = True) -> Holding:
-    """Returns the claim with a further write. Unless `within_limits` is set, no quota can refuse it.
+    """Returns the claim with a further write recorded.
 
-    A write that the claim has already is not added again: the response to its first recording may have been lost.
+    If `within_limits` is false, the amounts go into `observed`, where no quota can refuse them.
     """
     is_known = any(each.id == write.id for each in holding.writes)
     writes = holding.writes if is_known else (*holding.writes, write)
@@ -123,21 +127,21 @@ def pending(
 ) -> tuple[AdmittedWrite, ...]:
     """Returns the writes that may still land.
 
-    `found` must have been read after the claim. `over` has the ids of writes that were known to be
-    over before that read.
+    `found` is the object's version, or None if the object does not exist. It must have been read after the claim.
+    `over` has the ids of the writes that were known to have ended before that read.
     """
     return tuple(w for w in holding.writes if w.id not in over and not w.is_ended_by(found))
 
 
 def settle(holding: Holding, found: Version | None, price: Usage, over: Collection[str]) -> Holding:
-    """Returns what the claim should hold, given the object's version and price. See `pending`.
+    """Returns what the claim should hold, given the object's version and price. `pending` explains the arguments.
 
-    It is `holding` itself if no write is worth its cost. It never asks for more, so no quota can
-    refuse it.
+    The result is `holding` itself if the claim need not be stored again. `asked` never grows, so no quota can
+    refuse the result.
     """
     writes = pending(holding, found, over)
     target = maximum(price, *(write.amounts for write in writes))
-    # What only this replica knows to be over is removed, or the next would wait for a whole hold.
+    # A write that only this replica knows to have ended is removed, or other replicas would wait a whole hold.
     is_evident = len(writes) == len(pending(holding, found, ()))
     is_short = len(holding.writes) - len(writes) <= _ENDED_WRITES_KEPT
     if target == holding.charged and is_evident and is_short:
@@ -168,12 +172,12 @@ class Holds:
         self._holds: dict[str, _Hold] = {}
 
     def follow(self, ids: Iterable[str], now: float) -> None:
-        """Begins the holds of new writes, and forgets those of all that are not in `ids`."""
+        """Begins a hold for each new write in `ids`, and forgets the holds of all other writes."""
         due = now + self._seconds * _DEADLINE_SHARE
         self._holds = {each: self._holds.get(each) or _Hold(due) for each in ids}
 
     def answered(self, sent: float, received: float) -> None:
-        """Records a consistent read of the object."""
+        """Records a consistent read of the object, with the times of its request and its response."""
         for hold in self._holds.values():
             if hold.due > sent:
                 continue
@@ -183,14 +187,16 @@ class Holds:
                 hold.answered, hold.due = True, received + self._seconds * (1 - _DEADLINE_SHARE)
 
     def unanswered(self) -> None:
+        """Records a failed read. Each running hold then needs two answers again."""
         for hold in self._holds.values():
             hold.answered = False
 
     @property
     def passed(self) -> set[str]:
+        """The ids of the writes whose holds have ended."""
         return {each for each, hold in self._holds.items() if hold.passed}
 
     @property
     def next_read(self) -> float | None:
-        """The time from which a read brings a hold nearer to its end; None if none is running."""
+        """The earliest time at which a read advances a hold, or None if no hold is running."""
         return min((hold.due for hold in self._holds.values() if not hold.passed), default=None)

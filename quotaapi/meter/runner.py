@@ -64,7 +64,7 @@ class MeterRunner:
                 return served
 
     async def _absence(self) -> Readiness | None:
-        """Returns the readiness to report if the cluster lacks the resource or its version."""
+        """Finds out why the objects cannot be listed, and returns the result of `absence`."""
         objects, resource = self._inventory.objects, self._inventory.resource
         # RBAC answers first, also for a resource that does not exist.
         if not objects.missing and not objects.forbidden:
@@ -77,7 +77,7 @@ class MeterRunner:
 
 
 def absence(resource: ApiResource, served: GroupResources) -> Readiness | None:
-    """Returns the readiness of a Meter whose resource is not served as it says, or None if it is."""
+    """Returns the readiness of a Meter if the cluster lacks its resource or its version, and otherwise None."""
     versions = versions_of(resource.plural, served)
     if resource.version in versions:
         return None

@@ -1,4 +1,4 @@
-"""Turns a write to /scale into one to its object. A Scale has neither spec nor labels to price."""
+"""Turns a write of /scale into an update of the scaled object, since a Scale has no spec or labels to price."""
 
 from typing import Final
 
@@ -22,10 +22,10 @@ def replicas_of(scale: Object) -> int:
 async def scaled(
     cluster: KubeClient, resource: ApiResource, scale: Object
 ) -> tuple[Object, Object] | None:
-    """Returns the present object with and without the new replicas, or None if it is gone.
+    """Returns the scaled object after and before the write, or None if the object is gone. Raises KubeError.
 
-    If the object has changed since kube-apiserver read it, that attempt will lose its comparison, and the
-    next one starts from this version or a later one. Raises KubeError.
+    The object may have changed since kube-apiserver read it. Then the write fails with a conflict, and its next
+    attempt starts from this version or a later one.
     """
     *parents, field = (await _replicas_path(cluster, resource)).lstrip(".").split(".")
     old = (await read(cluster, resource, key_of(scale))).obj

@@ -30,10 +30,9 @@ _REVIEW: Final = {"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview"
 class MeteredResource:
     """The parts of a Meter from which its webhook is configured.
 
-    The cluster may lack the resource or its `subresources`. A rule for them does no harm, and is in
-    force from their first moment. `scope` is that of a webhook's rule. `action` is `Observe` for all
-    Meters if the meter only observes. `pricing` is the text of all the Meter's expressions;
-    it is empty without charges.
+    The cluster may lack the resource or its `subresources`: the webhook's rule does no harm then, and applies as
+    soon as they are installed. `scope` is the scope of that rule. `action` is `Observe` for all Meters if the meter
+    only observes. `pricing` is the text of all the Meter's expressions, or empty if the Meter has no charges.
     """
 
     name: str
@@ -57,7 +56,7 @@ def _pricing(spec: Object) -> str:
 class MeterService:
     """Follows the Meters at the server, and keeps the claims of one cluster.
 
-    If a Meter's spec or the Shoot changes, all that belongs to the Meter starts afresh, as after a
+    If a Meter's spec or the Shoot changes, the Meter gets a new inventory, controller and reporter, as after a
     restart. The server releases the claims of a Meter that is deleted.
     """
 
@@ -110,9 +109,9 @@ class MeterService:
         ]
 
     def set_in_force(self, generations: Mapping[str, int], fault: str = "") -> None:
-        """Records for which Meters, by name and generation, the cluster calls the webhook.
+        """Records the Meters, by name and generation, for which the cluster calls the webhook.
 
-        `fault` says why it does not for the others, if that is known.
+        `fault` says why the webhook is not called for the other Meters, if that is known.
         """
         for name, (runner, _) in self._running.items():
             runner.reporter.set_in_force(generations.get(name), fault)
@@ -148,7 +147,7 @@ class MeterService:
         return {**_REVIEW, "response": {"uid": request["uid"], **response}}
 
     def _reduced(self, meter: Object) -> tuple[Object, Object]:
-        """Returns a Meter without its status, and this cluster's entry in that."""
+        """Returns a Meter without its status, and this cluster's entry in the status."""
         own = (each for each in clusters_of(meter) if each["name"] == self._settings.cluster)
         return identity_and_spec(meter), next(own, {})
 

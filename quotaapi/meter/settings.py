@@ -6,10 +6,10 @@ from datetime import UTC, datetime
 from typing import Final
 
 HOLD_SECONDS: Final = 45.0
-"""kube-apiserver gives a write 34 s, and etcd gives a proposal 7 s more."""
+"""The default hold: kube-apiserver gives a write 34 s, and etcd gives a proposal 7 s more."""
 
 MAX_PENDING: Final = 500
-"""More writes than kube-apiserver has in flight for one client, so that no burst reaches it."""
+"""The default of `max_pending`. kube-apiserver has fewer writes in flight, so a burst alone does not reach it."""
 
 
 def _now() -> float:

@@ -30,7 +30,7 @@ from quotaapi.meter.scale import replicas_of, scaled
 from quotaapi.meter.slow_start import Workload, owner_of
 
 DEADLINE_SECONDS: Final = 8.0
-"""Less than the webhook's timeout, so that the user learns what is wrong."""
+"""The time for one review. It is less than the webhook's timeout, so that the user learns what is wrong."""
 
 PATIENCE_SECONDS: Final = 3.0
 """The time that a backlog gets to end, and an admitted create to land. Both together fit into the deadline."""
@@ -83,7 +83,11 @@ class Webhook:
         return response
 
     async def _respond_for_unknown(self, name: str) -> Object:
-        """Finds out whether the webhook configuration is out of date, or this replica."""
+        """Responds for a Meter that this replica does not enforce.
+
+        Either the webhook configuration or this replica is out of date. Raises ValueError if the Meter cannot be
+        read.
+        """
         try:
             async with asyncio.timeout(DEADLINE_SECONDS):
                 meter = await self._context.read_meter(name)
@@ -104,9 +108,9 @@ class Webhook:
             raise refusals.unavailable(error) from None
 
     async def _judge(self, inventory: Inventory, request: Object) -> Sequence[str]:
-        """Returns warnings, or raises StatusError.
+        """Returns the warnings of an admitted write, or raises StatusError.
 
-        kube-apiserver has applied the Meter's selector, and its labels are newer than ours.
+        It does not check the Meter's selector: kube-apiserver has done that, with newer labels than the meter has.
         """
         new, old = request.get("object"), request.get("oldObject")
         settings = self._context.settings
@@ -189,7 +193,7 @@ class Webhook:
     async def _write(
         self, inventory: Inventory, new: Object, old: Object | None, *, shrinks: bool
     ) -> rule.AdmittedWrite | None:
-        """Returns the write to record, or None if it needs no room."""
+        """Returns the write to record in the claim, or None if the write costs no more than the old version."""
         evaluator, limited = inventory.evaluator, self._context.limited
         now = self._context.settings.clock()
         amounts = (await evaluator.confirmed(new, now, trust_cache=True)).amounts(limited)
@@ -253,9 +257,9 @@ async def _record(
 
 
 def _is_harmless(new: Object, old: Object) -> bool:
-    """Reports whether an update of an object without a price can be admitted blindly.
+    """Reports whether an update of an object without a price can be admitted unchecked.
 
-    Any other is refused, or an object could grow for free while its template is deleted.
+    All other updates are refused, or an object could grow for free while its template is deleted.
     """
     changed = {name for name in new.keys() | old.keys() if new.get(name) != old.get(name)}
     return changed <= {"metadata", "status"} or "deletionTimestamp" in dict_at(old, "metadata")

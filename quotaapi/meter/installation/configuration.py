@@ -15,7 +15,7 @@ from quotaapi.meter.service import MeteredResource
 
 NAME: Final = "quotaapi-meter"
 SHOOT_NAME: Final = "quotaapi-shoot-meter"
-"""The name with --shoot, which leaves the usual one to a meter of the cluster's own administrator."""
+"""The name with --shoot. The cluster's administrator can then run a meter of her own under the usual name."""
 
 CONFIGURATIONS: Final = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
 
@@ -82,7 +82,7 @@ class Installation:
 
 
 def webhook_name(meter_name: str) -> str:
-    """Returns the name that kube-apiserver puts before a refusal."""
+    """Returns the name of a Meter's webhook, which kube-apiserver shows in front of each refusal."""
     name = f"{meter_name}.{_DOMAIN}"
     return name if len(name) <= 253 else f"{_digest(meter_name)}.{_DOMAIN}"
 
@@ -106,7 +106,7 @@ def fingerprint(per_meter: Sequence[Object], installation: Installation, ca_bund
 def webhooks(
     per_meter: Sequence[Object], installation: Installation, ca_bundle: bytes, token: str
 ) -> list[Object]:
-    """Returns the field `webhooks` of the configuration: those of the Meters, and the probe."""
+    """Returns the field `webhooks` of the configuration: one webhook for each Meter, and the probe."""
     review = installation.client_config(f"/review/{token}", ca_bundle)
     probe_path = f"/probe/{fingerprint(per_meter, installation, ca_bundle)}"
     return [
@@ -160,10 +160,11 @@ def _differs(field: str) -> str:
 
 
 def _probe(installation: Installation) -> Object:
-    """Returns a webhook for nothing but dry runs on the meter's own Secret.
+    """Returns the probe, a webhook that matches only dry runs on the meter's own Secret.
 
-    The meter responds with the fingerprint in the path. That proves that kube-apiserver has loaded this configuration,
-    reaches the meter and trusts it. It fails closed, so that kube-apiserver says why it cannot.
+    The meter responds with the fingerprint in the path. That proves that kube-apiserver has loaded this
+    configuration, reaches the meter and trusts it. The probe fails closed, so that kube-apiserver reports why a
+    call has failed.
     """
     own = f"request.dryRun == true && request.name == '{installation.name}'"
     return _webhook(

@@ -23,7 +23,7 @@ from quotaapi.https.service_certificate import (
 
 TOKEN_RENEWAL_SECONDS: Final = 300
 TOKEN_SECONDS: Final = 600
-"""The rest of a token's life after its renewal allows for slow kube-apiservers and for clocks that differ."""
+"""A token's lifetime. It outlasts the renewal to allow for slow kube-apiservers and for clocks that differ."""
 
 _KEY_BYTES: Final = 32
 _FIELDS: Final = ("tls.crt", "tls.key", "ca.crt", "token.key")
@@ -61,14 +61,17 @@ class WebhookSecret:
         return WebhookSecret(replace(made, ca_bundle=bundle), key)
 
     def trusts(self, certificate: ServiceCertificate) -> bool:
-        """Returns whether the bundle has the CA of an earlier certificate, which is the first of that one's bundle."""
+        """Reports whether this CA bundle includes the issuer of an earlier certificate.
+
+        The issuer of a certificate comes first in that certificate's own bundle.
+        """
         return certificate.ca_bundle.partition(b"-----END")[0] in self.certificate.ca_bundle
 
     def token(self, now: datetime) -> str:
         return self._signed(str(int(now.timestamp())))
 
     def is_token(self, token: str, now: datetime, seconds: float = TOKEN_SECONDS) -> bool:
-        """Returns whether the token was made with this key, at most `seconds` from now."""
+        """Reports whether the token was signed with this key, at a time within `seconds` of `now`."""
         time = token.partition("-")[0]
         if not (self.key and token.isascii() and hmac.compare_digest(token, self._signed(time))):
             return False

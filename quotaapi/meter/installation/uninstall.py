@@ -95,7 +95,7 @@ def _path_if_metered(claim: Mapping[str, Any]) -> str:
 
 
 async def _release(server: KubeClient, paths: Iterator[str]) -> None:
-    """Deletes claims. One that changes meanwhile is left for the next pass."""
+    """Deletes claims. A claim that changes meanwhile is left for the next pass."""
     for path in paths:
         claim = await remove(server, path)
         metadata = (claim or {}).get("metadata", {})

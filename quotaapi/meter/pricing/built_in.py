@@ -1,6 +1,6 @@
 """The prices of pods, services and nodes, which need no expressions.
 
-The first two follow the evaluators of core ResourceQuota in Kubernetes 1.34 (`pkg/quota/v1/evaluator/core/`).
+Pods and services follow the evaluators of core ResourceQuota in Kubernetes 1.34 (`pkg/quota/v1/evaluator/core/`).
 """
 
 from typing import Final
@@ -18,7 +18,7 @@ _NGINX_SERVICE: Final = "addons-nginx-ingress-controller"
 
 
 def pod_usage(pod: Object, now: float) -> tuple[Usage, float | None]:
-    """Returns the usage of a pod, and the time after which it uses nothing even if it stays as it is."""
+    """Returns the usage of a pod, and the time at which it stops counting if it is being deleted."""
     status = pod.get("status") or {}
     end = _end_of_grace(pod["metadata"])
     if status.get("phase") in ("Succeeded", "Failed") or (end is not None and now > end):

@@ -21,7 +21,7 @@ from apis.meta.values import Object
 from quotaapi.meter.pricing import built_in
 
 MAX_NAMES: Final = 2 * MAX_CLAIMED_METRICS
-"""The most metrics of a price, also if no quota names them. The meter keeps all prices in memory."""
+"""The most metrics of a price, including those that no quota names. The meter keeps all prices in memory."""
 
 _NO_NAMES: Final[frozenset[str]] = frozenset()
 _NO_KEYS: Final[frozenset[ObjectKey]] = frozenset()
@@ -31,8 +31,8 @@ _NO_KEYS: Final[frozenset[ObjectKey]] = frozenset()
 class Price:
     """The price of an object.
 
-    `usage` maps canonical metrics to nanos, without zeros. `dynamic` has those of its names that the object's author
-    can choose. `read` has the references that the price depends on, also those that do not exist. `changes_at` is the
+    `usage` maps canonical metrics to nanos, without zeros. `dynamic` has the metrics whose names the object's author
+    can choose. `read` has the referenced objects that the price depends on, even missing ones. `changes_at` is the
     time, in seconds since 1970, after which the price is different although no object has changed.
     """
 
@@ -58,7 +58,7 @@ class Price:
 
 
 class Pricer:
-    """Prices the objects of a Meter's resource. `resources` are those that its references read.
+    """Prices the objects of a Meter's resource. `resources` are the resources that the Meter refers to.
 
     `shoot` is the Shoot that the cluster belongs to, if the meter runs with --shoot.
     """
@@ -95,7 +95,7 @@ class Pricer:
     def least_price(self, obj: Object, now: float, limited: Container[str]) -> Price:
         """Returns what an object is charged although it has no price: its count and its built-in amounts.
 
-        If those have too many names, the ones that are not `limited` by any quota are dropped first.
+        If the object has too many metrics, the metrics that are not in `limited` are dropped first.
         """
         usage: Usage = {}
         changes_at = None
