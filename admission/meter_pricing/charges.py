@@ -14,10 +14,10 @@ from apis.garden.v1beta1.quotaclaim import COUNTED_BY_THE_SERVER
 from apis.meta.types.quantity import NANOS, text_of
 
 ITEM: Final = "item"
-"""The name of the present item of `forEach`, and its key in `Frame.bound`."""
+"""The name under which expressions see the current item of `forEach`, also in `Frame.bound`."""
 
 _ENTRY_COST: Final = 40
-"""The cost of checking one name and amount."""
+"""The CEL cost of checking one name and amount."""
 
 
 @dataclass(frozen=True, slots=True)

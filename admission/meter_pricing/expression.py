@@ -13,7 +13,7 @@ TOO_EXPENSIVE: Final = (
 )
 
 _SHOWN: Final = 300
-"""The number of an expression's characters in a message."""
+"""The most characters of an expression that a message shows."""
 
 _HINTS: Final = (
     (
@@ -55,7 +55,7 @@ class Unpriceable(Exception):
 
 
 class InnerFailure(EvaluationError):
-    """The failure of a variable or reference, as an error value of the expression that reads it."""
+    """The failure of a variable or reference, wrapped as a CEL error of the expression that reads it."""
 
     def __init__(self, cause: Unpriceable) -> None:
         super().__init__(cause.problem)

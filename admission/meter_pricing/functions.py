@@ -1,6 +1,6 @@
-"""The CEL of Meters: that of policies, with arithmetic on quantities, `podResources` and `fail`.
+"""The CEL dialect of Meters: the functions of policies, arithmetic on quantities, `podResources` and `fail`.
 
-Every addition is an error in Kubernetes, so an expression that works in a policy means the same here.
+Kubernetes rejects each of these additions, so an expression that works in a policy means the same here.
 """
 
 import operator
@@ -84,7 +84,7 @@ def _mixed(name: str, compute: Callable[[float, float], float]) -> Iterator[Over
 
 
 def _of_list(name: str, compute: Callable[[list[int]], int]) -> Overload:
-    """Extends a method of lists to those that contain a quantity."""
+    """Extends a list method such as `sum` to lists that contain a quantity."""
 
     def run(frame: Frame, items: list[Any]) -> Any:
         frame.charge(len(items))

@@ -13,7 +13,7 @@ from apis.meta.types.quantity import NANOS, coerce, nanos_of
 from apis.meta.values import Object
 
 LARGEST: Final = MAX_AMOUNT * NANOS
-"""The largest amount of a claim, in nanos. Anything larger is charged as this, since it must not be free."""
+"""The largest amount of a claim, in nanos. Larger amounts are cut to it."""
 
 _QUANTITY: Final = re.compile(r"\+?[0-9]++\.?[0-9]*+([eE][+-]?[0-9]+|[numkMGTPE]|[KMGTPE]i)?")
 _COMPUTE: Final = ("cpu", "memory", "ephemeral-storage")
@@ -106,7 +106,10 @@ def _of_pod(spec: Object, status: Object, side: str, infeasible: bool) -> _Resou
 
 
 def _of_containers(spec: Object, of_container: Callable[[Object, bool], _Resources]) -> _Resources:
-    """Returns the most that runs at one time: an init container and the sidecars before it, or all others."""
+    """Returns the most that a pod's containers need at one time.
+
+    That is either an init container with the sidecars before it, or all sidecars and ordinary containers.
+    """
     running: _Resources = {}
     peak: _Resources = {}
     for container in spec.get("initContainers") or ():
@@ -123,9 +126,9 @@ def _of_containers(spec: Object, of_container: Callable[[Object, bool], _Resourc
 
 
 def _is_resize_infeasible(status: Object, generation: int) -> bool:
-    """Reports whether the kubelet has rejected the present spec.
+    """Reports whether the kubelet has rejected a resize to the present spec.
 
-    Kubernetes also accepts the verdict on an earlier spec, so that the resize after an infeasible one is free.
+    Kubernetes also accepts a verdict on an earlier spec, which makes the resize after an infeasible one free.
     """
     for condition in status.get("conditions") or ():
         if condition.get("type") == "PodResizePending":

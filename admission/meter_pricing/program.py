@@ -29,9 +29,9 @@ COST_LIMIT: Final = 1_000_000
 class Program:
     """The compiled expressions of a Meter's spec, which must match the schema.
 
-    `errors` has the fields that do not compile. If there are any, no object has a price.
-    `resources` are those that references read. `written_metrics` are the metrics whose names are literals in the
-    Meter: no object can add to them.
+    `errors` has the fields that do not compile. If there are any, no object has a price. `resources` are the
+    resources that references read. `written_metrics` are the metrics whose names are literals in the Meter, so that
+    tenants cannot invent them.
     """
 
     def __init__(self, spec: Object) -> None:

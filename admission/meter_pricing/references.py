@@ -24,7 +24,7 @@ Lookup = Callable[[ObjectKey], Object | None]
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """An entry of `spec.references`. `resources` has them by kind; a single one needs no kind."""
+    """An entry of `spec.references`. `resources` maps kinds to resources; a single resource needs no kind."""
 
     resources: dict[str, ReferencedResource]
     kind: FieldExpression | None
@@ -33,7 +33,10 @@ class Reference:
     optional: bool
 
     def resolve(self, frame: Frame, own_namespace: str, lookup: Lookup) -> Any:
-        """Returns the object or None, or for a list of names a map of the objects. Raises Unpriceable."""
+        """Returns the referenced object, or None. For a list of names, returns a map from name to object.
+
+        Raises Unpriceable.
+        """
         names = plain(self.name.evaluate(frame))
         if names is None or names == "":
             return None

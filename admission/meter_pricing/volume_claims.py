@@ -11,6 +11,7 @@ _BETA_CLASS: Final = "volume.beta.kubernetes.io/storage-class"
 
 
 def volume_claim_usage(claim: Object, *, in_shoot: bool) -> Usage:
+    """Returns the usage of a volume claim. Raises ValueError for an invalid quantity."""
     spec, status = claim.get("spec") or {}, claim.get("status") or {}
     size = amounts((spec.get("resources") or {}).get("requests")).get("storage", 0)
     size = max(size, amounts(status.get("allocatedResources")).get("storage", 0))

@@ -37,7 +37,7 @@ _UNAUTHORIZED = metrics.counter(
 
 
 class ServingCertificate:
-    """The TLS settings of the port. The listener keeps `context`, which hands each handshake to the newest one."""
+    """The TLS settings of the port. The listener keeps `context`, which always serves the newest certificate."""
 
     def __init__(self, first: ServiceCertificate) -> None:
         self.served = first
@@ -81,7 +81,7 @@ class Endpoints:
         self._unready = unready
         self._large_review = asyncio.Lock()
         self.draining = False
-        """Set when the process is about to end. It still judges reviews, but sends its clients elsewhere."""
+        """Set when the process is about to end. It still judges reviews, but fails /readyz and closes connections."""
 
     async def handle(self, request: web.BaseRequest) -> web.Response:
         match request.method, *request.path.split("/")[1:]:

@@ -40,14 +40,17 @@ _PAUSE_SECONDS: Final = 0.2
 _FAULT_LENGTH: Final = 500
 
 _TOLERATED_FAILURES: Final = 1
-"""One probe may meet a replica that has just crashed."""
+"""The failures in a row that are not reported, since a probe may meet a replica that has just crashed."""
 
 _RBAC: Final = "rbac.authorization.k8s.io/v1"
 _MANAGER: Final = {"fieldManager": "quotaapi-meter"}
 
 
 async def owner_references(client: KubeClient, owner: str) -> list[Object] | None:
-    """Returns the references to the ClusterRole `owner`: an empty list without a name, and None if it is gone."""
+    """Returns the owner references to the ClusterRole `owner`.
+
+    The list is empty if `owner` is. The result is None if the role is gone or being deleted.
+    """
     if not owner:
         return []
     role = await find(client, f"/apis/{_RBAC}/clusterroles/{owner}")
@@ -91,7 +94,7 @@ class WebhookReconciler:
         return bool(self._credentials.key)
 
     def accepts(self, token: str) -> bool:
-        """Returns whether a caller has a token of kube-apiserver. The one that it still uses does not expire."""
+        """Reports whether a token is valid. The token in the installed configuration does not expire."""
         is_token, now = self._credentials.is_token, self._clock()
         if not is_token(token, now, math.inf):
             return False
