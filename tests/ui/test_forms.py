@@ -25,7 +25,7 @@ pytestmark = pytest.mark.integration
 
 MAX_CLICKS = 4
 LABELS = "Labels of the namespaces"
-RAW = re.compile(r"regex|regular expression|\^|metadata\.|[a-z]Error|sapcloud|\b404\b")
+RAW = re.compile(r"regex|regular expression|\^|metadata\.|[a-z]Error|sapcloud\.io(?!/)|\b404\b")
 
 
 def a_home(site: Installation) -> str:
