@@ -83,6 +83,22 @@ meter:
   # Peers of its NetworkPolicy: the addresses of kube-apiserver, and Prometheus. Empty: everybody may connect.
   clients: []
 
+ui:
+  # Run [the web page](ui.md#in-a-cluster), at which people sign in with a token.
+  enabled: false
+  # The address that people open, such as `https://quota.example.com`. The default suits `kubectl port-forward`.
+  url: http://localhost:8080
+  ingress:
+    # Create an Ingress of this class, with the certificate in Secret `quotaapi-ui-tls`. Empty: route to Service `quotaapi-ui` yourself.
+    className: ""
+    # Of the Ingress, for example for cert-manager.
+    annotations: {}
+  oauth2Proxy:
+    # Let [oauth2-proxy](ui.md#with-oauth2-proxy) sign people in at this OIDC issuer, whose ID tokens kube-apiserver accepts.
+    issuer: ""
+    # Its image, with your registry and a tag.
+    image: ""
+
 monitoring:
   # ServiceMonitors, PrometheusRule and dashboards. Requires the Prometheus operator.
   enabled: false

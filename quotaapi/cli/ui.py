@@ -2,6 +2,7 @@
 
 import argparse
 import asyncio
+import logging
 import signal
 import socket
 import sys
@@ -14,10 +15,12 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from aiohttp import web
+from aiohttp.http import HttpProcessingError
 
 from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
 from quotaapi.cli.parser import CommandParser, address, unreadable_files
 from quotaapi.console.page.application import application
+from quotaapi.console.page.sign_in import MAX_TOKEN_LENGTH, TokenLogin
 from quotaapi.console.page.visitors import LocalLogin, Login, ProxyLogin
 from quotaapi.console.page.watched_reads import MAX_READS, WatchedReads
 from quotaapi.kube.api_client import KubeClient
@@ -25,8 +28,14 @@ from quotaapi.kube.client_config import CONNECTIONS
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.kubeconfig import Overrides
 
-_BEHIND_PROXY: Final = ("server", "certificate-authority")
-"""The flags of kubectl that apply behind a proxy."""
+_SHARED_FLAGS: Final = ("server", "certificate-authority")
+"""The flags of kubectl that apply to a page for several people."""
+
+_HTTP_LOG: Final = logging.getLogger(f"{__name__}.http")
+# The error for a malformed request quotes the header, which may have a token.
+_HTTP_LOG.addFilter(
+    lambda record: not (record.exc_info and isinstance(record.exc_info[1], HttpProcessingError))
+)
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -57,7 +66,7 @@ async def serving_page(
 ) -> AsyncIterator[None]:
     """Serves the page during the block, and then closes the login's client. `notice` is shown above every view."""
     # Each watch occupies a connection, and a kubeconfig's client has only so many.
-    capacity = MAX_READS if isinstance(login, ProxyLogin) else CONNECTIONS * 4 // 5
+    capacity = CONNECTIONS * 4 // 5 if isinstance(login, LocalLogin) else MAX_READS
     async with AsyncExitStack() as stack:
         stack.push_async_callback(login.client.close)
         reads = WatchedReads(await stack.enter_async_context(asyncio.TaskGroup()), capacity)
@@ -67,6 +76,9 @@ async def serving_page(
             application(login, reads, notice),
             handler_cancellation=True,
             access_log=None,
+            logger=_HTTP_LOG,
+            # A token, and a proxy's or the domain's other cookies.
+            max_field_size=2 * MAX_TOKEN_LENGTH,
             shutdown_timeout=1,
         )
         await runner.setup()
@@ -77,10 +89,12 @@ async def serving_page(
 
 async def _login(options: argparse.Namespace, host: str, port: int) -> Login:
     overrides = overrides_of(options)
-    if options.trusted_proxy:
-        server, ca_file = (overrides.cluster[name] for name in _BEHIND_PROXY)
+    if options.origin:
+        server, ca_file = (overrides.cluster[name] for name in _SHARED_FLAGS)
         client = KubeClient.anonymous(server, Path(ca_file), time.monotonic)
-        return ProxyLogin(client, options.origin, options.trusted_proxy)
+        if options.trusted_proxy:
+            return ProxyLogin(client, options.origin, options.trusted_proxy)
+        return TokenLogin(client, options.origin)
     client = await KubeClient.connect(kubeconfig_of(options), time.monotonic, overrides=overrides)
     origin = f"http://{f'[{host}]' if ':' in host else host}:{port}"
     return LocalLogin(client, origin, client.namespace)
@@ -90,16 +104,20 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = _parser()
     options = parser.parse_args(arguments)
     overrides = overrides_of(options)
-    server, ca_file = (overrides.cluster.get(name, "") for name in _BEHIND_PROXY)
-    only_these = Overrides(cluster=dict(zip(_BEHIND_PROXY, (server, ca_file), strict=True)))
+    server, ca_file = (overrides.cluster.get(name, "") for name in _SHARED_FLAGS)
+    only_these = Overrides(cluster=dict(zip(_SHARED_FLAGS, (server, ca_file), strict=True)))
     if not (options.trusted_proxy or options.origin):
         if not ip_address(options.listen[0]).is_loopback:
-            parser.error("--listen must be a loopback address, unless --trusted-proxy is given")
-    elif not (options.trusted_proxy and options.origin and server and ca_file):
-        parser.error("--trusted-proxy, --origin, --server and --certificate-authority go together")
+            parser.error("--listen must be a loopback address, unless --origin is given")
+    elif not (options.origin and server and ca_file):
+        parser.error("--origin, --server and --certificate-authority go together")
+    elif not (options.trusted_proxy or _is_secure(options.origin)):
+        parser.error(
+            "--origin must begin with https://, or be localhost, because it receives tokens"
+        )
     elif "kubeconfig" in options or overrides != only_these:
         parser.error(
-            "behind a proxy, the page uses each person's token and no kubeconfig: of kubectl's flags, "
+            "with --origin, the page uses each person's token and no kubeconfig: of kubectl's flags, "
             "only --server and --certificate-authority apply"
         )
     elif not server.startswith("https://"):
@@ -120,12 +138,24 @@ def _parser() -> CommandParser:
     )
     add_connection_flags(parser)
     add = parser.add_argument_group(
-        "behind a proxy that sends each person's token",
+        "for several people, who each sign in with a token",
         "also needs --server and --certificate-authority",
     ).add_argument
-    add("--trusted-proxy", type=ip_network, action="append", metavar="CIDR", help="its addresses")
     add("--origin", type=_origin, metavar="URL", help="the address that people open")
+    add(
+        "--trusted-proxy",
+        type=ip_network,
+        action="append",
+        metavar="CIDR",
+        help="addresses of a proxy that signs people in instead, and sends their tokens",
+    )
     return parser
+
+
+def _is_secure(origin: str) -> bool:
+    """Returns whether browsers send cookies with the attribute Secure to an origin."""
+    url = urlsplit(origin)
+    return url.scheme == "https" or url.hostname in ("localhost", "127.0.0.1", "::1")
 
 
 def _origin(text: str) -> str:

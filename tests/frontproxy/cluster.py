@@ -148,7 +148,9 @@ class Cluster:
     async def _start(self) -> None:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self._pair.cert, self._pair.key)
-        self._runner = web.ServerRunner(web.Server(self._answer), handler_cancellation=True)
+        self._runner = web.ServerRunner(
+            web.Server(self._answer, max_field_size=1 << 20), handler_cancellation=True
+        )
         await self._runner.setup()
         await web.TCPSite(
             self._runner, "127.0.0.1", self.port, ssl_context=context, reuse_address=True

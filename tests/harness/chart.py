@@ -18,12 +18,13 @@ Objects = Mapping[tuple[str, str], Object]
 """Objects by kind and name."""
 
 TRIAL = {"etcd": {"members": 1}}
-EVERYTHING = {
+EVERYTHING: Object = {
     "etcd": {"members": 3},
     "backup": {"claim": "snapshots"},
     "meter": {"enabled": True},
     "monitoring": {"enabled": True},
     "register": True,
+    "ui": {"enabled": True, "url": "https://quota.example.com:8443", "ingress": {"className": "a"}},
 }
 
 

@@ -1,6 +1,7 @@
 """The Helm chart fits the registration, and its values do what they say."""
 
 import re
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -101,6 +102,21 @@ def test_the_notes_ask_for_the_meters_clients_and_name_what_uninstalling_keeps(c
     assert ("Set meter.clients" in notes) is not bool(clients)
 
 
+@pytest.mark.parametrize(
+    ("proxy", "port"), [({}, 8080), ({"issuer": "https://i", "image": "p"}, 4180)]
+)
+def test_the_page_has_no_rights_and_is_reached_through_its_proxy_if_it_has_one(proxy, port) -> None:
+    objects = rendered({"ui": {**EVERYTHING["ui"], "oauth2Proxy": proxy}}, only="ui.yaml")
+    spec = {kind: obj["spec"] for (kind, _), obj in objects.items()}
+    (pod,) = pods_of(objects)
+
+    assert pod["automountServiceAccountToken"] is False
+    assert ("--trusted-proxy=127.0.0.1" in pod["containers"][0]["args"]) is bool(proxy)
+    assert spec["Service"]["ports"][0]["targetPort"] == port
+    assert spec["NetworkPolicy"]["ingress"] == [{"ports": [{"port": port, "protocol": "TCP"}]}]
+    assert spec["Ingress"]["rules"][0]["host"] == "quota.example.com"
+
+
 def test_only_the_given_clients_reach_the_meter() -> None:
     clients = [{"ipBlock": {"cidr": "10.1.0.0/28"}}]
 
@@ -165,6 +181,7 @@ def test_servers_and_audit_use_the_given_etcd() -> None:
         ({"etcd": {"members": 2}}, "etcd.members"),
         ({"etcd": {"servers": ["https://a:2379"], "members": 1}}, "not both"),
         ({**TRIAL, "extraArgs": ["--etcd-prefix=/other"]}, "extraArgs.0"),
+        ({**TRIAL, "ui": {"url": "http://quota.example.com"}}, "ui.url"),
         ({"pod": {"volumes": []}}, "pod.*volumes.* not allowed"),
     ],
 )
@@ -178,9 +195,21 @@ def test_unknown_and_unsuitable_values_are_refused(values: Object, told: str) ->
 def test_the_documentation_has_every_value() -> None:
     text = GUIDE.read_text()
     values = yaml.safe_load((CHART / "values.yaml").read_text())
-    groups = ("image", "etcd", "backup", "meter", "monitoring")
-    paths = [name for name in values if name not in groups]
-    paths += [f"{group}.{name}" for group in groups for name in values[group]]
+    groups = (
+        "image",
+        "etcd",
+        "backup",
+        "meter",
+        "monitoring",
+        "ui",
+        "ui.ingress",
+        "ui.oauth2Proxy",
+    )
+
+    def paths(group: Object, prefix: str = "") -> Iterator[str]:
+        for name, value in group.items():
+            path = prefix + name
+            yield from paths(value, f"{path}.") if path in groups else [path]
 
     assert text == updated(text), "run `.venv/bin/python -m hack.chart_values`"
-    assert [path for path in paths if f"\n| `{path}` |" not in text] == []
+    assert [path for path in paths(values) if f"\n| `{path}` |" not in text] == []

@@ -82,6 +82,7 @@ PROXIED = "--trusted-proxy=::1 --origin=https://q.example --certificate-authorit
     [
         ("--listen=0.0.0.0:8080", "must be a loopback address"),
         ("--trusted-proxy=10.0.0.0/8", "go together"),
+        ("--origin=http://q.example --server=https://k --certificate-authority=ca", "or be local"),
         (f"{PROXIED} --server=https://k --kubeconfig=admin", "no kubeconfig"),
         (f"{PROXIED} --server=http://k", "must begin with https://"),
     ],

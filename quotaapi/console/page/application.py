@@ -90,6 +90,8 @@ def application(login: Login, reads: WatchedReads, notice: str = "") -> web.Appl
         finally:
             if visit.posted:
                 reads.forget(visitor)
+        if visit.status == 401:
+            login.on_unauthorized(request)
         response = web.Response(text=page, status=visit.status, content_type="text/html")
         remember_home(visit, response)
         return response
@@ -101,6 +103,7 @@ def application(login: Login, reads: WatchedReads, notice: str = "") -> web.Appl
     for path, view in FORM_VIEWS.items():
         for method in ("GET", "POST"):
             app.router.add_route(method, path, partial(handle, view, live=False))
+    login.add_routes(app.router)
     app.router.add_static("/static", Path(__file__).with_name("static"))
     app.router.add_get("/healthz", _healthz)
     app.router.add_route("*", "/{path:.*}", partial(handle, _not_found, live=False))

@@ -3,6 +3,7 @@
 page      the whole page, when it has changed
 current   nothing has changed, and the API server has just answered
 problem   why there are no updates; the stream ends, and the browser connects again
+expired   the token that was entered is no longer valid; the browser loads the page again, and gets the form
 
 A browser that hears nothing marks the page as out of date. That covers a slow API server, too.
 """
@@ -71,6 +72,9 @@ async def _events(view: ViewFunction, visit: Visit) -> AsyncGenerator[tuple[byte
             if not visit.outdated or any(task.done() for task in visit.outdated):
                 page = await _render_again(view, visit)
         except KubeError as error:
+            if error.status == 401 and visit.visitor.has_signed_in:
+                yield b"expired", ""
+                return
             unavailable = "The API server is unavailable. Trying again…"
             yield b"problem", "Please sign in again." if error.status == 401 else unavailable
             return

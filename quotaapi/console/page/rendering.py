@@ -39,7 +39,7 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
         user = await visit.user()
         await find_home(visit)
         # Templates compute, too: they draw the charts, and fill the cells of tables.
-        return _html(await view(visit), visit, user, live=live)
+        return screen_html(await view(visit), visit, user, live=live)
     except KubeError as error:
         # A failed read must not hide that a write may have been stored.
         if not isinstance(visit.error, WriteUnconfirmed):
@@ -49,10 +49,11 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
     except Exception:  # noqa: BLE001 -- a bug must not leave a person with a bare 500
         _LOG.exception("Cannot show %s", visit.request.rel_url.raw_path)
         visit.error = ConsoleError("This page has a fault. Its log has the details.", 500)
-    return _html(Screen("error"), visit, user, live=live)
+    return screen_html(Screen("error"), visit, user, live=live)
 
 
-def _html(screen: Screen, visit: Visit, user: str, *, live: bool) -> str:
+def screen_html(screen: Screen, visit: Visit, user: str, *, live: bool) -> str:
+    """Returns the page of a screen. `user` is the name in its header."""
     return _TEMPLATES.get_template(f"{screen.template}.html").render(
         screen.variables,
         visit=visit,

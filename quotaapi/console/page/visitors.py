@@ -18,11 +18,15 @@ from quotaapi.kube.api_client import KubeClient
 
 @dataclass(frozen=True, slots=True)
 class Visitor:
-    """A person, identified by a token. The namespace is that of the kubeconfig's context, if it has one."""
+    """A person, identified by a token. The namespace is that of the kubeconfig's context, if it has one.
+
+    `has_signed_in` is set if they have entered the token in the page's form, and can sign out.
+    """
 
     token: str = field(repr=False)
     client: KubeClient = field(compare=False)
     namespace: str = ""
+    has_signed_in: bool = False
 
 
 class Login(ABC):
@@ -34,11 +38,20 @@ class Login(ABC):
 
     def admit(self, request: web.Request) -> Visitor:
         """Returns the visitor, or raises the HTTP response that refuses or redirects the request."""
+        self._check_sender(request)
+        return self._identify(request)
+
+    def add_routes(self, router: web.UrlDispatcher) -> None:  # noqa: B027 -- optional
+        """Adds the pages that visitors reach before they are identified."""
+
+    def on_unauthorized(self, request: web.Request) -> None:  # noqa: B027 -- optional
+        """May raise the response for a visitor whose token the API server has refused."""
+
+    def _check_sender(self, request: web.Request) -> None:
         if request.headers.get("Host") != urlsplit(self._origin).netloc:
             raise web.HTTPMisdirectedRequest(text=f"This page is served only at {self._origin}.")
         if request.method != "GET" and request.headers.get("Origin") != self._origin:
             raise web.HTTPForbidden(text=f"Only pages of {self._origin} may send forms.")
-        return self._identify(request)
 
     @abstractmethod
     def _identify(self, request: web.Request) -> Visitor: ...

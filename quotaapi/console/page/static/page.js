@@ -62,6 +62,7 @@ function connect() {
   });
   events.addEventListener("current", current);
   events.addEventListener("problem", ({ data }) => failed(JSON.parse(data)));
+  events.addEventListener("expired", () => location.reload());
   events.addEventListener("error", () => failed("The connection is lost. Trying again… If this stays, reload the page."));
 }
 

@@ -1,0 +1,158 @@
+{{- if .Values.ui.enabled }}
+{{- $url := trimSuffix "/" .Values.ui.url }}
+{{- $proxy := .Values.ui.oauth2Proxy }}
+{{- $port := empty $proxy.issuer | ternary 8080 4180 }}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: quotaapi-ui
+  namespace: {{ .Release.Namespace }}
+  labels:
+    app.kubernetes.io/name: quotaapi-ui
+spec:
+  replicas: 2
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: quotaapi-ui
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: quotaapi-ui
+    spec:
+      # The page has no rights of its own.
+      automountServiceAccountToken: false
+      containers:
+      - name: ui
+        image: {{ include "quotaapi.image" . }}
+        args:
+        - ui
+        - --listen=0.0.0.0:8080
+        - --origin={{ $url }}
+        - --server=https://kubernetes.default.svc
+        - --certificate-authority=/cluster/ca.crt
+        {{- if $proxy.issuer }}
+        - --trusted-proxy=127.0.0.1
+        {{- end }}
+        readinessProbe:
+          httpGet:
+            path: /healthz
+            port: 8080
+          periodSeconds: 3
+          timeoutSeconds: 5
+        lifecycle:
+          preStop:
+            exec:
+              # The ingress goes on sending here until it has heard that this pod is ending.
+              command: ["sleep", "5"]
+        resources:
+          requests:
+            cpu: 50m
+            memory: 128Mi
+          limits:
+            memory: 512Mi
+        {{- include "quotaapi.container" . | nindent 8 }}
+        volumeMounts:
+        - name: cluster
+          mountPath: /cluster
+          readOnly: true
+      {{- if $proxy.issuer }}
+      - name: oauth2-proxy
+        image: {{ required "ui.oauth2Proxy.issuer needs ui.oauth2Proxy.image" $proxy.image }}
+        args:
+        - --http-address=0.0.0.0:4180
+        - --upstream=http://127.0.0.1:8080
+        - --redirect-url={{ $url }}/oauth2/callback
+        - --provider=oidc
+        - --oidc-issuer-url={{ $proxy.issuer }}
+        - --scope=openid email groups offline_access
+        - --code-challenge-method=S256
+        - --skip-provider-button
+        # Everyone may sign in; RBAC decides what they see.
+        - --email-domain=*
+        - --pass-authorization-header
+        - --cookie-samesite=lax
+        # Must be shorter than the lifetime of an ID token.
+        - --cookie-refresh=4m
+        envFrom:
+        - secretRef:
+            name: quotaapi-ui
+        readinessProbe:
+          httpGet:
+            path: /ping
+            port: 4180
+        resources:
+          requests:
+            cpu: 10m
+            memory: 32Mi
+          limits:
+            memory: 128Mi
+        {{- include "quotaapi.container" . | nindent 8 }}
+      {{- end }}
+      volumes:
+      - name: cluster
+        configMap:
+          name: kube-root-ca.crt
+      {{- include "quotaapi.pod" . | nindent 6 }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: quotaapi-ui
+  namespace: {{ .Release.Namespace }}
+spec:
+  selector:
+    app.kubernetes.io/name: quotaapi-ui
+  ports:
+  - name: http
+    port: 80
+    targetPort: {{ $port }}
+{{- with .Values.ui.ingress.className }}
+{{- if not (hasPrefix "https://" $url) }}
+{{- fail "ui.ingress.className needs a ui.url that begins with https://" }}
+{{- end }}
+{{- $host := (urlParse $url).hostname }}
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  name: quotaapi-ui
+  namespace: {{ $.Release.Namespace }}
+  {{- with $.Values.ui.ingress.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  ingressClassName: {{ . }}
+  tls:
+  - hosts: [{{ $host }}]
+    secretName: quotaapi-ui-tls
+  rules:
+  - host: {{ $host }}
+    http:
+      paths:
+      - path: /
+        pathType: Prefix
+        backend:
+          service:
+            name: quotaapi-ui
+            port:
+              name: http
+{{- end }}
+{{- if .Values.networkPolicy }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: quotaapi-ui
+  namespace: {{ .Release.Namespace }}
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: quotaapi-ui
+  policyTypes: ["Ingress"]
+  ingress:
+  - ports:
+    - port: {{ $port }}
+      protocol: TCP
+{{- end }}
+{{- end }}

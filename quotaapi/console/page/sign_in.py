@@ -1,0 +1,92 @@
+"""Lets people sign in with a token of the cluster, which their browser keeps in cookies.
+
+The page stores nothing, so every replica serves every visitor. The cookies are not signed: they hold no more than the
+token, which the API server checks with each request. Forms are safe from other sites by the Origin check of `Login`.
+"""
+
+import re
+from typing import Final, NoReturn
+from urllib.parse import parse_qsl, urlencode
+
+from aiohttp import web
+
+from quotaapi.console.calls import ConsoleError
+from quotaapi.console.page.rendering import screen_html
+from quotaapi.console.page.visit import Screen, Visit
+from quotaapi.console.page.visitors import Login, Visitor
+from quotaapi.kube.errors import KubeError
+
+_COOKIE_LENGTH: Final = 4000
+"""Browsers drop a cookie of more than 4,096 bytes, and an ID token with many groups is longer."""
+_COOKIES: Final = tuple(f"__Host-quotaapi-token-{part}" for part in range(4))
+"""The prefix keeps other hosts of the domain from setting them."""
+
+MAX_TOKEN_LENGTH: Final = _COOKIE_LENGTH * len(_COOKIES)
+_TOKEN: Final = re.compile(rf"[\w.~+/=:-]{{1,{MAX_TOKEN_LENGTH}}}", re.ASCII)
+_OWN_PATH: Final = re.compile(r"/(?![/\\])[!-~]*")
+
+
+class TokenLogin(Login):
+    """Asks each visitor for a bearer token."""
+
+    def add_routes(self, router: web.UrlDispatcher) -> None:
+        router.add_route("GET", "/sign-in", self._show_form)
+        router.add_route("POST", "/sign-in", self._sign_in)
+        router.add_route("POST", "/sign-out", self._sign_out)
+
+    def _identify(self, request: web.Request) -> Visitor:
+        token = "".join(request.cookies.get(name, "") for name in _COOKIES)
+        if not _TOKEN.fullmatch(token):
+            raise web.HTTPSeeOther(_form_address(request))
+        return Visitor(token, self.client.with_token(token), has_signed_in=True)
+
+    def on_unauthorized(self, request: web.Request) -> NoReturn:
+        raise _redirect(_form_address(request, expired="true"), token="")
+
+    async def _show_form(self, request: web.Request) -> web.Response:
+        self._check_sender(request)
+        return self._form(request, None)
+
+    async def _sign_in(self, request: web.Request) -> web.Response:
+        self._check_sender(request)
+        # Anybody may send this form, so parsing is bounded. An escape has three bytes.
+        body = (await request.read())[: 4 * MAX_TOKEN_LENGTH].decode("latin-1")
+        token = dict(parse_qsl(body)).get("token", "").strip()
+        try:
+            await self._check_token(request, token)
+        except KubeError as error:
+            return self._form(request, error)
+        wanted = request.query.get("next", "")
+        raise _redirect(wanted if _OWN_PATH.fullmatch(wanted) else "/", token=token)
+
+    async def _sign_out(self, request: web.Request) -> NoReturn:
+        self._check_sender(request)
+        raise _redirect("/sign-in", token="")
+
+    async def _check_token(self, request: web.Request, token: str) -> None:
+        """Raises KubeError unless the API server accepts the token."""
+        if not _TOKEN.fullmatch(token):
+            raise ConsoleError("not a token")
+        await Visit(request, Visitor(token, self.client.with_token(token))).user()
+
+    def _form(self, request: web.Request, error: KubeError | None) -> web.Response:
+        visit = Visit(request, Visitor("", self.client), error=error)
+        page = screen_html(Screen("sign_in"), visit, "", live=False)
+        return web.Response(text=page, status=visit.status, content_type="text/html")
+
+
+def _form_address(request: web.Request, **parameters: str) -> str:
+    """Returns the address of the form, which then leads back to the page of this request."""
+    return f"/sign-in?{urlencode({'next': request.raw_path, **parameters})}"
+
+
+def _redirect(address: str, *, token: str) -> web.HTTPSeeOther:
+    """Returns a redirect that stores a token until the browser is closed. An empty one signs out."""
+    response = web.HTTPSeeOther(address)
+    for index, name in enumerate(_COOKIES):
+        part = token[index * _COOKIE_LENGTH :][:_COOKIE_LENGTH]
+        # With Strict, a link in a chat or an alert would lead to the form. No GET changes anything.
+        response.set_cookie(
+            name, part, max_age=None if part else 0, secure=True, httponly=True, samesite="Lax"
+        )
+    return response

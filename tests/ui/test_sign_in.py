@@ -1,0 +1,121 @@
+"""Signing in with a token, as at the page that the Helm chart runs."""
+
+import socket
+from collections.abc import Iterator
+from contextlib import contextmanager
+from urllib.parse import urlsplit
+
+import pytest
+import requests
+
+from quotaapi.console.page.sign_in import MAX_TOKEN_LENGTH
+from tests.harness.ports import reserved_port
+from tests.ui.installation import Installation, fetch, running_ui
+
+ORIGIN = {"Host": "quota.example.com", "Origin": "https://quota.example.com"}
+
+
+@contextmanager
+def a_replica(site: Installation, origin: str = "") -> Iterator[str]:
+    """Runs the page, and yields the address at which it listens."""
+    address = f"127.0.0.1:{reserved_port()}"
+    authority = site.cluster.server.authorities.kube.path
+    cluster = (f"--server={site.cluster.url}", f"--certificate-authority={authority}")
+    with running_ui(f"--listen={address}", f"--origin={origin or f'http://{address}'}", *cluster):
+        yield f"http://{address}"
+
+
+@pytest.fixture(scope="module")
+def page(site: Installation) -> Iterator[str]:
+    with a_replica(site, ORIGIN["Origin"]) as url:
+        yield url
+
+
+def a_token(site: Installation, length: int = 900) -> str:
+    token = "secret.a+/=:_-".ljust(length, "x")
+    site.cluster.tokens[token] = {"username": "alice", "groups": ["system:authenticated"]}
+    return token
+
+
+def sign_in(page: str, token: str, wanted: str = "/", **headers: str) -> requests.Response:
+    query, form = {"next": wanted}, {"token": token}
+    return fetch("POST", f"{page}/sign-in", params=query, data=form, headers=ORIGIN | headers)
+
+
+def with_cookies(response: requests.Response) -> dict[str, str]:
+    cookies = "; ".join(f"{cookie.name}={cookie.value}" for cookie in response.cookies)
+    return {**ORIGIN, "Cookie": cookies}
+
+
+def test_another_replica_accepts_the_cookies_and_no_token_is_shown_or_logged(
+    site, page, capfd
+) -> None:
+    signed_in = sign_in(page, a_token(site))
+    headers = with_cookies(signed_in)
+
+    with a_replica(site, ORIGIN["Origin"]) as other:
+        shown = fetch("GET", other, headers=headers).text
+        with socket.create_connection(("127.0.0.1", urlsplit(other).port), 30) as malformed:
+            malformed.sendall(f"GET / HTTP/1.1\r\nCookie: {headers['Cookie']}\0\r\n\r\n".encode())
+            assert b" 400 " in malformed.recv(100)
+
+    assert "alice" in shown
+    assert "secret.a" not in shown + capfd.readouterr().err
+    for cookie in signed_in.raw.headers.getlist("Set-Cookie"):
+        assert {"HttpOnly", "Secure", "SameSite=Lax", "Path=/"} <= set(cookie.split("; "))
+
+
+@pytest.mark.parametrize(
+    ("token", "status"),
+    [
+        ("secret", 401),
+        ("secret\r\nA: b", 400),
+        ("secreté", 400),
+        ("", 400),
+        ("secret" * 20_000, 400),
+    ],
+    ids=["unknown", "two lines", "not ASCII", "empty", "too long"],
+)
+def test_a_wrong_token_gets_the_empty_form_again(page, token, status) -> None:
+    refused = sign_in(page, token)
+
+    assert (refused.status_code, "Set-Cookie" in refused.headers) == (status, False)
+    assert 'role="alert"' in refused.text
+    assert "secret" not in refused.text
+
+
+def test_other_sites_can_sign_nobody_in_or_out(site, page) -> None:
+    other = {"Origin": "https://other.example.com"}
+
+    assert sign_in(page, a_token(site), **other).status_code == 403
+    assert fetch("POST", f"{page}/sign-out", headers=ORIGIN | other).status_code == 403
+
+
+@pytest.mark.parametrize("wanted", ["//evil.example", "/\\evil", "/\t/evil", "https://evil"])
+def test_signing_in_leads_to_no_other_site(site, page, wanted) -> None:
+    assert sign_in(page, a_token(site), wanted).headers["Location"] == "/"
+
+
+@pytest.mark.slow
+def test_a_member_signs_in_with_a_large_token_until_it_expires_and_signs_out(site, browser) -> None:
+    large = a_token(site, MAX_TOKEN_LENGTH)
+    with a_replica(site) as page:
+        browser.open(f"{page}/requests")
+        assert browser.violations() == []
+        browser.fill({"Token": large})
+        browser.press("Sign in")
+        browser.sees("alice", "header")
+        browser.is_live()
+        assert browser.driver.current_url == f"{page}/requests"
+        assert "secret" not in browser.run("return document.cookie")
+
+        del site.cluster.tokens[large]
+        browser.run("document.dispatchEvent(new Event('visibilitychange'))")
+        browser.sees("no longer accepts your token")
+
+        browser.fill({"Token": a_token(site)})
+        browser.press("Sign in")
+        assert browser.violations() == []
+        browser.press("Sign out")
+        browser.open(page)
+        browser.sees("Use a token of this cluster")
