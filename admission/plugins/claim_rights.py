@@ -3,6 +3,7 @@
 from admission.attributes import Attributes
 from admission.claims import FOR_OBSERVATION
 from admission.cluster_lookups import NamespaceLookup, NamespacePhase, Rights
+from apis.garden.v1beta1.claim_owners import METERED_PREFIX
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, charged_of
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
@@ -12,7 +13,10 @@ _STATUS = f"{QUOTA_CLAIM.plural}/status"
 
 
 class ClaimRights:
-    """Protects claims that have `spec.objectRef.cluster`, and marks empty ones that observers create.
+    """Protects claims that have `spec.objectRef.cluster` or a meter's name, and marks empty ones that observers create.
+
+    A meter's names can be predicted. A claim that a claimant had created under one would bring along her finalizers,
+    owners, expiration or Shoot, and each of them could end the charge of an object that still exists.
 
     In a terminating namespace, the right to delete suffices: the namespace controller has no other.
     A claim that must outlast that needs a finalizer, which only an observer can remove.
@@ -29,7 +33,9 @@ class ClaimRights:
         if attributes.subresource:
             return
         obj, old = attributes.obj, attributes.old
-        is_protected = any(text_at(each, "spec", "objectRef", "cluster") for each in (obj, old))
+        is_protected = attributes.name.startswith(METERED_PREFIX) or any(
+            text_at(each, "spec", "objectRef", "cluster") for each in (obj, old)
+        )
         is_new_and_empty = obj is not None and old is None and not charged_of(obj)
         if not (is_protected or is_new_and_empty):
             return
@@ -39,7 +45,8 @@ class ClaimRights:
         elif is_protected and not await self._empties_namespace(attributes):
             raise attributes.forbidden(
                 f"User {go_quote(attributes.user.name)} cannot {attributes.operation.lower()} a claim "
-                f"with spec.objectRef.cluster: this needs the verb update on {_STATUS}"
+                f'with spec.objectRef.cluster, or whose name begins with "{METERED_PREFIX}": '
+                f"this needs the verb update on {_STATUS}"
             )
 
     async def _is_observer(self, attributes: Attributes) -> bool:

@@ -8,9 +8,10 @@ Every write but a create compares the claim's resourceVersion. Pending writes ar
 import hashlib
 import re
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 
 from admission.quota.usage import Usage, decode, encode
+from apis.garden.v1beta1.claim_owners import METERED_PREFIX
 from apis.garden.v1beta1.quotaclaim import METER_FINALIZER, QUOTA_CLAIM
 from apis.garden.v1beta1.refusal_causes import objections_of, refusal_message, shortages_of
 from apis.garden.v1beta1.shoot import binding_of
@@ -68,11 +69,11 @@ class Claim:
 
 
 def claim_name(cluster: str, resource: ApiResource, key: Key) -> str:
-    """Returns the name of an object's claim, such as `pods-web-0-<digest>`."""
+    """Returns the name of an object's claim, such as `metered.pods-web-0-<digest>`."""
     identity = codec.encode([cluster, resource.group, resource.plural, *key])
     readable = re.sub("[^a-z0-9]+", "-", f"{resource.plural}-{key.name}".lower())
     digest = hashlib.sha256(identity).hexdigest()[:_DIGEST_LENGTH]
-    return f"{readable[:_READABLE_LENGTH].strip('-')}-{digest}"
+    return f"{METERED_PREFIX}{readable[:_READABLE_LENGTH].strip('-')}-{digest}"
 
 
 def parse_claim(obj: Object) -> Claim:
@@ -161,6 +162,8 @@ class ClaimStore:
         one.
         """
         before = claim.holding if claim else NOTHING
+        if claim and claim.is_released and any(new not in before.writes for new in holding.writes):
+            await self._refuse_unprotected(key, claim)
         version, warnings = claim.resource_version if claim else "", tuple[str, ...]()
         is_same = (before.asked, before.writes) == (holding.asked, holding.writes)
         if claim is None or not claim.is_protected or not is_same:
@@ -191,6 +194,15 @@ class ClaimStore:
             options = {"preconditions": {"resourceVersion": version}}
             await self._send("DELETE", self._path(key), options)
 
+    async def _refuse_unprotected(self, key: Key, claim: Claim) -> NoReturn:
+        """Refuses to hold room in a claim that can go at any moment, since it cannot get the meter's finalizer."""
+        if await self.get(key) != claim:
+            raise Outdated
+        raise ClaimRefused(
+            f"its QuotaClaim {self._name(key)} is being deleted, and waits for the finalizers "
+            f"{', '.join(claim.finalizers)}: try again when it is gone, or choose another name"
+        )
+
     async def _write(
         self, key: Key, claim: Claim | None, holding: Holding, query: Mapping[str, str]
     ) -> KubeResponse:
@@ -202,9 +214,8 @@ class ClaimStore:
                 "annotations": {PENDING_WRITES: annotation},
             }
             spec["metrics"] = _replacing(claim.holding.asked, holding.asked)
-            if not claim.is_protected:  # A claimant may have created it under our name.
+            if not claim.is_protected:  # `release` has got halfway.
                 metadata["finalizers"] = [*claim.finalizers, METER_FINALIZER]
-                metadata["ownerReferences"] = spec["expirationTime"] = None
             return await self._patch(key, {"metadata": metadata, "spec": spec}, query=query)
         metadata = {"name": self._name(key), "finalizers": [METER_FINALIZER]}
         if annotation:

@@ -10,6 +10,9 @@ from apis.meta.values import Object
 METER_FINALIZER: Final = f"quota.{GROUP}/metered"
 """The finalizer of the claims that a meter keeps. It ties a claim to the Meter of its `spec.objectRef`."""
 
+METERED_PREFIX: Final = "metered."
+"""The beginning of the names of the claims that a meter keeps. Only observers may use such names."""
+
 OWNER_INDEX: Final = "owner"
 """The name of the index that finds objects by `str(owner)`."""
 

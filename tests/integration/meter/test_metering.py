@@ -83,6 +83,35 @@ class TestMetering:
         finally:
             await metered.kube.request("DELETE", f"{CONFIGURATIONS}/veto")
 
+    async def test_no_room_is_held_in_a_claim_that_only_the_finalizer_of_another_keeps(
+        self, metered: MeteredCluster
+    ) -> None:
+        team = await metered.namespace({"pods": "1"})
+        await metered.start_meter("--hold=1s")
+        await metered.enforce()
+        assert (await metered.create_pod("web", team)).status == 201
+        (claim,) = await metered.api.items("QuotaClaim", team)
+        name = claim["metadata"]["name"]
+
+        async def set_finalizers(*finalizers: str) -> None:
+            patch = {"metadata": {"finalizers": finalizers}}
+            assert (await metered.api.patch("QuotaClaim", team, name, patch)).status == 200
+
+        async def is_terminating() -> bool:
+            found = await metered.api.get("QuotaClaim", team, name)
+            return "deletionTimestamp" in found.body["metadata"]
+
+        await set_finalizers(*claim["metadata"]["finalizers"], "example.com/stay")
+        await metered.delete_pod("web", team)
+        await until(is_terminating)
+
+        refused = await metered.create_pod("web", team)
+        await set_finalizers()
+
+        assert refused.status == 403
+        assert "waits for the finalizers example.com/stay" in refused.message
+        assert (await metered.create_pod("web", team)).status == 201
+
     async def test_the_webhook_is_repaired_and_goes_with_the_last_meter(
         self, metered: MeteredCluster
     ) -> None:

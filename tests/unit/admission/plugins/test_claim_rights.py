@@ -18,6 +18,9 @@ from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
 from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
+from quotaapi.kube.keys import Key
+from quotaapi.meter.claims import claim_name
+from quotaapi.meter.keys import ApiResource
 from tests.admission_examples import NAMESPACE, FakeLookups, a_binding
 from tests.builders import a_claim
 
@@ -59,6 +62,17 @@ async def test_only_an_observer_writes_a_claim_for_an_object_of_a_cluster(
     await validate(lookups, write(OBSERVER, new, old))
     with pytest.raises(StatusError, match="needs the verb update on quotaclaims/status"):
         await validate(lookups, write(CLAIMANT, new, old))
+
+
+async def test_a_claimant_cannot_plant_a_claim_under_the_name_that_a_meter_will_use(
+    lookups: FakeLookups,
+) -> None:
+    name = claim_name("east", ApiResource("", "v1", "pods"), Key(NAMESPACE, "web-0"))
+    common, claim = (QUOTA_CLAIM, NAMESPACE, name), a_claim(name, namespace=NAMESPACE)
+
+    await validate(lookups, CreateAttributes(*common, OBSERVER, claim))
+    with pytest.raises(StatusError, match="needs the verb update on quotaclaims/status"):
+        await validate(lookups, CreateAttributes(*common, CLAIMANT, claim))
 
 
 async def test_a_terminating_namespace_can_be_emptied_but_finalizers_stay_protected(
