@@ -64,17 +64,24 @@ MAX_ANNOTATIONS_BYTES: Final = 256 * 1024
 
 
 def validate_object_meta(
-    metadata: Mapping[str, Any], *, namespaced: bool, path: str = "metadata"
+    metadata: Mapping[str, Any],
+    *,
+    namespaced: bool,
+    path: str = "metadata",
+    old: Mapping[str, Any] | None = None,
 ) -> list[FieldError]:
     """Validates metadata whose fields have the right types.
 
-    Call it after the name has been generated and the namespace filled in.
+    Call it after the name has been generated and the namespace filled in. For an update, `old` is the stored metadata.
+    Annotations that the server has taken beyond their limit may keep their size; otherwise nobody could write the object.
     """
     errors = _validate_names(metadata, namespaced, path)
     if labels := metadata.get("labels"):
         errors += _validate_labels(labels, f"{path}.labels")
     if annotations := metadata.get("annotations"):
-        errors += _validate_annotations(annotations, f"{path}.annotations")
+        errors += _validate_annotations(
+            annotations, (old or {}).get("annotations") or {}, f"{path}.annotations"
+        )
     if owners := metadata.get("ownerReferences"):
         errors += _validate_owners(owners, f"{path}.ownerReferences")
     if finalizers := metadata.get("finalizers"):
@@ -119,16 +126,23 @@ def _validate_labels(labels: Mapping[str, str], path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_annotations(annotations: Mapping[str, str], path: str) -> list[FieldError]:
+def _validate_annotations(
+    annotations: Mapping[str, str], old: Mapping[str, str], path: str
+) -> list[FieldError]:
     found = (
         field_errors.invalid(path, key, message)
         for key in annotations
         for message in label_key(key.lower())
     )
     errors = list(islice(found, MAX_ERRORS))
-    if len("".join((*annotations, *annotations.values())).encode()) > MAX_ANNOTATIONS_BYTES:
+    size = _annotation_bytes(annotations)
+    if size > MAX_ANNOTATIONS_BYTES and size > _annotation_bytes(old):
         errors.append(field_errors.too_long(path, MAX_ANNOTATIONS_BYTES))
     return errors
+
+
+def _annotation_bytes(annotations: Mapping[str, str]) -> int:
+    return len("".join((*annotations, *annotations.values())).encode())
 
 
 def _validate_owners(owners: Sequence[Mapping[str, Any]], path: str) -> list[FieldError]:

@@ -58,9 +58,10 @@ def _identity_errors(resource: Resource, new: Object, old: Object | None) -> lis
     if new.get("apiVersion") != resource.api_version:
         version = new.get("apiVersion", "")
         found.append(field_errors.invalid("apiVersion", version, f"must be {resource.api_version}"))
-    found += validate_object_meta(new["metadata"], namespaced=resource.namespaced)
-    if old is not None:
-        found += metadata.update_errors(new["metadata"], old["metadata"])
+    stored = None if old is None else old["metadata"]
+    found += validate_object_meta(new["metadata"], namespaced=resource.namespaced, old=stored)
+    if stored is not None:
+        found += metadata.update_errors(new["metadata"], stored)
     return found
 
 

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from datetime import UTC, datetime, timedelta
+from itertools import chain
 from pathlib import Path
 
 import aiohttp
@@ -11,6 +12,7 @@ import pytest
 
 from apis.garden.v1beta1.shoot import CREATION_TIME, EXPIRATION
 from apis.meta.encoding.codec import decode_json
+from apis.meta.schema.object_meta import MAX_ANNOTATIONS_BYTES
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.admission_configurations import a_policy, a_policy_binding, a_rule
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
@@ -19,6 +21,7 @@ from tests.harness.api import Api, Object
 from tests.harness.burst import burst, split
 from tests.harness.etcd import assert_exact
 from tests.harness.server import GROUP_PATH, ServerProcess
+from tests.waiting import until
 
 FINALIZER = "example.org/teardown"
 SHOOTS = 600
@@ -214,3 +217,29 @@ async def expirations(api: Api) -> dict[int, datetime]:
         for m in shoots
         if EXPIRATION in m["annotations"]
     }
+
+
+async def test_a_shoot_stays_writable_when_its_expiration_takes_its_annotations_over_the_limit(
+    api: Api,
+) -> None:
+    shoot, where = a_shoot(name="full"), ("Shoot", "garden-dev", "full")
+    await api.have(a_profile(), a_quota(), a_binding(quotas=["quota"]), shoot)
+
+    async def annotations() -> Object:
+        return dict((await api.get(*where)).body["metadata"].get("annotations", {}))
+
+    async def pad(size: int) -> int:
+        return (await api.patch(*where, {"metadata": {"annotations": {"a": "x" * size}}})).status
+
+    async def expires() -> bool:
+        return EXPIRATION in await annotations()
+
+    room = MAX_ANNOTATIONS_BYTES - 1 - sum(map(len, chain(*(await annotations()).items())))
+    assert (await pad(room + 1), await pad(room)) == (422, 200)
+    await api.patch("Quota", "garden-trial", "quota", {"spec": {"clusterLifetimeDays": 7}})
+    await until(expires)
+
+    status = await api.patch("Shoot", "garden-dev", "full/status", {"status": {"seed": "east"}})
+
+    assert status.status == 200, status.message
+    assert (await pad(room + 1), await pad(room - 1)) == (422, 200)
