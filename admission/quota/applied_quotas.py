@@ -50,12 +50,12 @@ class AppliedQuotas:
         self._bindings: dict[str, set[str]] = {}
         self._terminating: dict[str, set[str]] = {}
         self._usages: dict[str, Record] = {}
-        self._selection = Selection(namespace)
+        self.selection = Selection(namespace)
 
     def add(self, record: Record) -> None:
         """Adds one record of the namespace: a binding, a QuotaUsage, idle spending, or the ledger."""
         if record.key.startswith(NAMESPACE_LEDGERS):
-            self._selection = self._views.selection(record)
+            self.selection = self._views.selection(record)
             return
         if record.key.startswith((_USAGES, IDLE_SPENDING)):
             self._usages[record.key] = record
@@ -69,7 +69,7 @@ class AppliedQuotas:
 
     def _in_force(self, quotas: Mapping[str, Record]) -> Iterator[QuotaView]:
         """Yields the quotas that the namespace's bindings name, and the quotas that select it."""
-        selected = {quota.key: quota.uid for quota in self._selection.quotas}
+        selected = {quota.key: quota.uid for quota in self.selection.quotas}
         for key in {*self._bindings, *selected}:
             if key in quotas:
                 view = self._views.quota(quotas[key])

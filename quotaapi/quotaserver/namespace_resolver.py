@@ -45,6 +45,12 @@ class SelectionResolver:
         """Returns the selection that a namespace should have now."""
         return await self._resolve(namespace, await self._stored(namespace))
 
+    async def expected(self, namespace: str) -> Selection:
+        """Returns the selection that the first write in a namespace would bring along, judging by cached labels."""
+        selectors = await self.selectors()
+        found = await self._namespaces.namespace(namespace) if selectors.quotas else None
+        return selectors.select(namespace, found, None)
+
     async def selectors(self) -> Selectors:
         """Returns the newest selectors that this replica knows. The quotas are listed once per change."""
         marker = (await self._transactor.newest((SELECTORS,)))[SELECTORS].record

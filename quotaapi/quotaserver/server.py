@@ -94,6 +94,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         clients[SHOOT.plural],
         newest,
         dependencies,
+        resolver,
         views,
         max_object_bytes=config.etcd_max_request_bytes,
         limit_ranges=config.enables("LimitRanger"),
@@ -143,6 +144,7 @@ def computed_kinds(
     shoots: StoreOptions,
     newest: NewestRecords,
     dependencies: Dependencies,
+    resolver: SelectionResolver,
     views: ViewCache,
     *,
     max_object_bytes: int,
@@ -154,7 +156,7 @@ def computed_kinds(
     )
     bounds = LimitRanger(newest, newest, newest).bounds if limit_ranges else _unbounded
     return {
-        APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies),
+        APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies, resolver),
         QUOTA_REVIEW.plural: QuotaReviewRest(shoots, reviewer, bounds),
     }
 

@@ -93,6 +93,7 @@ async def a_stored_registry(
         stores[SHOOT.plural].options,
         NewestRecords(stack.reader, stack.transactor),
         dependencies,
+        resolver,
         evaluator.views,
         max_object_bytes=1024 * 1024,
     )

@@ -2,6 +2,9 @@
 
 The first list is read as the client asks for it, and determines the version. The others are lists at exactly this
 version. Usually the watch cache answers all of them, and no other task runs in between.
+
+A namespace may be selected before it has a ledger: the leader has not got to it, or a stand-alone server has never heard
+of it. A request for that namespace shows the quotas that its first write would be charged on.
 """
 
 import asyncio
@@ -13,6 +16,7 @@ from typing import Final
 from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.applied_quotas import AppliedQuotas
 from admission.quota.dependencies import Dependencies
+from admission.quota.selection import Selection
 from admission.quota.view_cache import ViewCache
 from apis.garden.storage_keys import (
     idle_spending_prefix,
@@ -28,6 +32,7 @@ from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.registry import interpret, selection
 from quotaapi.apiserver.registry.rest import ListQuery
 from quotaapi.quotaserver.computed.computed_rest import ComputedRest
+from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from storage.cache.continuation import read_token, token_after
 from storage.interface import ListOptions, Page, Reader
 from storage.versioner import position_of, revision_of
@@ -40,18 +45,25 @@ _STEP: Final = 25
 
 @valueclass
 class _State:
-    """The stored objects at one version. `records` are the bindings and ledgers, ordered by namespace."""
+    """The stored objects at one version. `records` are the bindings and ledgers, ordered by namespace.
+
+    `expected` is the selection of the requested namespace, if that has no ledger.
+    """
 
     version: int
     records: Iterable[Record]
     quotas: Mapping[str, Record]
+    expected: Selection | None
 
 
 class AppliedQuotaRest(ComputedRest):
-    def __init__(self, reader: Reader, dependencies: Dependencies) -> None:
+    def __init__(
+        self, reader: Reader, dependencies: Dependencies, resolver: SelectionResolver
+    ) -> None:
         super().__init__(APPLIED_QUOTA)
         self._reader = reader
         self._dependencies = dependencies
+        self._resolver = resolver
         # Not that of admission: a list of all namespaces would replace everything in it.
         self._views = ViewCache()
 
@@ -96,7 +108,7 @@ class AppliedQuotaRest(ComputedRest):
 
     async def _read(self, namespace: str, options: ListOptions) -> _State:
         """Reads the state of one namespace, or of all if it is empty. Raises the reader's errors untranslated."""
-        pages = []
+        pages = {}
         plurals = (*BINDING_PLURALS.values(), QUOTA_USAGE.plural)
         prefixes = [resource_prefix(plural, namespace) for plural in plurals]
         for prefix in (
@@ -106,21 +118,27 @@ class AppliedQuotaRest(ComputedRest):
         ):
             page = await self._reader.list(prefix, options)
             options = ListOptions(page.resource_version, _EXACT)
-            pages.append(page.records)
+            pages[prefix] = page.records
         quotas = await self._reader.list(resource_prefix(QUOTA.plural), options)
+        is_new = namespace and not pages[namespace_ledgers_prefix(namespace)]
         return _State(
             quotas.resource_version,
-            merge(*pages, key=_path),
+            merge(*pages.values(), key=_path),
             {record.key: record for record in quotas.records},
+            await self._resolver.expected(namespace) if is_new else None,
         )
 
     async def _objects(self, state: _State, start_after: str = "") -> AsyncIterator[Object]:
         """Yields the AppliedQuotas in key order, beginning with the namespace of the key `start_after`."""
         first, steps = start_after[: start_after.rfind("/") + 1], count(1)
-        for namespace, records in groupby(state.records, key=_namespace_of):
+        groups: Iterable[tuple[str, Iterable[Record]]] = groupby(state.records, key=_namespace_of)
+        if state.expected is not None:
+            groups = [(state.expected.namespace, state.records)]
+        for namespace, records in groups:
             if resource_prefix(APPLIED_QUOTA.plural, namespace) < first:
                 continue
             applied = AppliedQuotas(namespace, CHARGED_KINDS, self._views, self._dependencies)
+            applied.selection = state.expected or applied.selection
             for record in records:
                 applied.add(record)
                 if next(steps) % _STEP == 0:

@@ -62,3 +62,16 @@ async def test_only_get_and_list_are_allowed(api: Api) -> None:
         ("GET", f"{path}?watch=1", None),
     ):
         assert (await api.request(method, where, body)).status == 405, (method, where)
+
+
+async def test_a_stand_alone_server_lists_the_quota_of_a_namespace_in_which_nothing_is_charged(
+    api: Api,
+) -> None:
+    by_name = {"kubernetes.io/metadata.name": "fresh"}
+    await api.have(a_quota(name="team", scope="shared", metrics={"pods": "3"}, selects=by_name))
+
+    listed = await api.items("AppliedQuota", "fresh")
+
+    assert [each["status"]["left"] for each in listed] == [{"pods": "3"}]
+    assert (await api.get("AppliedQuota", "fresh", "garden-trial.team")).status == 200
+    assert await api.items("AppliedQuota", "other") == []
