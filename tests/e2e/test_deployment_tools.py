@@ -93,6 +93,41 @@ def test_helm_installs_upgrades_and_uninstalls_in_one_run_each(
     cluster.wait(lambda: not remaining(cluster, sponsor.namespace))
 
 
+def with_share(namespace: str, *, bound: bool) -> list[Object]:
+    """Returns the sponsor's set with a second Quota, which the binding names if `bound` is set."""
+    secret, quota, binding = sponsors_set(namespace)
+    if bound:
+        binding["quotas"].append({"namespace": namespace, "name": "share"})
+    share = a_quota(name="share", namespace=namespace, scope="project", metrics={"cpu": "10"})
+    return [secret, quota, binding, share]
+
+
+def test_helm_adds_a_quota_to_a_binding_in_use_in_two_upgrades(
+    cluster: RealCluster, sponsor: Workplace
+) -> None:
+    require("helm")
+    namespace = sponsor.namespace
+    write_chart(sponsor, CROSS, annotated=True)
+    sponsor.run(sponsor.commands("helm")[0])
+    bound, unbound = (
+        sponsor.write(
+            "chart/templates/sponsor.yaml", *with_share(namespace, bound=each)
+        ).read_text()
+        for each in (True, False)
+    )
+    template = f"{{{{ if .Values.share.bind }}}}\n{bound}{{{{ else }}}}\n{unbound}{{{{ end }}}}\n"
+    (sponsor.folder / "chart/templates/sponsor.yaml").write_text(template)
+    create, bind = sponsor.commands("helm-second-quota")
+
+    assert "a binding that is in use cannot wait" in sponsor.run(bind, status=1)
+    assert remaining(cluster, namespace) == [CROSS, "Quota", "Shoot"]
+    sponsor.run(create)
+    sponsor.run(bind)
+
+    usage = cluster.get("quotausages", f"{namespace}.share", "-n", namespace)
+    assert usage["status"]["used"] == {"cpu": "4"}
+
+
 def test_helm_is_told_the_annotation_that_a_binding_lacks(sponsor: Workplace) -> None:
     require("helm")
     write_chart(sponsor, CROSS, annotated=False)
@@ -194,6 +229,11 @@ def test_flux_applies_the_sponsors_set_and_then_the_members(
     apply(*sponsors_set(namespace))
     apply(small)
     assert apply(*sponsors_set(namespace), small).count(" unchanged\n") == 4
+
+    assert "in use cannot wait" in apply(*with_share(namespace, bound=True), status=1)
+    apply(*with_share(namespace, bound=False))
+    apply(*with_share(namespace, bound=True))
+    apply(*sponsors_set(namespace))
 
     raised = sponsors_set(namespace, cpu="30")
     assert "dry-run failed (Forbidden)" in apply(*raised, large, status=1)
