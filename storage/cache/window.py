@@ -12,15 +12,14 @@ from storage.interface import Event, Facts
 _LABEL_BYTES: Final = 150
 """The memory of a decoded label, about five times its JSON."""
 _HEADER_ENTRY_BYTES: Final = 450
-"""The memory of a decoded price or grant. Records share only short headers."""
+"""The memory of a decoded entry of a header. Records share only short headers."""
 
 
 def value_bytes(record: Record | None, facts: Facts | None) -> int:
     """Estimates the memory of a value with its facts; 0 if there is none."""
     if record is None or facts is None:
         return 0
-    prices, grants = record.header.prices, record.header.grants
-    entries = (sum(map(len, prices.values())) if prices else 0) + (len(grants) if grants else 0)
+    entries = record.header.entry_count()
     return len(record.body) + _LABEL_BYTES * len(facts.labels) + _HEADER_ENTRY_BYTES * entries
 
 

@@ -15,7 +15,7 @@ stops serving and gives up leadership, so it deletes, recounts and repairs nothi
 
 from functools import lru_cache
 
-from apis.meta.storage.record import NO_HEADER, Header, Record
+from apis.meta.storage.record import HEADER_FIELDS, NO_HEADER, UNIQUE_HEADER_MARK, Header, Record
 from storage.etcd import wire
 from storage.interface import UnreadableRecord
 
@@ -29,7 +29,7 @@ WRITE_ID_BYTES = 39
 _EMPTY_HEADER = b"}"
 """The end of a header that has nothing but the write ID."""
 
-_FIELDS = frozenset({"v", "p", "t", "charge", "count", "prices", "grants", "spending"})
+_FIELDS = frozenset({"v", "p", "t", *HEADER_FIELDS})
 _LONGEST_SHARED = 2048
 """In bytes; enough for about thirty machine types. Caching longer headers would take too much memory."""
 
@@ -58,17 +58,7 @@ def _header_rest(header: Header) -> bytes:
     """Returns the part of the header's line that follows the write ID."""
     if header is NO_HEADER:
         return _EMPTY_HEADER
-    fields: dict[str, object] = {}
-    if header.charge is not None:
-        fields["charge"] = dict(header.charge)
-    if header.count is not None:
-        fields["count"] = header.count
-    if header.prices is not None:
-        fields["prices"] = dict(header.prices)
-    if header.grants is not None:
-        fields["grants"] = dict(header.grants)
-    if header.spending is not None:
-        fields["spending"] = dict(header.spending)
+    fields = header.to_fields()
     return b",%b" % wire.encode(fields)[1:] if fields else _EMPTY_HEADER
 
 
@@ -98,7 +88,7 @@ def decode(key: str, mod_revision: int, value: bytes) -> Record:
 
 def _header(encoded: bytes) -> Header | None:
     """Decodes a header. Returns None if it has unknown fields, which writing it again would lose."""
-    may_repeat = len(encoded) <= _LONGEST_SHARED and b'"spending":' not in encoded
+    may_repeat = len(encoded) <= _LONGEST_SHARED and UNIQUE_HEADER_MARK not in encoded
     return (_shared_header if may_repeat else _decode_header)(encoded)
 
 
@@ -106,11 +96,11 @@ def _decode_header(encoded: bytes) -> Header | None:
     fields = wire.decode(_ZERO_ID + encoded)
     if not fields.keys() <= _FIELDS:
         return None
-    return Header(*map(fields.get, ("charge", "count", "prices", "grants", "spending")))
+    return Header(*map(fields.get, HEADER_FIELDS))
 
 
 _shared_header = lru_cache(maxsize=4096)(_decode_header)
-"""Many Shoots have equal charges and prices. Sharing one Header saves most of their memory."""
+"""Many objects have equal headers. Sharing one Header saves most of their memory."""
 
 
 def _unreadable(key: str, mod_revision: int, value: bytes) -> UnreadableRecord:

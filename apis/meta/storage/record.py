@@ -25,6 +25,9 @@ Grants = Mapping[str, Grant]
 class Header:
     """Data that is stored with an object and is not part of the API object.
 
+    This is the only type of the generic server that has fields of quotas, since every write reads them and they
+    should be typed. Storage uses only the methods and constants below, so a new field changes no other generic code.
+
     `charge`: the charge of a charged object; the exact sum for a quota or a ledger.
     `count`: the number of objects that a ledger counts.
     `prices`: the price list under which a charged object was admitted. It can be charged again even
@@ -39,8 +42,33 @@ class Header:
     grants: Grants | None = None
     spending: Mapping[str, Any] | None = None
 
+    def to_fields(self) -> dict[str, object]:
+        """Return the fields that are set, for encoding as JSON."""
+        fields: dict[str, object] = {}
+        if self.charge is not None:
+            fields["charge"] = dict(self.charge)
+        if self.count is not None:
+            fields["count"] = self.count
+        if self.prices is not None:
+            fields["prices"] = dict(self.prices)
+        if self.grants is not None:
+            fields["grants"] = dict(self.grants)
+        if self.spending is not None:
+            fields["spending"] = dict(self.spending)
+        return fields
+
+    def entry_count(self) -> int:
+        """Return the number of prices and grants, from which a cache estimates the header's memory."""
+        return (sum(map(len, self.prices.values())) if self.prices else 0) + len(self.grants or ())
+
 
 NO_HEADER = Header()
+
+HEADER_FIELDS = ("charge", "count", "prices", "grants", "spending")
+"""The fields of a Header, in the order of its arguments."""
+
+UNIQUE_HEADER_MARK = b'"spending":'
+"""An encoded header that contains this states a time, so no other record is likely to have an equal one."""
 
 
 @valueclass
