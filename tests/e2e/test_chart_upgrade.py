@@ -80,3 +80,30 @@ def test_the_value_that_the_refusal_names_confirms_one_move(cluster: RealCluster
     assert run(cluster, f"{move} {confirmation}") == ""
     assert deployed(cluster)[1] == ["--etcd-servers=https://c:2379", "--etcd-prefix=/mine"]
     assert "change the store" in run(cluster, f"{UPGRADE} --set etcd.servers={{https://d:2379}}")
+
+
+def test_the_charts_etcd_needs_its_certificate_and_keeps_its_size(cluster: RealCluster) -> None:
+    install = f"helm install {RELEASE} --take-ownership --set etcd.members=1"
+    assert "there is no Secret quotaapi-etcd" in run(cluster, install)
+    cluster.kubectl("create", "secret", "generic", "quotaapi-etcd", "-n", "quotaapi")
+    # This kube-apiserver publishes no endpoint itself.
+    cluster.apply(
+        {
+            "apiVersion": "discovery.k8s.io/v1",
+            "kind": "EndpointSlice",
+            "metadata": {"name": "kubernetes", "namespace": "default"},
+            "addressType": "IPv4",
+            "ports": [{"port": 16443}],
+        }
+    )
+    try:
+        assert run(cluster, install) == ""
+
+        assert run(cluster, UPGRADE) == ""
+        assert "etcd.members is 1 and cannot" in run(cluster, f"{UPGRADE} --set etcd.members=3")
+        egress = cluster.get("networkpolicy", "quotaapi", "-n", "quotaapi")["spec"]["egress"]
+        assert 16443 in [each["port"] for rule in egress for each in rule["ports"]]
+    finally:
+        run(cluster, "helm uninstall quotaapi -n quotaapi")
+        cluster.kubectl("delete", "endpointslice", "kubernetes", "-n", "default")
+        cluster.kubectl("delete", "secret", "quotaapi-etcd", "-n", "quotaapi")

@@ -1,4 +1,4 @@
-"""kube-apiserver accepts the objects of the Helm chart."""
+"""kube-apiserver accepts the objects of the Helm chart, and warns of no pod that is not `restricted`."""
 
 import pytest
 import yaml
@@ -10,7 +10,10 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 
 def test_kube_apiserver_accepts_the_objects_of_the_chart(cluster: RealCluster) -> None:
-    objects = rendered(EVERYTHING).values()
+    cluster.kubectl("create", "namespace", "restricted")
+    cluster.kubectl("label", "namespace/restricted", "pod-security.kubernetes.io/warn=restricted")
+    ui = {**EVERYTHING["ui"], "oauth2Proxy": {"issuer": "https://issuer", "image": "proxy"}}
+    objects = rendered({**EVERYTHING, "ui": ui}, namespace="restricted").values()
     built_in = yaml.safe_dump_all(obj for obj in objects if "coreos" not in obj["apiVersion"])
 
     created = cluster.kubectl(

@@ -4,6 +4,8 @@ import asyncio
 import os
 import re
 import shutil
+import socket
+import ssl
 import subprocess
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
@@ -100,6 +102,15 @@ class Members:
         get = ("etcdctl", "get", key, "--print-value-only")
         return [self.run(*get, ETCDCTL_ENDPOINTS=url).stdout.strip() for url in urls]
 
+    def served_certificate(self, name: str) -> bytes:
+        context = ssl.create_default_context(cafile=self.directory / "ca.crt")
+        context.load_cert_chain(self.directory / "tls.crt", self.directory / "tls.key")
+        with (
+            socket.create_connection(("127.0.0.1", self._ports[name, "2379"]), 30) as plain,
+            context.wrap_socket(plain, server_hostname=f"{name}.quotaapi.svc") as connection,
+        ):
+            return ssl.DER_cert_to_PEM_cert(connection.getpeercert(True) or b"").encode()
+
     def lose_volume(self, name: str) -> None:
         self.stop(name)
         shutil.rmtree(self.directory / name)
@@ -123,7 +134,7 @@ async def members(tmp_path: Path) -> AsyncIterator[Members]:
 async def test_a_member_without_its_volume_rejoins_also_after_a_renewal(members: Members) -> None:
     before = members.files
     members.renew(datetime.now(UTC))
-    assert members.files["tls.crt"] != before["tls.crt"]
+    assert before["tls.crt"] != members.files["tls.crt"] == members.served_certificate(NAMES[1])
     assert members.run("etcdctl", "get", "key", ETCDCTL_CERT="", ETCDCTL_KEY="").returncode != 0
 
     members.lose_volume(NAMES[0])
