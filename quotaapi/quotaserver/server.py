@@ -99,11 +99,12 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         max_object_bytes=config.etcd_max_request_bytes,
         limit_ranges=config.enables("LimitRanger"),
     )
+    reporter = UsageReporter(reader, server.storage.store, dependencies, resolver)
     parts = QuotaServer(server, config, evaluator, resolver, controllers, resource_quotas)
     return Implementation(
         rests={**{plural: Store(options) for plural, options in clients.items()}, **computed},
         post_start=partial(post_start, parts),
-        subresources=_subresources(UsageReporter(reader, server.storage.store, dependencies)),
+        subresources=_subresources(reporter),
         admission=evaluator.run,
         close_admission=evaluator.close,
         collectors=[_QueueCollector(evaluator)],

@@ -43,6 +43,7 @@ class StoredRegistry:
     reader: Reader
     dependencies: Dependencies
     namespaces: FakeNamespaces
+    resolver: SelectionResolver
 
 
 @asynccontextmanager
@@ -101,7 +102,7 @@ async def a_stored_registry(
     tasks = [asyncio.ensure_future(stack.reflector.run()), asyncio.ensure_future(evaluator.run())]
     try:
         assert await stack.reflector.wait_until_synced(10.0)
-        yield StoredRegistry(served, backend, stack.reader, dependencies, namespaces)
+        yield StoredRegistry(served, backend, stack.reader, dependencies, namespaces, resolver)
     finally:
         for task in tasks:
             task.cancel()

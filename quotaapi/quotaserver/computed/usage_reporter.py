@@ -38,6 +38,7 @@ from quotaapi.apiserver.registry import interpret
 from quotaapi.quotaserver.computed import usage_items
 from quotaapi.quotaserver.computed.history_reader import CachedLedger, HistoryReader
 from quotaapi.quotaserver.computed.usage_query import Position, UsageQuery
+from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from storage.interface import Backend, Facts, ListOptions, Reader
 
 MAX_AMOUNTS: Final = 50_000
@@ -74,12 +75,14 @@ class UsageReporter:
         reader: Reader,
         backend: Backend,
         dependencies: Dependencies,
+        resolver: SelectionResolver,
         *,
         max_amounts: int = MAX_AMOUNTS,
     ) -> None:
         self._reader = reader
         self._history = HistoryReader(reader, backend)
         self._dependencies = dependencies
+        self._resolver = resolver
         self._max_amounts = max_amounts
         self._views = ViewCache()
 
@@ -99,18 +102,25 @@ class UsageReporter:
     async def of_applied_quota(self, name: str, query: UsageQuery) -> Object:
         """Reports on `query.project` alone, also if the quota no longer applies to it.
 
-        A quota that the project has never used is not found, so that members cannot probe for quotas.
+        A quota that does not apply and that the project has never used is not found, so that members cannot probe
+        for quotas.
         """
         try:
             quotas = await self._reader.list(resource_prefix(QUOTA.plural), ListOptions())
             for quota in quotas.records:
                 if usage_name(*split_object_key(quota.key)[1:]) == name:
                     users = await self._users(quota, query.project)
-                    if users.links or users.ledgers:
+                    if users.links or users.ledgers or await self._selects(quota, query.project):
                         return await self._page(users, query)
         except interpret.LOWER_ERRORS as error:
             raise interpret.read_error(error) from error
         raise errors.not_found(APPLIED_QUOTA, name)
+
+    async def _selects(self, quota: Record, project: str) -> bool:
+        """Reports whether a quota selects a namespace, even if no ledger says so yet."""
+        return any(
+            each.key == quota.key for each in (await self._resolver.expected(project)).quotas
+        )
 
     async def _users(self, record: Record, project: str) -> _Users:
         quota, links = self._views.quota(record), dict[str, list[Record]]()

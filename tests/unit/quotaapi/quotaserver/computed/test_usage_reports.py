@@ -51,7 +51,11 @@ class World:
         """Returns the page of a quota, or that of an AppliedQuota if the name has a dot."""
         registry, asked = self.registry, usage_query(query.parse(urlencode(parameters)), self.now)
         reporter = UsageReporter(
-            registry.reader, registry.backend, registry.dependencies, max_amounts=self.max_amounts
+            registry.reader,
+            registry.backend,
+            registry.dependencies,
+            registry.resolver,
+            max_amounts=self.max_amounts,
         )
         if "." in name:
             return await reporter.of_applied_quota(name, asked)
