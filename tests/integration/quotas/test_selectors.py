@@ -56,7 +56,12 @@ async def test_everything_that_shows_quotas_shows_those_with_a_selector(
                 ("shared", {"loadbalancer": "1"}),
             ]
             assert "namespaceSelector" not in str(applied)
-            assert len(await api.items("AppliedQuota")) == 5
+
+            async def lists_all() -> bool:
+                return len(await api.items("AppliedQuota")) == 5
+
+            # The leader learns of the namespace "unlisted" from its binding, which may be younger than `Ready`.
+            await until(lists_all)
             review = {"apiVersion": a_quota()["apiVersion"], "kind": "QuotaReview"}
             review |= {"metadata": {"namespace": "garden-dev"}, "spec": {"shoot": a_shoot("next")}}
             verdict = (await api.create(review)).body["status"]
