@@ -28,7 +28,7 @@ from admission.quota.views import BindingView, QuotaBudget, QuotaLifetime, Quota
 from apis.garden.storage_keys import idle_spending_key, namespace_ledger_key
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.refusal_causes import Shortage
-from apis.meta.storage.record import POSITIONS, Header, Record
+from apis.meta.storage.record import POSITIONS, Header, InconsistentRecord, Record
 from apis.meta.storage.transaction import Delete, Put, Snapshot, Transaction, Write
 from apis.meta.values import valueclass
 
@@ -165,7 +165,7 @@ class Balances:
         return QuotaAccount(quota, usage, total)
 
     def accounts(self, bindings: Iterable[str]) -> list[QuotaAccount]:
-        """Returns the accounts of the quotas of bindings. Raises ValueError if a binding is gone."""
+        """Returns the accounts of the quotas of bindings. Raises InconsistentRecord if a binding is gone."""
         return [account for key in bindings for account in self._open_binding(key)[1]]
 
     def targets(self, binding: str) -> ChargeTargets:
@@ -176,14 +176,14 @@ class Balances:
             record = self.read(key)
             found = None if record is None else self.views.charge_targets(record, self._snapshots)
             if not isinstance(found, ChargeTargets):
-                raise ValueError(f"binding of a stored object is gone or unknown: {key}")
+                raise InconsistentRecord(f"binding of a stored object is gone or unknown: {key}")
             for shared in found.shared:
                 self.read(shared)
             accounts = []
             for target in found.targets:
                 quota = self.quota(target.quota)
                 if quota is None:
-                    raise ValueError(f"quota of a stored binding is gone: {target.quota}")
+                    raise InconsistentRecord(f"quota of a stored binding is gone: {target.quota}")
                 accounts.append(self.account(quota, target))
             self._opened[key] = found, accounts
         return self._opened[key]

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from admission.quota.selection import Selection
 from admission.quota.usage import Usage, decode, encode
 from admission.quota.view_cache import ViewCache
-from apis.meta.storage.record import NO_HEADER, Header, Record
+from apis.meta.storage.record import NO_HEADER, Header, InconsistentRecord, Record
 from apis.meta.storage.transaction import Delete, Put, Write
 
 HIDDEN = b"{}"
@@ -51,7 +51,7 @@ class CountLedger(Ledger):
         self.count += step
         self.touched = self.touched or bool(step)
         if self.count < 0:
-            raise ValueError(f"ledger {self.key} would fall below zero")
+            raise InconsistentRecord(f"ledger {self.key} would fall below zero")
 
     def writes(self) -> Sequence[Write]:
         if not self.count:

@@ -20,7 +20,7 @@ from admission.quota.views import QuotaView
 from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.quotausage import QUOTA_USAGE
-from apis.meta.storage.record import Grants, Header, Record, encode_body
+from apis.meta.storage.record import Grants, Header, InconsistentRecord, Record, encode_body
 from apis.meta.storage.transaction import Delete, Put, Write
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
@@ -38,7 +38,7 @@ class QuotaLedger(SpendingLedger):
         now: int,
     ) -> None:
         if record is None:
-            raise ValueError(f"no quota to charge: {key}")
+            raise InconsistentRecord(f"no quota to charge: {key}")
         self._view = view = views.quota(record)
         super().__init__(key, record, total_spending(record.header, view.uid, now), view.uid, now)
         self._quota = record

@@ -45,7 +45,7 @@ from apis.garden.storage_keys import (
 )
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.meta.storage.record import Grant, Record
+from apis.meta.storage.record import Grant, InconsistentRecord, Record
 from apis.meta.types.quantity import NANOS, nanos_of
 
 _BINDINGS = frozenset(BINDING_PLURALS.values())
@@ -79,7 +79,7 @@ class Recount:
         self._namespace_ledgers: dict[str, Record] = {}
 
     def add(self, records: Iterable[Record]) -> None:
-        """Counts records. Raises LookupError for a ledger or a charge of an unknown kind."""
+        """Counts records. Raises InconsistentRecord for a ledger or a charge of an unknown kind."""
         for record in records:
             if record.key.startswith(LEDGERS):
                 self._add_ledger(record)
@@ -97,7 +97,9 @@ class Recount:
             elif resource == "quotarequests":
                 self._add_grant(record)
             elif record.header.charge is not None:
-                raise LookupError(f"{record.key} is charged, but this server does not know how")
+                raise InconsistentRecord(
+                    f"{record.key} is charged, but this server does not know how"
+                )
 
     def _add_charge(self, record: Record, bindings: tuple[str, ...]) -> None:
         charge, (_, namespace, _) = decode(record.header.charge), split_object_key(record.key)
@@ -109,7 +111,7 @@ class Recount:
         if record.key.startswith(NAMESPACE_LEDGERS):
             self._namespace_ledgers[namespace_of_ledger(record.key)] = record
         elif parse_ledger_key(record.key) is None:
-            raise LookupError(f"{record.key} is a ledger that this server does not know")
+            raise InconsistentRecord(f"{record.key} is a ledger that this server does not know")
         self._ledgers[record.key] = record
 
     def _add_grant(self, record: Record) -> None:

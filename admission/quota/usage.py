@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from apis.garden.v1beta1.metric_names import canonical_metric, format_of, format_of_limit
-from apis.meta.storage.record import Charge
+from apis.meta.storage.record import Charge, InconsistentRecord
 from apis.meta.types.quantity import Format, nanos_of, text_of
 
 Usage = dict[str, int]
@@ -30,7 +30,7 @@ def limits_of(metrics: Mapping[str, str]) -> tuple[QuotaLimit, ...]:
     for shown, quantity in sorted(metrics.items()):
         metric = canonical_metric(shown)
         if metric is None:
-            raise ValueError(f"stored quota has the unknown metric {shown!r}")
+            raise InconsistentRecord(f"stored quota has the unknown metric {shown!r}")
         found.append(
             QuotaLimit(shown, metric, nanos_of(quantity), format_of_limit(metric, quantity))
         )
@@ -57,13 +57,13 @@ def difference(new: Usage, old: Usage) -> Usage:
 def add(usage: Usage, delta: Usage) -> None:
     """Adds `delta` in place; a metric that reaches zero disappears.
 
-    Raises ValueError if a sum would become negative: the ledger is corrupt then, which must be
+    Raises InconsistentRecord if a sum would become negative: the ledger is corrupt then, which must be
     neither hidden nor made worse.
     """
     for metric, nanos in delta.items():
         total = usage.get(metric, 0) + nanos
         if total < 0:
-            raise ValueError(f"ledger of {metric} would fall below zero")
+            raise InconsistentRecord(f"ledger of {metric} would fall below zero")
         if total:
             usage[metric] = total
         else:

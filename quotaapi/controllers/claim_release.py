@@ -1,115 +1,95 @@
 """Releases the claims whose Meter or Shoot is gone, and removes such a Shoot from the status of Meters.
 
-Every round compares what claims name with what exists. So it also finds what a former leader has left,
-and what a meter has written because it had not yet seen the deletion. A round in which nothing is gone
-takes time in proportion to the owners, not to their claims.
+A meter's claims have a finalizer, so that a terminating namespace frees nothing that still exists. The meter cannot be
+relied on to remove it, since it may be gone with its cluster. An ownerReference would not do either: the garbage
+collector removes no finalizers. And a finalizer on the Meter or Shoot would make every write of a claim guard an object
+whose status changes often.
 
-A Meter can be created again, and its claims are then in use again. So a claim is released only in the
-version that it had before etcd confirmed that its owner was absent.
+A key is an `Owner`. It is reconciled when the owner is deleted, and when a claim names it, since a meter may not have
+seen the deletion yet. Admission refuses new claims for what is gone, so meter and server do not undo each other's work.
+
+A claim names its Meter only by name. If the Meter is created again, its claims are in use again. So a claim is released
+only in the version that it had before etcd confirmed that its owner was absent.
 """
 
-import logging
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final
 
-from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER, OWNER_INDEX, Owner
 from apis.garden.v1beta1.meter_status import clusters_of, shoot_of_cluster
-from apis.garden.v1beta1.register import METER, QUOTA_CLAIM
+from apis.garden.v1beta1.register import METER, QUOTA_CLAIM, SHOOT
 from apis.meta import metrics
-from apis.meta.errors import StatusError
 from apis.meta.storage.record import Record
-from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from quotaapi.apiserver.offload import in_parts
-from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
-from quotaapi.apiserver.registry.rest import Rest
-from quotaapi.controllers.controller import UNREADABLE, JobGroup, WriteRunner, job_group, repeat
-from storage.interface import Reader
+from quotaapi.apiserver.registry.request_options import DeleteOptions
+from quotaapi.controllers.context import ControllerContext, controller_user
+from quotaapi.controllers.controller import Controller, Watch, for_each, indexed
+from storage.interface import Event
 
-_log = logging.getLogger(__name__)
+USER: Final = controller_user("claim-release")
 
-ROUND_SECONDS: Final = 1.0
-USER: Final = UserInfo("system:quotaapi:claim-release", ("system:authenticated",))
-
-_CONCURRENT_CLAIMS: Final = 64
-"""Claims that are written at the same time: about one transaction."""
-
-_OPTIONS: Final = WriteOptions(field_manager="quotaapi")
+_SETTLE_SECONDS: Final = 0.5
+"""Every write of a metered claim names its owners."""
 
 _CLAIMS_RELEASED = metrics.counter(
     "quotaapi_claims_released_total", "QuotaClaims deleted because their Meter or Shoot is gone."
 )
 
 
-class ClaimReleaseController:
-    """Releases claims. `rests` maps plurals to stores that write with the leader's fencing token."""
+def claim_release(context: ControllerContext) -> Controller:
+    dependents = QUOTA_CLAIM.plural, METER.plural
 
-    def __init__(self, reader: Reader, rests: Mapping[str, Rest], run_write: WriteRunner) -> None:
-        self._reader = reader
-        self._claims = rests[QUOTA_CLAIM.plural]
-        self._meters = rests[METER.plural]
-        self._run_write = run_write
-        # The revision at which each owner was last found, so that it is decoded only if it changes.
-        self._found: dict[Owner, int] = {}
-
-    async def run(self) -> None:
-        await repeat(self.round, ROUND_SECONDS, "look for claims whose Meter or Shoot is gone")
-
-    async def round(self) -> None:
-        owners = {
-            Owner.parse(value)
-            for kind in (QUOTA_CLAIM, METER)
-            for value in self._reader.index_values(kind.plural, OWNER_INDEX)
+    async def owners() -> Iterable[str]:
+        return {
+            x for plural in dependents for x in context.reader.index_values(plural, OWNER_INDEX)
         }
-        self._found = {owner: self._found[owner] for owner in owners & self._found.keys()}
-        async with job_group() as jobs:
-            for owner in owners:
-                if not self._is(owner, await self._reader.get(owner.key, resource_version=0)):
-                    await self._clean_up(owner, jobs)
 
-    def _is(self, owner: Owner, record: Record | None) -> bool:
-        if record is None:
-            return False
-        is_known = not owner.uid or self._found.get(owner) == record.mod_revision
-        if not is_known and record.object()["metadata"]["uid"] != owner.uid:
-            return False
-        self._found[owner] = record.mod_revision
-        return True
+    watches = [
+        *(Watch(plural, _named_owners, OWNER_INDEX) for plural in dependents),
+        *(Watch(kind.plural, _deleted_owner) for kind in (METER, SHOOT)),
+    ]
+    reconcile = partial(_reconcile, context)
+    return Controller("claim-release", reconcile, watches, owners, settle_seconds=_SETTLE_SECONDS)
 
-    async def _clean_up(self, owner: Owner, jobs: JobGroup) -> None:
-        claims = self._reader.by_index(QUOTA_CLAIM.plural, OWNER_INDEX, str(owner))
-        meters = self._reader.by_index(METER.plural, OWNER_INDEX, str(owner))
-        if self._is(owner, await self._reader.get(owner.key)):
-            return
-        async for some in in_parts(claims, max_records=_CONCURRENT_CLAIMS):
-            await jobs.run(*(partial(self._release, claim) for claim in some))
-        for meter in meters:
-            await jobs.run(partial(self._remove_entries, meter, owner))
 
-    async def _release(self, claim: Record) -> None:
-        """Deletes a claim, and then removes its finalizer. In the other order, a crash would lose track of it."""
-        _, namespace, name = split_object_key(claim.key)
-        unchanged = DeleteOptions(resource_version=str(claim.resource_version))
-        try:
-            deleted = await self._run_write(self._claims.delete(USER, namespace, name, unchanged))
-            if not deleted.removed:
-                release = partial(_without_finalizer, deleted.resource_version)
-                await self._run_write(self._claims.patch(USER, namespace, name, release, _OPTIONS))
-        except (StatusError, *UNREADABLE) as error:
-            _log_failure(claim, error)
-        else:
-            _CLAIMS_RELEASED.inc()
+def _named_owners(event: Event) -> Iterable[str]:
+    return indexed(event.facts, OWNER_INDEX)
 
-    async def _remove_entries(self, meter: Record, shoot: Owner) -> None:
-        name, remove = split_object_key(meter.key)[2], partial(_without_cluster, shoot)
-        try:
-            await self._run_write(
-                self._meters.patch(USER, "", name, remove, _OPTIONS, subresource="status")
-            )
-        except (StatusError, *UNREADABLE) as error:
-            _log_failure(meter, error)
+
+def _deleted_owner(event: Event) -> Iterator[str]:
+    if event.facts is None:
+        yield str(Owner(event.record.key))
+        yield str(Owner(event.record.key, event.record.object()["metadata"]["uid"]))
+
+
+async def _reconcile(context: ControllerContext, key: str) -> None:
+    owner, reader = Owner.parse(key), context.reader
+    if _is_owner(await context.get(owner.key), owner):
+        return
+    claims = reader.by_index(QUOTA_CLAIM.plural, OWNER_INDEX, key)
+    meters = reader.by_index(METER.plural, OWNER_INDEX, key)
+    if not (claims or meters) or _is_owner(await reader.get(owner.key), owner):
+        return
+    remove = partial(_without_cluster, owner)
+    writes = [
+        *(partial(_release, context, claim) for claim in claims),
+        *(partial(context.patch, USER, meter.key, remove, "status") for meter in meters),
+    ]
+    await for_each(writes, lambda write: write())
+
+
+def _is_owner(record: Record | None, owner: Owner) -> bool:
+    return record is not None and (not owner.uid or record.object()["metadata"]["uid"] == owner.uid)
+
+
+async def _release(context: ControllerContext, claim: Record) -> None:
+    """Deletes a claim, and then removes its finalizer. In the other order, a crash would lose track of the claim."""
+    unchanged = DeleteOptions(resource_version=str(claim.resource_version))
+    deleted = await context.delete(USER, claim.key, unchanged)
+    if not deleted.removed:
+        await context.patch(USER, claim.key, partial(_without_finalizer, deleted.resource_version))
+    _CLAIMS_RELEASED.inc()
 
 
 def _without_finalizer(resource_version: int, claim: Object) -> Object:
@@ -123,9 +103,3 @@ def _without_cluster(shoot: Owner, meter: Object) -> Object:
     kept = [each for each in clusters_of(meter) if shoot_of_cluster(each) != shoot]
     meter["status"]["clusters"] = kept
     return meter
-
-
-def _log_failure(record: Record, error: Exception) -> None:
-    # A StatusError is a lost race, an outage, or a refusal that `ControllerRefusals` reports.
-    level = logging.DEBUG if isinstance(error, StatusError) else logging.WARNING
-    _log.log(level, "cannot release %s yet: %s", record.key, error)

@@ -1,109 +1,200 @@
-"""The loop, the errors, the concurrency and the requests that controllers share."""
+"""Connects a controller of the server to the watch cache and to the loop (`quotaapi.kube.controller_loop`).
+
+A controller names the keys that it has to reconcile when a term begins, and the keys that each event of a watch
+concerns. The watches are opened before the keys are listed, so no change is missed. If a watch ends, as it does when
+the cache is rebuilt, all of this starts again. A controller stores nothing, so a change of leader loses nothing.
+
+Keys are reconciled side by side. So a webhook that hangs for one project delays no other, unless `WORKERS` writes of
+one controller wait for it.
+"""
 
 import asyncio
-import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
-from contextlib import asynccontextmanager
-from typing import Any, Final, NoReturn, Protocol, TypeVar
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from contextlib import AsyncExitStack
+from dataclasses import dataclass
+from functools import partial
+from typing import Final, NoReturn, TypeVar
 
+from apis.garden.storage_keys import resource_prefix
 from apis.meta.errors import StatusError
-from apis.meta.storage.record import Record
+from apis.meta.storage.record import InconsistentRecord, Record
 from apis.meta.storage.transaction import TransactionError
-from apis.meta.types.selectors import FieldSelector, LabelSelector
-from apis.meta.user import UserInfo
-from apis.meta.values import Object
-from quotaapi.apiserver.registry.request_options import DeleteOptions
-from quotaapi.apiserver.registry.rest import ListQuery, Rest
-from storage.interface import StorageError
-
-_log = logging.getLogger(__name__)
+from quotaapi.controllers.context import ControllerContext
+from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS, Again, ControllerLoop
+from storage.interface import Event, Facts, ListOptions, StorageError, Subscription
 
 T = TypeVar("T")
 
-FAILURES: Final = (StatusError, TransactionError, StorageError)
-"""Temporary errors, after which a controller retries: etcd is unavailable, or another replica leads."""
+EXPECTED: Final = (StatusError, TransactionError, StorageError, InconsistentRecord)
+"""The errors that are no bug of a controller: an outage, a refusal, another leader, or a record that cannot be used."""
 
-UNREADABLE: Final = (ValueError, LookupError)
-"""Errors on records that do not fit together, or that only a newer release can read. They must not stop the work on
-others: resync repairs ledgers, and the newer release processes its records."""
+WORKERS: Final = 128
+"""The most writes of a controller at a time. They share transactions."""
 
-_SECONDS_PER_JOB: Final = 0.1
-_MAX_SECONDS: Final = 1.0
-_MAX_JOBS: Final = 128
+ALL: Final = "all"
+"""The only key of a controller that looks at everything at once."""
 
-_CACHED: Final = ListQuery(LabelSelector.parse(""), FieldSelector.parse("", ()), resource_version=0)
-
-Job = Callable[[], Coroutine[Any, Any, None]]
-"""A piece of work that handles its own errors."""
+_RACE_SECONDS: Final = 1.0
+_IDLE_SECONDS: Final = 3600.0
 
 
-class WriteRunner(Protocol):
-    """Runs a write to its end, even if the caller is cancelled."""
+@dataclass(frozen=True, slots=True)
+class Watch:
+    """A watch of one resource. `keys` returns the keys that an event concerns; by default that of its object.
 
-    async def __call__(self, write: Coroutine[Any, Any, T]) -> T: ...
-
-
-class JobGroup:
-    """Runs a controller's jobs in order, but does not let one that waits for a slow webhook hold up the others.
-
-    Otherwise a webhook that hangs for one project would delay the expiration of every other project's Shoots.
+    With an `index`, only objects that have or had a value in this index of the watch cache are watched.
     """
 
-    def __init__(self, tasks: asyncio.TaskGroup) -> None:
-        self._tasks = tasks
-        self._room = asyncio.Semaphore(_MAX_JOBS)
+    plural: str
+    keys: Callable[[Event], Iterable[str]] = lambda event: (event.record.key,)
+    index: str = ""
 
-    async def run(self, *jobs: Job) -> None:
-        """Runs jobs concurrently and waits for them. Slow jobs continue in the background, up to a limit."""
-        started = []
-        for job in jobs:
-            await self._room.acquire()
-            started.append(self._tasks.create_task(job()))
-            started[-1].add_done_callback(lambda _task: self._room.release())
-        await asyncio.wait(started, timeout=min(_SECONDS_PER_JOB * len(jobs), _MAX_SECONDS))
+    def selects(self, facts: Facts) -> bool:
+        return not self.index or bool(facts.indexes.get(self.index))
 
 
-@asynccontextmanager
-async def job_group() -> AsyncIterator[JobGroup]:
-    """Provides a JobGroup, and waits for all of its jobs at the end of the block."""
-    async with asyncio.TaskGroup() as tasks:
-        yield JobGroup(tasks)
+def indexes_changed(event: Event) -> bool:
+    """Reports whether an event creates or removes its object, or changes a value by which the cache indexes it."""
+    before, after = event.previous_facts, event.facts
+    return before is None or after is None or before.indexes != after.indexes
 
 
-async def repeat(
-    work: Callable[[], Awaitable[object]], pause_seconds: float, purpose: str
-) -> NoReturn:
-    """Does `work` at once and after each pause, also if it has failed. `purpose` completes "cannot" in the log."""
-    while True:
+def indexed(facts: Facts | None, index: str) -> Sequence[str]:
+    """Returns an object's values in an index of the watch cache; none if the object does not exist."""
+    return () if facts is None else facts.indexes.get(index, ())
+
+
+async def _all() -> Iterable[str]:
+    return (ALL,)
+
+
+@dataclass(frozen=True, slots=True)
+class Controller:
+    """A reconcile function, and what causes it to be called.
+
+    `keys` lists all keys: at the start, and every `resync_seconds` if those are given. `subscribe` connects a source
+    other than the watch cache: it receives the function that reports a key. A key is reconciled `settle_seconds`
+    after an event, so that a burst of events costs one call.
+    """
+
+    name: str
+    reconcile: Callable[[str], Awaitable[Again]]
+    watches: Sequence[Watch] = ()
+    keys: Callable[[], Awaitable[Iterable[str]]] = _all
+    subscribe: Callable[[Callable[[str], None]], None] = lambda _add: None
+    resync_seconds: float | None = None
+    settle_seconds: float = 0.0
+    longest_retry_seconds: float = 60.0
+    expected: tuple[type[Exception], ...] = EXPECTED
+
+    async def run(self, context: ControllerContext) -> None:
+        """Runs for one term of the leader, until cancelled."""
+        loop: ControllerLoop[str] = ControllerLoop(
+            self.name,
+            self._reconcile,
+            expected=self.expected,
+            workers=WORKERS,
+            longest_retry_seconds=self.longest_retry_seconds,
+            clock=context.clock,
+        )
+        # Following the watches fails and is retried like any other work.
+        feed: ControllerLoop[str] = ControllerLoop(
+            self.name, partial(self._follow, context, loop), expected=EXPECTED
+        )
+        feed.add("its watches")
+        self.subscribe(partial(loop.add, seconds=self.settle_seconds))
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(feed.run())
+            await loop.run()
+
+    async def _reconcile(self, key: str) -> Again:
         try:
-            await work()
-        except (*FAILURES, *UNREADABLE) as error:
-            _log.warning("cannot %s, retrying: %s", purpose, error)
-        await asyncio.sleep(pause_seconds)
+            return await self.reconcile(key)
+        except StatusError as error:
+            if error.reason not in ("NotFound", "Conflict"):
+                raise
+            return _RACE_SECONDS  # Somebody else was faster, and the cache will soon show it.
+
+    async def _follow(
+        self, context: ControllerContext, loop: ControllerLoop[str], _key: str
+    ) -> Again:
+        """Adds all keys to the loop, and then those of each event, until a watch ends."""
+        async with AsyncExitStack() as stack:
+            subscriptions = [
+                await stack.enter_async_context(
+                    context.reader.watch(resource_prefix(watch.plural), 0, watch.selects)
+                )
+                for watch in self.watches
+            ]
+            await self._add_all(loop)
+            try:
+                async with asyncio.TaskGroup() as tasks:
+                    for watch, subscription in zip(self.watches, subscriptions, strict=True):
+                        tasks.create_task(self._forward(watch, subscription, loop))
+                    while self.resync_seconds is not None:
+                        await asyncio.sleep(self.resync_seconds)
+                        await self._add_all(loop)
+            except* (StorageError, TransactionError):
+                pass  # If the cause lasts, opening the watches again will raise it.
+        return FIRST_RETRY_SECONDS if self.watches or self.resync_seconds else None
+
+    async def _add_all(self, loop: ControllerLoop[str]) -> None:
+        for key in await self.keys():
+            loop.add(key)
+
+    async def _forward(
+        self, watch: Watch, subscription: Subscription, loop: ControllerLoop[str]
+    ) -> NoReturn:
+        while True:
+            for event in await subscription.next(_IDLE_SECONDS):
+                for key in watch.keys(event):
+                    loop.add(key, self.settle_seconds)
 
 
-async def cached_records(rest: Rest) -> Sequence[Record]:
-    """Lists a resource in all namespaces from the watch cache. Raises StatusError."""
-    return (await rest.list("", _CACHED)).records
+async def watched_keys(context: ControllerContext, *watches: Watch) -> list[str]:
+    """Returns the keys of the cached objects that the watches select."""
+    keys: list[str] = []
+    for watch in watches:
+        options = ListOptions(resource_version=0, predicate=watch.selects)
+        page = await context.reader.list(resource_prefix(watch.plural), options)
+        keys += (record.key for record in page.records)
+    return keys
 
 
-async def delete_if(
-    condition: Callable[[Object], bool],
-    obj: Object,
-    rest: Rest,
-    user: UserInfo,
-    run_write: WriteRunner,
-) -> bool:
-    """Deletes an object if its newest version meets the condition, and returns whether it did. Failures are logged.
+def object_controller(
+    name: str,
+    context: ControllerContext,
+    watch: Watch,
+    reconcile: Callable[[Record], Awaitable[Again]],
+) -> Controller:
+    """Returns a controller that passes each watched object to `reconcile`: at the start, and after each change."""
 
-    A precondition on the resourceVersion would instead spare an object that its users write all the time.
-    """
-    namespace, name, uid = (obj["metadata"][key] for key in ("namespace", "name", "uid"))
-    options = DeleteOptions(uid=uid, condition=condition)
-    try:
-        await run_write(rest.delete(user, namespace, name, options))
-    except (StatusError, *UNREADABLE) as error:
-        if not (isinstance(error, StatusError) and error.reason in ("NotFound", "Conflict")):
-            _log.warning("cannot delete %s %s/%s: %s", rest.resource.kind, namespace, name, error)
-        return False
-    return True
+    async def reconcile_key(key: str) -> Again:
+        record = await context.get(key)
+        return None if record is None else await reconcile(record)
+
+    return Controller(name, reconcile_key, [watch], partial(watched_keys, context, watch))
+
+
+async def for_each(
+    items: Collection[T], work: Callable[[T], Awaitable[object]], workers: int = WORKERS
+) -> None:
+    """Does `work` for all items, several at a time, whatever happens to the others. Then raises one of the errors."""
+    waiting = iter(items)
+    failure: Exception | None = None
+
+    async def worker() -> None:
+        nonlocal failure
+        for item in waiting:
+            try:
+                await work(item)
+            except Exception as error:  # noqa: BLE001 -- raised below, unless another one says more
+                if failure is None or not isinstance(error, EXPECTED):
+                    failure = error
+            await asyncio.sleep(0)
+
+    async with asyncio.TaskGroup() as tasks:
+        for _ in range(min(workers, len(items))):
+            tasks.create_task(worker())
+    if failure is not None:
+        raise failure

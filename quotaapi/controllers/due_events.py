@@ -1,7 +1,9 @@
 """Computes which events are due from a stored object and the time. Pure.
 
 An event is due for `RECENT` after what it reports. A new leader therefore repeats those that its predecessor may not
-have created, and the cluster recognises the duplicates by their names (`quotaapi.kube.events`).
+have created, and the cluster recognises the duplicates by their names (`quotaapi.kube.events`). So no leader has to
+store what it has reported. But the time of every change must be stored: that is why the condition `NearLimit` has a
+`lastUpdateTime`, which also moves when its status stays True.
 """
 
 from dataclasses import replace
@@ -20,18 +22,16 @@ from apis.meta.values import Object
 from quotaapi.kube.events import ClusterEvent, reference_to
 
 RECENT: Final = timedelta(minutes=50)
-"""Less than the hour for which kube-apiserver keeps an event (`--event-ttl`), and with it the name."""
+"""Less than the hour for which kube-apiserver keeps an event (`--event-ttl`), and so can recognise a duplicate."""
 
 NOTICE_HOURS: Final = (72, 24, 1)
 """How long before its expiration the users of a shoot are warned."""
-
-FIRST_NOTICE: Final = timedelta(hours=max(NOTICE_HOURS))
 
 
 def limit_event(obj: Object, now: datetime) -> ClusterEvent | None:
     """Returns the event for a recent change of the NearLimit condition of a Quota or QuotaUsage.
 
-    A Quota of scope `project` has none: the server does not set its condition, so a client may have.
+    A Quota of scope `project` has no event. The server does not set its condition, so any that it has is a client's.
     """
     if obj["kind"] == QUOTA.kind and at(obj, "spec", "scope") == Scope.PROJECT:
         return None
@@ -79,7 +79,13 @@ def _condition(obj: Object, name: str) -> Object | None:
     return next((each for each in conditions if each["type"] == name), None)
 
 
-def due_notice(expires: datetime, now: datetime) -> int:
+def next_notice(expires: datetime, now: datetime) -> datetime | None:
+    """Returns when the next warning about a future expiration is due; None after the last one."""
+    times = (expires - timedelta(hours=hours) for hours in NOTICE_HOURS)
+    return min((time for time in times if time > now), default=None)
+
+
+def _due_notice(expires: datetime, now: datetime) -> int:
     """Returns the entry of NOTICE_HOURS that is due for a future expiration, or 0."""
     for hours in NOTICE_HOURS:
         if timedelta() <= now - (expires - timedelta(hours=hours)) < RECENT:
@@ -90,7 +96,7 @@ def due_notice(expires: datetime, now: datetime) -> int:
 def expiration_notice(shoot: Object, now: datetime) -> ClusterEvent | None:
     """Returns the warning that is due, if any. The shoot must have an expiration in the future."""
     expires = parse_rfc3339(shoot["metadata"]["annotations"][EXPIRATION])
-    hours = due_notice(expires, now)
+    hours = _due_notice(expires, now)
     if not hours or "deletionTimestamp" in shoot["metadata"]:
         return None
     happened = expires - timedelta(hours=hours)
@@ -109,6 +115,7 @@ def expiration_notice(shoot: Object, now: datetime) -> ClusterEvent | None:
 
 
 def expired_event(shoot: Object, expires: datetime, now: datetime) -> ClusterEvent:
+    """Returns the event that reports the deletion of an expired shoot."""
     why = f"its lifetime ended at {format_rfc3339(expires)}"
     if budget := _spent_budget(shoot):
         why = f"{budget} is spent"

@@ -8,44 +8,35 @@ It does for this API group what kube-controller-manager does in a cluster:
 
 Before a deletion, the owners are read from etcd. Owners of kinds that this server does not serve are
 assumed to exist.
+
+Without this controller, a stand-alone server would leave dependents behind, or with a reference to nothing.
 """
 
-import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping
+from collections.abc import Callable, Collection, Iterable
 from enum import Enum, auto
-from functools import partial
-from typing import Any, Final, NoReturn
+from typing import Final
 
+from apis.garden.storage_keys import resource_prefix
 from apis.meta import metrics
 from apis.meta.errors import StatusError
-from apis.meta.types.selectors import FieldSelector, LabelSelector
-from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
-from quotaapi.apiserver.registry.request_options import DeleteOptions, Transform, WriteOptions
-from quotaapi.apiserver.registry.rest import ListQuery, Rest
-from quotaapi.controllers.controller import WriteRunner, job_group
+from quotaapi.apiserver.registry.request_options import DeleteOptions, Transform
+from quotaapi.apiserver.registry.rest import Rest
+from quotaapi.controllers.context import ControllerContext, controller_user
+from quotaapi.controllers.controller import Controller, Watch
 from quotaapi.controllers.owner_graph import (
     FOREGROUND,
     ORPHAN,
     GraphNode,
     OwnerGraph,
 )
+from storage.interface import Event
 
 _log = logging.getLogger(__name__)
 
-USER: Final = UserInfo("system:quotaapi:garbage-collector", ("system:authenticated",))
-CONCURRENT_OBJECTS: Final = 16
-"""Objects that are processed at the same time, so that their writes share transactions."""
-RETRY_SECONDS: Final = 5.0
-"""Pause before a refused write is tried again, such as a deletion that a webhook has refused."""
-RESTART_SECONDS: Final = 1.0
-"""Pause before a restart after a watch has failed."""
-
-_WAIT_SECONDS: Final = 3600.0
-_EVERYTHING: Final = ListQuery(LabelSelector.parse(""), FieldSelector.parse("", ()))
-_OPTIONS: Final = WriteOptions(field_manager="quotaapi")
+USER: Final = controller_user("garbage-collector")
 
 _COLLECTED = metrics.counter(
     "quotaapi_garbage_collected_total", "Objects deleted because their owners are gone."
@@ -60,99 +51,45 @@ class _OwnerState(Enum):
     ABSENT = auto()
 
 
-class GarbageCollector:
-    """Collects garbage in all resources. `rests` maps plurals to stores that write with the leader's fencing token."""
+def garbage_collector(context: ControllerContext) -> Controller:
+    """Returns the controller, whose keys are the uids of objects."""
+    collector = _GarbageCollector(context)
+    watches = [Watch(plural, collector.observe) for plural in collector.plurals]
+    return Controller("garbage-collector", collector.reconcile, watches, collector.load)
 
-    def __init__(
-        self,
-        rests: Mapping[str, Rest],
-        run_write: WriteRunner,
-        *,
-        sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
-        retry_seconds: float = RETRY_SECONDS,
-    ) -> None:
-        self._rests = {
-            plural: rest for plural, rest in rests.items() if "delete" in rest.resource.verbs
-        }
-        self._by_kind = {
-            (rest.resource.api_version, rest.resource.kind): rest for rest in rests.values()
-        }
-        self._run_write = run_write
-        self._sleep = sleep
-        self._retry_seconds = retry_seconds
 
-    async def run(self) -> None:
-        while True:
-            try:
-                await self._collect()
-            except StatusError as error:
-                _log.warning("the garbage collector restarts: %s", error)
-            await self._sleep(RESTART_SECONDS)
+class _GarbageCollector:
+    def __init__(self, context: ControllerContext) -> None:
+        self._context = context
+        self._graph = OwnerGraph()
+        stores = context.stores.values()
+        self._by_kind = {(each.resource.api_version, each.resource.kind): each for each in stores}
+        self.plurals = [each.resource.plural for each in stores if "delete" in each.resource.verbs]
 
-    async def _collect(self) -> None:
-        """Lists everything, then processes changes until a watch fails. Raises StatusError."""
-        graph, changed = OwnerGraph(), asyncio.Event()
-        since: dict[str, int] = {}
-        for plural, rest in self._rests.items():
-            page = await rest.list("", _EVERYTHING)
-            since[plural] = page.resource_version
-            async for records in in_parts(page.records):
-                for record in records:
-                    graph.observe(rest.resource, record)
-        changed.set()
-        work = [_follow(graph, rest, since[name], changed) for name, rest in self._rests.items()]
-        work.append(self._work(graph, changed))
-        async with asyncio.TaskGroup() as tasks:
-            # The tasks return their errors instead of raising them. If this controller were cancelled
-            # while a task raises, the group would raise only that error, and `run` would continue.
-            running = [tasks.create_task(_error_of(each)) for each in work]
-            done, _ = await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
-            for task in running:
-                task.cancel()
-        raise done.pop().result()
+    async def load(self) -> Iterable[str]:
+        """Builds the graph anew from one state of the watch cache, and returns the uids of all its nodes."""
+        graph, cached = OwnerGraph(), self._context.cached
+        records = [record for plural in self.plurals for record in cached(resource_prefix(plural))]
+        self._graph = OwnerGraph()  # Nothing is decided from an outdated or incomplete graph.
+        async for some in in_parts(records):
+            for record in some:
+                graph.observe(record)
+        self._graph = graph
+        return list(graph.nodes)
 
-    async def _work(self, graph: OwnerGraph, changed: asyncio.Event) -> NoReturn:
-        refused: dict[str, None] = {}
-        running: dict[str, bool] = {}  # by uid: whether it has become due again meanwhile
+    def observe(self, event: Event) -> Iterable[str]:
+        return self._graph.observe(event.record, gone=event.facts is None)
 
-        async def process(node: GraphNode) -> None:
-            if node.uid in running:
-                running[node.uid] = True
-                return
-            running[node.uid] = False
-            if not await self._process(graph, node):
-                refused[node.uid] = None
-            if running.pop(node.uid):
-                graph.due[node.uid] = None
-            changed.set()
-
-        async with job_group() as jobs:
-            while True:
-                try:
-                    async with asyncio.timeout(self._retry_seconds if refused else None):
-                        await changed.wait()
-                except TimeoutError:
-                    graph.due.update(refused)
-                    refused.clear()
-                changed.clear()
-                while due := graph.take(CONCURRENT_OBJECTS):
-                    await jobs.run(*(partial(process, node) for node in due))
-
-    async def _process(self, graph: OwnerGraph, node: GraphNode) -> bool:
-        """Processes one object. Returns False if it must be retried even if nothing changes."""
-        try:
-            if not node.terminating:
-                await self._delete_if_unowned(graph, node)
-            elif ORPHAN in node.finalizers:
-                await self._orphan(graph, node)
-            elif FOREGROUND in node.finalizers and not graph.blocking(node.uid):
-                await self._change(node, _without_finalizer(node.uid, FOREGROUND))
-        except StatusError as error:
-            if error.reason == "NotFound":
-                return True  # The watch will report its removal.
-            _log.debug("%s %s/%s: %s", node.plural, node.namespace, node.name, error)
-            return False
-        return True
+    async def reconcile(self, uid: str) -> None:
+        graph = self._graph
+        if (node := graph.nodes.get(uid)) is None:
+            return
+        if not node.terminating:
+            await self._delete_if_unowned(graph, node)
+        elif ORPHAN in node.finalizers:
+            await self._orphan(graph, node)
+        elif FOREGROUND in node.finalizers and not graph.blocking(node.uid):
+            await self._change(node, _without_finalizer(node.uid, FOREGROUND))
 
     async def _delete_if_unowned(self, graph: OwnerGraph, node: GraphNode) -> None:
         states = await self._owner_states(node)
@@ -175,13 +112,9 @@ class GarbageCollector:
             if any(dependent.waits for dependent in dependents):
                 # Owners in a circle would wait for each other.
                 await self._change(node, _without_blocking(node.uid))
-        options = DeleteOptions(uid=node.uid, propagation=policy)
-        rest = self._rests[node.plural]
-        await self._run_write(rest.delete(USER, node.namespace, node.name, options))
+        await self._context.delete(USER, node.key, DeleteOptions(uid=node.uid, propagation=policy))
         _COLLECTED.inc()
-        _log.info(
-            "deleted %s %s/%s, whose owners are absent", node.plural, node.namespace, node.name
-        )
+        _log.info("deleted %s, whose owners are absent", node.key)
 
     async def _owner_states(self, node: GraphNode) -> dict[str, _OwnerState]:
         """Returns the owners' states by uid. Each name is read once: thousands of references may name one large
@@ -210,8 +143,7 @@ class GarbageCollector:
         await self._change(node, _without_finalizer(node.uid, ORPHAN))
 
     async def _change(self, node: GraphNode, change: Transform) -> None:
-        rest = self._rests[node.plural]
-        await self._run_write(rest.patch(USER, node.namespace, node.name, change, _OPTIONS))
+        await self._context.patch(USER, node.key, change)
 
 
 async def _read_owner(rest: Rest, namespace: str, name: str) -> dict[str, _OwnerState]:
@@ -225,23 +157,6 @@ async def _read_owner(rest: Rest, namespace: str, name: str) -> dict[str, _Owner
     metadata = record.object()["metadata"]
     waits = "deletionTimestamp" in metadata and FOREGROUND in metadata.get("finalizers", ())
     return {metadata["uid"]: _OwnerState.WAITING_FOR_DEPENDENTS if waits else _OwnerState.SOLID}
-
-
-async def _error_of(work: Coroutine[Any, Any, NoReturn]) -> StatusError:
-    try:
-        await work
-    except StatusError as error:
-        return error
-
-
-async def _follow(graph: OwnerGraph, rest: Rest, since: int, changed: asyncio.Event) -> NoReturn:
-    """Feeds the changes of one resource into the graph. Raises StatusError when the watch ends."""
-    async with rest.watch("", _EVERYTHING, since) as subscription:
-        while True:
-            for event in await subscription.next(_WAIT_SECONDS):
-                graph.observe(rest.resource, event.record, gone=event.facts is None)
-            if graph.due:
-                changed.set()
 
 
 # These changes do nothing to an object that was recreated with the same name.

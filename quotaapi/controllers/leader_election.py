@@ -38,8 +38,8 @@ RESTART_SECONDS: Final = 10.0
 
 FAILURES = (TransactionError, StorageError)
 
-Controller = Callable[[], Coroutine[Any, Any, None]]
-"""A controller's `run` method, which runs until it is cancelled."""
+LeaderTask = Callable[[], Coroutine[Any, Any, None]]
+"""Work for one term, such as a controller. It runs until it is cancelled."""
 
 _LEADER_TERMS = metrics.counter(
     "quotaapi_leader_terms_total", "How often this replica became leader."
@@ -78,7 +78,7 @@ class LeaderElector:
         confirm: Callable[[Mapping[str, int]], Awaitable[bool]],
         *,
         name: str,
-        clock: Callable[[], float],
+        monotonic: Callable[[], float],
         jitter: Callable[[], float],
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
         ttl_seconds: int = TTL_SECONDS,
@@ -88,7 +88,7 @@ class LeaderElector:
         self._unfit = unfit
         self._confirm = confirm
         self._name = name
-        self._clock = clock
+        self._monotonic = monotonic
         self._jitter = jitter
         self._sleep = sleep
         self._ttl_seconds = ttl_seconds
@@ -97,7 +97,7 @@ class LeaderElector:
 
     @property
     def is_leader(self) -> bool:
-        return self._fencing_token is not None and self._clock() < self._lease_expires
+        return self._fencing_token is not None and self._monotonic() < self._lease_expires
 
     def fencing_token(self) -> FencingToken:
         """Returns the guard for a controller's write. Raises StatusError if this replica is not the leader."""
@@ -105,7 +105,7 @@ class LeaderElector:
             raise errors.service_unavailable("this replica is no longer the leader", 1)
         return self._fencing_token
 
-    async def run(self, controllers: Sequence[Controller]) -> None:
+    async def run(self, controllers: Sequence[LeaderTask]) -> None:
         """Campaigns, and runs the controllers while this replica leads, until it is cancelled."""
         while True:
             lease = await self._campaign()
@@ -125,7 +125,7 @@ class LeaderElector:
         try:
             if self._unfit() or await self._leases.holder(KEY):
                 return None
-            asked_at = self._clock()
+            asked_at = self._monotonic()
             lease = await self._leases.grant(self._ttl_seconds)
             body = codec.encode({"holder": self._name})
             revision = await self._leases.take(KEY, lease, body)
@@ -141,7 +141,7 @@ class LeaderElector:
         await self._revoke(lease)
         return None
 
-    async def _lead(self, lease: str, controllers: Sequence[Controller]) -> None:
+    async def _lead(self, lease: str, controllers: Sequence[LeaderTask]) -> None:
         _LEADER_TERMS.inc()
         _log.info("%s is the leader and runs the controllers", self._name)
         async with asyncio.TaskGroup() as tasks:
@@ -156,7 +156,7 @@ class LeaderElector:
                 for task in running:
                     task.cancel()
 
-    async def _run_forever(self, controller: Controller) -> None:
+    async def _run_forever(self, controller: LeaderTask) -> None:
         while True:
             try:
                 await controller()
@@ -172,7 +172,7 @@ class LeaderElector:
             if cause := self._unfit():
                 _log.warning("%s steps down: %s", self._name, cause)
                 return
-            asked_at = self._clock()
+            asked_at = self._monotonic()
             try:
                 left_seconds = await self._leases.keep_alive(lease)
                 fencing_token = self._fencing_token
@@ -182,7 +182,7 @@ class LeaderElector:
                     return
             except FAILURES as error:
                 _log.warning("cannot renew the leader's lease: %s", error)
-                if self._clock() >= self._lease_expires:
+                if self._monotonic() >= self._lease_expires:
                     return
                 pause_seconds = self._ttl_seconds / 15
             else:

@@ -2,33 +2,37 @@
 
 import random
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
+from datetime import timedelta
+from functools import partial
 
 from admission.interface import FencingToken, FinalAdmission, ObjectWrite
-from apis.garden.v1beta1.register import QUOTA, QUOTA_CLAIM, QUOTA_REQUEST, QUOTA_USAGE, SHOOT
+from apis.garden.v1beta1.register import QUOTA, QUOTA_REQUEST, QUOTA_USAGE
 from apis.meta.storage.transaction import Committed
 from quotaapi.apiserver.registry.metadata import new_uid
 from quotaapi.apiserver.registry.store import Store
-from quotaapi.controllers.budget_deadlines import BudgetDeadlineController
-from quotaapi.controllers.budget_refresh import BudgetRefreshController
-from quotaapi.controllers.claim_expiration import ClaimExpirationController
-from quotaapi.controllers.claim_release import ClaimReleaseController
-from quotaapi.controllers.condition_events import ConditionEvents
+from quotaapi.controllers.budget_deadlines import budget_deadlines
+from quotaapi.controllers.budget_refresh import budget_refresh
+from quotaapi.controllers.claim_expiration import claim_expiration
+from quotaapi.controllers.claim_release import claim_release
+from quotaapi.controllers.condition_events import condition_events
+from quotaapi.controllers.context import ControllerContext
+from quotaapi.controllers.controller import Controller
 from quotaapi.controllers.due_events import limit_event, request_event
-from quotaapi.controllers.expiration import ExpirationController
-from quotaapi.controllers.garbage_collector import GarbageCollector
-from quotaapi.controllers.grant_expiration import GrantExpirationController
-from quotaapi.controllers.history_pruning import HistoryPruningController
-from quotaapi.controllers.leader_election import Controller, LeaderElector
-from quotaapi.controllers.lifetime_shortening import LifetimeController
-from quotaapi.controllers.namespace_selection import NamespaceSelectionController
-from quotaapi.controllers.orphaned_objects import OrphanedObjects
-from quotaapi.controllers.protection import ProtectionController
-from quotaapi.controllers.repricing import RepricingController
-from quotaapi.controllers.request_cleanup import RequestCleanupController
-from quotaapi.controllers.resync import ResyncController
-from quotaapi.controllers.usage_refresh import UsageRefreshController
+from quotaapi.controllers.expiration import shoot_expiration
+from quotaapi.controllers.garbage_collector import garbage_collector
+from quotaapi.controllers.grant_expiration import grant_expiration
+from quotaapi.controllers.history_pruning import history_pruning
+from quotaapi.controllers.leader_election import LeaderElector, LeaderTask
+from quotaapi.controllers.lifetime_shortening import lifetime_shortening
+from quotaapi.controllers.namespace_selection import namespace_selection
+from quotaapi.controllers.orphaned_objects import report_orphaned_objects
+from quotaapi.controllers.protection import protection
+from quotaapi.controllers.repricing import repricing
+from quotaapi.controllers.request_cleanup import request_cleanup
+from quotaapi.controllers.resync import resync
+from quotaapi.controllers.usage_refresh import usage_refresh
 from quotaapi.kube.events import EventRecorder
 from quotaapi.quotaserver.server import QuotaServer
 from storage.etcd.leases import EtcdLeases
@@ -53,113 +57,68 @@ async def run_controllers(server: QuotaServer) -> None:
         EtcdLeases(server.generic.storage.store),
         stack.transactor.confirm,
         name=new_uid(),
-        clock=time.monotonic,
+        monotonic=time.monotonic,
         jitter=random.random,
         unfit=lambda: stack.reflector.fault,
     )
-    token, stores = leader.fencing_token, {}
+    context, recorder = _context(server, leader.fencing_token), None
+    tasks: list[LeaderTask] = []
+    if (cluster := server.generic.serving.access.cluster) is not None:
+        recorder = EventRecorder(cluster, server.generic.clock, monotonic=time.monotonic)
+        namespaces, seconds = (
+            server.generic.serving.access.namespaces,
+            server.config.resync_interval_seconds,
+        )
+        tasks += recorder.run, partial(report_orphaned_objects, context, namespaces, seconds)
+    tasks += (partial(each.run, context) for each in _controllers(server, context, recorder))
+    await leader.run(tasks)
+
+
+def _context(server: QuotaServer, fencing_token: Callable[[], FencingToken]) -> ControllerContext:
+    stores = {}
     for plural, options in server.for_controllers.items():
-        fenced = FencedAdmission(options.final_admission, token)
+        fenced = FencedAdmission(options.final_admission, fencing_token)
         stores[plural] = Store(replace(options, final_admission=fenced))
-    deadlines = BudgetDeadlineController(
-        stores[SHOOT.plural].options,
-        server.evaluator,
-        fencing_token=token,
+    return ControllerContext(
+        backend=server.generic.storage.store,
+        reader=server.generic.storage.stack.reader,
+        transactor=server.generic.storage.stack.transactor,
+        evaluator=server.evaluator,
+        stores=stores,
+        fencing_token=fencing_token,
         run_write=server.generic.controller_writes.run,
         clock=server.generic.clock,
-        grace_seconds=server.config.lifetime_grace_seconds,
-    )
-    await leader.run(
-        [*_quota_controllers(server, stores, token), *_other_controllers(server, stores, deadlines)]
     )
 
 
-def _quota_controllers(
-    server: QuotaServer, stores: Mapping[str, Store], token: Callable[[], FencingToken]
+def _controllers(
+    server: QuotaServer, context: ControllerContext, recorder: EventRecorder | None
 ) -> Iterator[Controller]:
-    """Yields the controllers that write without the registry."""
-    config, etcd, evaluator = server.config, server.generic.storage.store, server.evaluator
-    shoots, run_write = stores[SHOOT.plural].options, server.generic.controller_writes.run
-    interval = config.resync_interval_seconds
-    yield ResyncController(
-        etcd, evaluator, fencing_token=token, run_write=run_write, interval_seconds=interval
-    ).run
-    yield HistoryPruningController(
-        etcd,
-        shoots.reader,
-        shoots.transactor,
-        fencing_token=token,
-        run_write=run_write,
-        clock=server.generic.clock,
-    ).run
-    yield UsageRefreshController(
-        shoots.reader, evaluator, fencing_token=token, run_write=run_write
-    ).run
-    yield BudgetRefreshController(
-        shoots.reader,
-        evaluator,
-        fencing_token=token,
-        run_write=run_write,
-        clock=server.generic.clock,
-    ).run
-    yield NamespaceSelectionController(
-        shoots.reader,
-        evaluator,
-        server.resolver,
-        server.generic.sources.namespaces,
-        fencing_token=token,
-        run_write=run_write,
-    ).run
-    yield RepricingController(
-        shoots, evaluator, fencing_token=token, run_write=run_write, sweep_seconds=interval
-    ).run
-    yield LifetimeController(
-        etcd,
-        shoots,
-        evaluator,
-        fencing_token=token,
-        run_write=run_write,
-        clock=server.generic.clock,
-        grace_seconds=config.lifetime_grace_seconds,
-    ).run
-
-
-def _other_controllers(
-    server: QuotaServer, stores: Mapping[str, Store], deadlines: BudgetDeadlineController
-) -> Iterator[Controller]:
-    reader, run_write = server.generic.storage.stack.reader, server.generic.controller_writes.run
-    recorder = None
-    if (cluster := server.generic.serving.access.cluster) is None:
-        # In a cluster, kube-controller-manager does this.
-        yield GarbageCollector(stores, run_write).run
+    """Yields the controllers. `recorder` is None on a stand-alone server."""
+    interval_seconds = server.config.resync_interval_seconds
+    grace = timedelta(seconds=server.config.lifetime_grace_seconds)
+    yield resync(context, interval_seconds)
+    yield namespace_selection(context, server.resolver, server.generic.sources.namespaces)
+    yield usage_refresh(context)
+    yield budget_refresh(context)
+    yield history_pruning(context)
+    yield protection(context)
+    yield claim_expiration(context)
+    yield claim_release(context)
+    yield grant_expiration(context)
+    yield request_cleanup(context)
+    yield repricing(context, interval_seconds)
+    yield lifetime_shortening(context, grace)
+    yield budget_deadlines(context, grace)
+    yield shoot_expiration(context, recorder)
+    if recorder is None:
+        yield garbage_collector(context)  # In a cluster, kube-controller-manager does this.
     else:
-        recorder = EventRecorder(cluster, server.generic.clock, monotonic=time.monotonic)
-        yield recorder.run
-        namespaces = server.generic.serving.access.namespaces
-        yield OrphanedObjects(reader, namespaces, server.config.resync_interval_seconds).run
-        for kind in (QUOTA, QUOTA_USAGE):
-            yield ConditionEvents(
-                reader, kind.plural, limit_event, recorder, server.generic.clock
-            ).run
-        yield ConditionEvents(
-            reader, QUOTA_REQUEST.plural, request_event, recorder, server.generic.clock
-        ).run
-    yield RequestCleanupController(
-        stores[QUOTA_REQUEST.plural], run_write, server.generic.clock
-    ).run
-    yield deadlines.run
-    yield ExpirationController(
-        stores[SHOOT.plural], run_write, server.generic.clock, recorder, deadlines.recheck
-    ).run
-    yield ClaimExpirationController(stores[QUOTA_CLAIM.plural], run_write, server.generic.clock).run
-    yield ClaimReleaseController(reader, stores, run_write).run
-    grants = GrantExpirationController(
-        stores[QUOTA_REQUEST.plural], run_write, server.generic.clock
-    )
-    yield grants.run
-    yield ProtectionController(reader, stores, run_write, grants.end_with_quota).run
+        yield condition_events(context, QUOTA.plural, limit_event, recorder)
+        yield condition_events(context, QUOTA_USAGE.plural, limit_event, recorder)
+        yield condition_events(context, QUOTA_REQUEST.plural, request_event, recorder)
     if (delegated := server.generic.serving.delegated) and (quotas := server.resource_quotas):
         # Imported here, so that a stand-alone server does not load the kubernetes client.
-        from quotaapi.controllers.resource_quota_status import ResourceQuotaStatusController
+        from quotaapi.controllers.resource_quota_status import resource_quota_status
 
-        yield ResourceQuotaStatusController(delegated.client, quotas.informer, reader).run
+        yield resource_quota_status(context, delegated.client, quotas)

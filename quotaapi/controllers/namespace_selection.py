@@ -1,20 +1,18 @@
 """Makes the selections of all namespaces follow labels and selectors; see `admission.quota.selection`.
 
 A round compares each namespace's ledger with the cached labels, resolves those that differ, and then sets
-the condition `Ready` of the quotas. What fails is tried again in the next round. The controller remembers
-only which comparisons it need not repeat, so a new leader starts where the last one stopped.
+the condition `Ready` of the quotas. The controller remembers only which comparisons it need not repeat.
+
+A change of a quota or a namespace causes a round. The ledgers cannot be watched, so while any quota has a selector
+there is also a round every few seconds. It finds a first write that has stored labels which changed just afterwards,
+and the ledger of a deleted namespace that has lost its last object.
 """
 
-import asyncio
-import logging
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from admission.interface import FencingToken
-from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.selection import MAX_QUOTAS, Selection, Selectors
 from admission.quota.write_rules import readiness
-from admission.quota.write_rules.change import Change
 from admission.quota.write_rules.namespace_change import NamespaceChange, NamespaceRemoval
 from apis.garden.storage_keys import (
     NAMESPACE_LEDGERS,
@@ -27,13 +25,22 @@ from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Record
 from apis.meta.values import Object
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
-from quotaapi.controllers.controller import FAILURES, UNREADABLE, WriteRunner, repeat
+from quotaapi.controllers.context import ControllerContext
+from quotaapi.controllers.controller import (
+    ALL,
+    EXPECTED,
+    Controller,
+    Watch,
+    for_each,
+    indexes_changed,
+)
+from quotaapi.kube.controller_loop import Again
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
-from storage.interface import Reader
+from storage.interface import Event
 
-_log = logging.getLogger(__name__)
+_SETTLE_SECONDS: Final = 0.25
+_SWEEP_SECONDS: Final = 5.0
 
-ROUND_SECONDS: Final = 0.5
 CONCURRENT_NAMESPACES: Final = 32
 """About as many as fit into one transaction."""
 
@@ -49,25 +56,35 @@ class _Seen(NamedTuple):
     is_used: bool
 
 
-class NamespaceSelectionController:
+def namespace_selection(
+    context: ControllerContext, resolver: SelectionResolver, namespaces: NamespaceSource
+) -> Controller:
+    def subscribe(add: Callable[[str], None]) -> None:
+        namespaces.on_change = lambda: add(ALL)
+
+    def concerned(event: Event) -> Sequence[str]:
+        return (ALL,) if indexes_changed(event) else ()
+
+    return Controller(
+        "namespace-selection",
+        _Selections(context, resolver, namespaces).reconcile,
+        [Watch(QUOTA.plural, concerned, SELECTOR_INDEX)],
+        subscribe=subscribe,
+        settle_seconds=_SETTLE_SECONDS,
+        longest_retry_seconds=_SWEEP_SECONDS,
+    )
+
+
+class _Selections:
     """Moves the sums of namespaces between quotas, and removes the ledgers of namespaces that are gone."""
 
     def __init__(
-        self,
-        reader: Reader,
-        evaluator: QuotaEvaluator,
-        resolver: SelectionResolver,
-        namespaces: NamespaceSource,
-        *,
-        fencing_token: Callable[[], FencingToken],
-        run_write: WriteRunner,
+        self, context: ControllerContext, resolver: SelectionResolver, namespaces: NamespaceSource
     ) -> None:
-        self._reader = reader
-        self._evaluator = evaluator
+        self._reader = context.reader
+        self._write = context.write_ledgers
         self._resolver = resolver
         self._namespaces = namespaces
-        self._fencing_token = fencing_token
-        self._run_write = run_write
         self._selectors: Selectors | None = None
         self._is_settled = False
         self._right: dict[str, _Seen] = {}
@@ -75,11 +92,8 @@ class NamespaceSelectionController:
         self._left_out: dict[str, Sequence[str]] = {}
         """By namespace, the keys of the quotas that select it beyond `MAX_QUOTAS`."""
 
-    async def run(self) -> None:
-        await repeat(self.round, ROUND_SECONDS, "apply the selectors of quotas")
-
-    async def round(self) -> None:
-        """Updates the selections, and then `Ready`. Raises StatusError, TransactionError and StorageError."""
+    async def reconcile(self, _key: str) -> Again:
+        """Updates the selections, and then `Ready`."""
         # In this order: the selectors are not older than the quotas, nor the ledgers than the selectors.
         waiting = self._reader.by_index(QUOTA.plural, SELECTOR_INDEX, NOT_READY)
         selectors = await self._resolver.selectors()
@@ -87,22 +101,30 @@ class NamespaceSelectionController:
             self._selectors, self._is_settled = selectors, False
             self._right, self._left_out = {}, {}
         if self._is_settled and not selectors.quotas:
-            return
+            return None
         seen = self._look(selectors)
         if seen is None:
-            return
+            return _SETTLE_SECONDS
         self._right = {name: each for name, each in self._right.items() if seen.get(name) == each}
         self._left_out = {
             name: keys for name, keys in self._left_out.items() if name in self._right
         }
         changed = [name for name in seen if name not in self._right]
         behind: set[str] = set()
-        for start in range(0, len(changed), CONCURRENT_NAMESPACES):
-            async with asyncio.TaskGroup() as tasks:
-                for name in changed[start : start + CONCURRENT_NAMESPACES]:
-                    tasks.create_task(self._follow(name, seen[name], selectors, behind))
-        self._is_settled = len(self._right) == len(seen)
-        await self._report(waiting, behind)
+        try:
+            await for_each(
+                changed,
+                lambda name: self._follow(name, seen[name], selectors, behind),
+                CONCURRENT_NAMESPACES,
+            )
+        except EXPECTED:
+            await self._report(waiting, behind)
+            raise
+        finally:
+            self._is_settled = len(self._right) == len(seen)
+        has_reported = await self._report(waiting, behind)
+        # The next round confirms what this one has written.
+        return _SWEEP_SECONDS if self._is_settled and not has_reported else _SETTLE_SECONDS
 
     def _look(self, selectors: Selectors) -> Mapping[str, _Seen] | None:
         """Returns all namespaces that exist, have a ledger or have a binding; None if a cache is behind."""
@@ -122,7 +144,7 @@ class NamespaceSelectionController:
         }
 
     async def _follow(self, name: str, seen: _Seen, selectors: Selectors, behind: set[str]) -> None:
-        """Makes one namespace follow the selectors, or else adds the quotas that wait for it to `behind`."""
+        """Updates one namespace's selection. If that fails, adds the keys of the affected quotas to `behind`."""
         namespace = seen.namespace
         waiting = {quota.key for quota in selectors.quotas} if namespace is None else set()
         try:
@@ -130,25 +152,26 @@ class NamespaceSelectionController:
             if namespace is None and stored is not None and not seen.is_used:
                 await self._write(removal := NamespaceRemoval(stored))
                 if removal.applied:
+                    waiting = set()
                     return
             namespace = namespace or await self._namespaces.namespace(name)
             wanted = selectors.select(name, namespace, stored)
             if namespace is not None and wanted.excess:
                 self._left_out[name] = [q.key for q in selectors.matching(namespace)[MAX_QUOTAS:]]
             if wanted == stored or (stored is None and not wanted.quotas):
-                self._right[name] = seen
+                self._right[name], waiting = seen, set()
                 return
             waiting = {q.key for q in {*wanted.quotas} ^ {*(stored.quotas if stored else ())}}
             change = NamespaceChange(await self._resolver.resolve(name))
             await self._write(change)
             if change.applied:
-                return
-        except (*FAILURES, *UNREADABLE) as error:
-            if not behind:
-                _log.warning("cannot update the quotas of namespace %s, retrying: %s", name, error)
-        behind |= waiting
+                waiting = set()
+        finally:
+            behind |= waiting
 
-    async def _report(self, waiting: Sequence[Record], behind: set[str]) -> None:
+    async def _report(self, waiting: Sequence[Record], behind: set[str]) -> bool:
+        """Sets `Ready` on the quotas for which it has changed, and returns whether there were any."""
+        has_reported = False
         crowded: dict[str, list[str]] = {}
         for namespace, keys in self._left_out.items():
             for key in keys:
@@ -161,7 +184,5 @@ class NamespaceSelectionController:
                 state = readiness.PROGRESSING if quota.key in behind else readiness.APPLIED
             if (change := readiness.ReadinessChange(quota, state)).is_needed:
                 await self._write(change)
-
-    async def _write(self, change: Change) -> None:
-        token = self._fencing_token()
-        await self._run_write(self._evaluator.admit_change(change, seen=None, fencing_token=token))
+                has_reported = True
+        return has_reported

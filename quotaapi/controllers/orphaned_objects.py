@@ -12,8 +12,11 @@ from admission.cluster_lookups import NamespaceLookup
 from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta import metrics
-from quotaapi.controllers.controller import repeat
-from storage.interface import Reader
+from quotaapi.controllers.context import ControllerContext
+from quotaapi.controllers.controller import (
+    Controller,
+)
+from quotaapi.kube.controller_loop import Again
 
 _log = logging.getLogger(__name__)
 
@@ -25,42 +28,40 @@ _ORPHANED = metrics.gauge(
 )
 
 
-class OrphanedObjects:
-    """Compares the watch cache with the cluster's namespaces periodically."""
+async def report_orphaned_objects(
+    context: ControllerContext, namespaces: NamespaceLookup, interval_seconds: float
+) -> None:
+    """Compares the watch cache with the cluster's namespaces periodically, for one term of the leader."""
 
-    def __init__(
-        self, reader: Reader, namespaces: NamespaceLookup, interval_seconds: float
-    ) -> None:
-        self._reader = reader
-        self._namespaces = namespaces
-        self._interval_seconds = interval_seconds
+    async def reconcile(_key: str) -> Again:
+        await _report(context, namespaces)
+        return interval_seconds
 
-    async def run(self) -> None:
-        try:
-            await repeat(
-                self._report, self._interval_seconds, "look for objects of deleted namespaces"
-            )
-        finally:
-            _ORPHANED.set(0)
+    try:
+        await Controller("orphaned-objects", reconcile).run(context)
+    finally:
+        _ORPHANED.set(0)
 
-    async def _report(self) -> None:
-        """Logs each missing namespace that has objects, and exports the number of all these objects."""
-        occupied = self._count_by_namespace()
-        missing = [name for name in occupied if await self._namespaces.phase(name) is None]
-        # A namespace may have been emptied and deleted during the lookups.
-        counts = self._count_by_namespace() if missing else occupied
-        for name in missing:
-            if counts[name]:
-                _log.warning(
-                    "namespace %s does not exist, but has %d objects, and Shoots and claims among them stay charged. "
-                    "Create the namespace again; then keep it, or delete it to delete them",
-                    name, counts[name],
-                )  # fmt: skip
-        _ORPHANED.set(sum(counts[name] for name in missing))
 
-    def _count_by_namespace(self) -> Counter[str]:
-        return Counter(
-            split_object_key(record.key)[1]
-            for plural in _PLURALS
-            for record in self._reader.cached(resource_prefix(plural)) or ()
-        )
+async def _report(context: ControllerContext, namespaces: NamespaceLookup) -> None:
+    """Logs each missing namespace that has objects, and exports the number of all these objects."""
+    occupied = _count_by_namespace(context)
+    missing = [name for name in occupied if await namespaces.phase(name) is None]
+    # A namespace may have been emptied and deleted during the lookups.
+    counts = _count_by_namespace(context) if missing else occupied
+    for name in missing:
+        if counts[name]:
+            _log.warning(
+                "namespace %s does not exist, but has %d objects, and Shoots and claims among them stay charged. "
+                "Create the namespace again; then keep it, or delete it to delete them",
+                name, counts[name],
+            )  # fmt: skip
+    _ORPHANED.set(sum(counts[name] for name in missing))
+
+
+def _count_by_namespace(context: ControllerContext) -> Counter[str]:
+    return Counter(
+        split_object_key(record.key)[1]
+        for plural in _PLURALS
+        for record in context.cached(resource_prefix(plural))
+    )

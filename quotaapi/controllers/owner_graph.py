@@ -1,22 +1,17 @@
 """The graph of owners and dependents that the garbage collector works on. It does no I/O.
 
-It holds only objects that have owner references or wait for their dependents. Most objects do neither, which can be
-told without decoding them. An object is queued when it, its owners or its dependents change.
+It holds only objects that have owner references or wait for their dependents. Most objects do neither.
 """
 
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from apis.meta.resource import Resource
 from apis.meta.storage.record import Record
+from apis.meta.values import Object
 
 FOREGROUND: Final = "foregroundDeletion"
 ORPHAN: Final = "orphan"
-
-_OWNED: Final = b'"ownerReferences":[{'
-_TERMINATING: Final = b'"deletionTimestamp":"'
-_WAITING: Final = (f'"{FOREGROUND}"'.encode(), f'"{ORPHAN}"'.encode())
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,9 +27,10 @@ class OwnerReference:
 
 @dataclass(frozen=True, slots=True)
 class GraphNode:
-    plural: str
+    """The metadata of an object that matters for garbage collection. `key` is its storage key."""
+
+    key: str
     namespace: str
-    name: str
     uid: str
     owners: tuple[OwnerReference, ...]
     finalizers: tuple[str, ...]
@@ -47,40 +43,33 @@ class GraphNode:
 
 
 class OwnerGraph:
+    """Objects and their owners. `nodes` has the objects by uid."""
+
     def __init__(self) -> None:
-        self._nodes: dict[str, GraphNode] = {}
-        self._uids: dict[str, str] = {}
-        """The uids of the nodes, by storage key."""
+        self.nodes: dict[str, GraphNode] = {}
         self._dependents: dict[str, dict[str, None]] = {}
         """The uids of dependents, by the uid of their owner, which may be absent."""
-        self.due: dict[str, None] = {}
-        """The queue of uids to process, in order."""
 
-    def observe(self, resource: Resource, record: Record, *, gone: bool = False) -> None:
-        """Updates the graph with an object's new state or, if it is `gone`, its last state."""
-        if not gone and _is_relevant(record.body):
-            self._set(record.key, _node(resource, record))
-            return
-        uid = self._uids.pop(record.key, "")
-        if uid:
-            self._unset(uid)
-        if gone and self._dependents:
-            uid = uid or record.object()["metadata"]["uid"]
-            self.due.update(self._dependents.get(uid, {}))
-
-    def take(self, count: int) -> list[GraphNode]:
-        """Removes up to `count` nodes from the queue and returns them."""
-        taken: list[GraphNode] = []
-        while self.due and len(taken) < count:
-            uid = next(iter(self.due))
-            del self.due[uid]
-            if uid in self._nodes:
-                taken.append(self._nodes[uid])
-        return taken
+    def observe(self, record: Record, *, gone: bool = False) -> list[str]:
+        """Takes in an object's new state or, if it is `gone`, its last state. Returns the uids to look at again."""
+        node = _node(record.key, record.object()["metadata"])
+        is_waiting = node.terminating and not {FOREGROUND, ORPHAN}.isdisjoint(node.finalizers)
+        is_kept = not gone and (bool(node.owners) or is_waiting)
+        if is_kept and self.nodes.get(node.uid) == node:
+            return []
+        concerned = self._remove(node.uid)
+        if is_kept:
+            self.nodes[node.uid] = node
+            for owner in node.owners:
+                self._dependents.setdefault(owner.uid, {})[node.uid] = None
+            concerned.append(node.uid)
+        if gone or node.waits:
+            concerned += self._dependents.get(node.uid, ())
+        return concerned
 
     def dependents(self, uid: str) -> Iterator[GraphNode]:
         for dependent in self._dependents.get(uid, ()):
-            yield self._nodes[dependent]
+            yield self.nodes[dependent]
 
     def blocking(self, uid: str) -> list[GraphNode]:
         """Returns the dependents for which foreground deletion of an owner waits."""
@@ -90,39 +79,18 @@ class OwnerGraph:
             if any(owner.blocks for owner in node.owners if owner.uid == uid)
         ]
 
-    def _set(self, key: str, node: GraphNode) -> None:
-        before = self._nodes.get(node.uid)
-        if node == before:
-            return
-        if before is not None:
-            self._unset(node.uid)
-        self._nodes[node.uid] = node
-        self._uids[key] = node.uid
-        for owner in node.owners:
-            self._dependents.setdefault(owner.uid, {})[node.uid] = None
-        self.due[node.uid] = None
-        if node.waits:
-            self.due.update(self._dependents.get(node.uid, {}))
-
-    def _unset(self, uid: str) -> None:
-        """Removes a node, and queues the owners that may have waited for it."""
-        for owner in self._nodes.pop(uid).owners:
-            siblings = self._dependents.get(owner.uid, {})
+    def _remove(self, uid: str) -> list[str]:
+        """Removes a node if it exists, and returns the uids of the owners that may have waited for it."""
+        owners = [owner.uid for owner in self.nodes.pop(uid).owners] if uid in self.nodes else []
+        for owner in owners:
+            siblings = self._dependents.get(owner, {})
             siblings.pop(uid, None)
             if not siblings:
-                self._dependents.pop(owner.uid, None)
-            if owner.uid in self._nodes and self._nodes[owner.uid].waits:
-                self.due[owner.uid] = None
+                self._dependents.pop(owner, None)
+        return [owner for owner in owners if owner in self.nodes and self.nodes[owner].waits]
 
 
-def _is_relevant(body: bytes) -> bool:
-    if _OWNED in body:
-        return True
-    return _TERMINATING in body and any(mark in body for mark in _WAITING)
-
-
-def _node(resource: Resource, record: Record) -> GraphNode:
-    metadata = record.object()["metadata"]
+def _node(key: str, metadata: Object) -> GraphNode:
     owners = tuple(
         OwnerReference(
             reference.get("apiVersion", ""),
@@ -134,10 +102,9 @@ def _node(resource: Resource, record: Record) -> GraphNode:
         for reference in metadata.get("ownerReferences", ())
     )
     return GraphNode(
-        resource.plural,
+        key,
         metadata.get("namespace", ""),
-        metadata["name"],
-        metadata["uid"],
+        metadata.get("uid", ""),
         owners,
         tuple(metadata.get("finalizers", ())),
         "deletionTimestamp" in metadata,

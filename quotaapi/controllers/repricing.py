@@ -1,144 +1,75 @@
 """Updates the charges of shoots when the prices in their CloudProfile have changed.
 
-A watch reports changed profiles, whose shoots are then checked. All shoots are checked when this replica
-becomes leader, for changes while there was no leader, and every few minutes. A check takes about 50
-microseconds. A shoot is written only if its charge or its price list differs.
+A shoot is checked when its profile changes, when this replica becomes the leader, and every few minutes. It is written
+only if its charge or its price list differs. Limits do not apply, since a price is the operator's decision. A shoot
+whose machine type or profile is gone keeps its charge.
 
 The writes go through quota admission, like those of clients. Shoots that share a ledger are written in
 one transaction, which changes the ledgers by the difference. So at every revision each shoot is charged
 by either the old or the new prices, and the ledgers match.
 
-Validating admission sees an update that changes no field. A shoot that it refuses keeps its charge until a later
-check.
+Validating admission sees an update that changes no field. A shoot keeps its charge as long as that is refused.
 
 Shoots that are created in the meantime are not missed. Their transactions are guarded by the profile's
 revision, so they either have the new prices or are stored before the check.
 """
 
-import asyncio
-import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Iterable
 from functools import partial
 from typing import Final
 
-from admission.interface import FencingToken
-from admission.quota.evaluator import QuotaEvaluator
 from admission.shoots.kind import Repricing, profile_key, repriced_header
-from apis.garden.storage_keys import resource_prefix
+from apis.garden.storage_keys import split_object_key
+from apis.garden.v1beta1.register import CLOUD_PROFILE, SHOOT
 from apis.meta import metrics
-from apis.meta.errors import StatusError
 from apis.meta.storage.record import Record
-from apis.meta.storage.transaction import Snapshot, TooLarge
-from apis.meta.user import UserInfo
+from apis.meta.storage.transaction import Snapshot
 from apis.meta.values import Object
-from quotaapi.apiserver.offload import in_parts
-from quotaapi.apiserver.registry.guaranteed_update import Commit
-from quotaapi.apiserver.registry.store_options import StoreOptions
-from quotaapi.controllers.controller import FAILURES, UNREADABLE, WriteRunner
-from quotaapi.controllers.shoot_updates import ShootUpdates
-from storage.interface import Facts, ListOptions
+from quotaapi.controllers.context import ControllerContext, controller_user
+from quotaapi.controllers.controller import Controller, Watch, watched_keys
+from quotaapi.controllers.shoot_updates import Proposal, update_shoot
+from storage.interface import Event
 
-_log = logging.getLogger(__name__)
-
-SWEEP_SECONDS: Final = 300.0
-RETRY_SECONDS: Final = 5.0
-USER: Final = UserInfo("system:quotaapi:repricing", ("system:authenticated",))
-
-PROFILES: Final = resource_prefix("cloudprofiles")
-SHOOTS: Final = resource_prefix("shoots")
+USER: Final = controller_user("repricing")
 
 _REPRICED = metrics.counter(
     "quotaapi_shoots_repriced_total", "Shoots charged again after a change of prices."
 )
 
 
-class RepricingController:
-    """Keeps the charges of shoots in line with the prices in their profiles."""
+def repricing(context: ControllerContext, interval_seconds: float) -> Controller:
+    def shoots_of_profile(event: Event) -> Iterable[str]:
+        _, _, name = split_object_key(event.record.key)
+        return (shoot.key for shoot in context.reader.by_index(SHOOT.plural, "profile", name))
 
-    def __init__(
-        self,
-        shoots: StoreOptions,
-        evaluator: QuotaEvaluator,
-        *,
-        fencing_token: Callable[[], FencingToken],
-        run_write: WriteRunner,
-        sweep_seconds: float = SWEEP_SECONDS,
-        sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
-    ) -> None:
-        self._reader = shoots.reader
-        self._transactor = shoots.transactor
-        self._evaluator = evaluator
-        self._fencing_token = fencing_token
-        self._sweep_seconds = sweep_seconds
-        self._sleep = sleep
-        self._updates = ShootUpdates(shoots, USER, run_write, _REPRICED)
+    return Controller(
+        "repricing",
+        partial(_reprice, context),
+        [Watch(CLOUD_PROFILE.plural, shoots_of_profile)],
+        partial(watched_keys, context, Watch(SHOOT.plural)),
+        resync_seconds=interval_seconds,
+        longest_retry_seconds=interval_seconds,
+    )
 
-    async def run(self) -> None:
-        """Watches the profiles. All shoots are checked again when the watch ends, and periodically."""
-        while True:
-            try:
-                async with self._reader.watch(PROFILES, 0, None) as profiles:
-                    await self.sweep(None)
-                    async with asyncio.timeout(self._sweep_seconds):
-                        while True:
-                            events = await profiles.next(self._sweep_seconds)
-                            changed = {event.record.key.rpartition("/")[2] for event in events}
-                            if changed:
-                                await self.sweep(changed)
-            except TimeoutError:
-                continue
-            except (*FAILURES, *UNREADABLE) as error:
-                _log.warning("repricing failed and will be retried: %s", error)
-                await self._sleep(RETRY_SECONDS)
 
-    async def sweep(self, profiles: set[str] | None) -> None:
-        """Checks the shoots of these profiles, or all shoots, and reprices them where necessary.
+async def _reprice(context: ControllerContext, key: str) -> None:
+    if (record := await context.get(key)) is None:
+        return
+    shoot = record.object()
+    (profile,) = (await context.transactor.newest([profile_key(shoot)])).values()
+    if repriced_header(record, shoot, profile.record) is not None:
+        _REPRICED.inc(await update_shoot(context, USER, key, partial(_propose, context)))
 
-        Raises StatusError, TransactionError, StorageError.
-        """
 
-        def selected(facts: Facts) -> bool:
-            return profiles is None or not profiles.isdisjoint(facts.indexes.get("profile", ()))
-
-        # The watch cache is recent enough: it already has the event that caused this sweep.
-        options = ListOptions(resource_version=0, predicate=selected)
-        page = await self._reader.list(SHOOTS, options)
-        due: list[Record] = []
-        async for some in in_parts(page.records):
-            due += await self._due(some)
-        failures = list((await self._updates.update(due, self._propose)).values())
-        for failure in failures:
-            if _is_transient(failure):
-                raise failure
-        if failures:
-            _log.error("cannot reprice a shoot (one of %d): %s", len(failures), failures[0])
-
-    async def _due(self, records: Sequence[Record]) -> list[Record]:
-        """Returns the shoots whose charge or price list differs from their profile's."""
-        shoots = [(record, record.object()) for record in records]
-        profiles = await self._transactor.newest({profile_key(obj) for _, obj in shoots})
-        return [
-            record
-            for record, obj in shoots
-            if repriced_header(record, obj, profiles[profile_key(obj)].record) is not None
-        ]
-
-    async def _propose(self, _record: Record, shoot: Object) -> tuple[Object, Commit[bool]]:
-        return shoot, partial(self._commit, shoot)
-
-    async def _commit(self, shoot: Object, record: Record) -> bool:
-        change = Repricing(record, shoot, self._evaluator.views)
-        committed = await self._evaluator.admit_change(
+async def _propose(context: ControllerContext, _record: Record, shoot: Object) -> Proposal:
+    async def commit(record: Record) -> bool:
+        change = Repricing(record, shoot, context.evaluator.views)
+        committed = await context.evaluator.admit_change(
             change,
             path=change.path,
             seen=Snapshot(record.key, record),
-            fencing_token=self._fencing_token(),
+            fencing_token=context.fencing_token(),
         )
         return committed is not None
 
-
-def _is_transient(failure: Exception) -> bool:
-    """Reports whether to retry soon. Refusals, oversized shoots and wrong ledgers wait for the next sweep."""
-    if isinstance(failure, StatusError):
-        return failure.retry_after_seconds is not None
-    return not isinstance(failure, (ValueError, TooLarge))
+    return shoot, commit

@@ -5,17 +5,18 @@ found is *drift*: the server has a bug, or something else has written to etcd. I
 and logged as an error.
 
 A round reads everything at one revision, in pages, and keeps only the ledgers and a sum per binding.
-`admission.quota.recount` explains what is compared, and in which order. A ledger that changes
-between the comparison and its repair is not repaired but compared again.
+`admission.quota.recount` explains what is compared, and in which order.
+
+Charges continue between the recount and a repair. So a repair is guarded by the revision of its ledger: every change
+of a sum writes the ledger, and one that has not moved is still described by the recount. One that has moved is compared
+again. If it moves every time, it stays wrong until there is a pause, and the metric keeps reporting it.
 """
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
-from admission.interface import FencingToken
-from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.recount import Recount
 from admission.quota.usage import encode
 from admission.quota.write_rules.repair_change import (
@@ -26,14 +27,17 @@ from admission.quota.write_rules.repair_change import (
 from apis.garden.storage_keys import LEDGERS
 from apis.group import GROUP
 from apis.meta import metrics
+from apis.meta.storage.record import InconsistentRecord
 from quotaapi.apiserver.offload import in_parts
-from quotaapi.controllers.controller import WriteRunner, repeat
-from storage.interface import Backend
+from quotaapi.controllers.context import ControllerContext
+from quotaapi.controllers.controller import (
+    Controller,
+)
+from quotaapi.kube.controller_loop import Again
 from storage.paging import read_pages
 
 _log = logging.getLogger(__name__)
 
-INTERVAL_SECONDS: Final = 300.0
 PAGE_KEYS: Final = 50
 """The most records in one range request."""
 COMPARED_LEDGERS: Final = 100
@@ -52,90 +56,75 @@ _LEDGER_REPAIRED = metrics.counter(
 _RESYNCS = metrics.counter("quotaapi_resync_rounds_total", "Resyncs of all balances.")
 
 
-class ResyncController:
-    """Recounts and repairs all ledgers periodically."""
+def resync(context: ControllerContext, interval_seconds: float) -> Controller:
+    async def reconcile(_key: str) -> Again:
+        await recount_and_repair(context)
+        return interval_seconds
 
-    def __init__(
-        self,
-        backend: Backend,
-        evaluator: QuotaEvaluator,
-        *,
-        fencing_token: Callable[[], FencingToken],
-        run_write: WriteRunner,
-        interval_seconds: float = INTERVAL_SECONDS,
-    ) -> None:
-        self._backend = backend
-        self._evaluator = evaluator
-        self._fencing_token = fencing_token
-        self._run_write = run_write
-        self._interval_seconds = interval_seconds
+    return Controller("resync", reconcile, longest_retry_seconds=interval_seconds)
 
-    async def run(self) -> None:
-        await repeat(self.round, self._interval_seconds, "finish the resync")
 
-    async def round(self) -> bool:
-        """Recounts and repairs, and reports whether all ledgers are right at the end.
+async def recount_and_repair(context: ControllerContext) -> bool:
+    """Recounts and repairs, and reports whether all ledgers are right at the end.
 
-        Raises StatusError, TransactionError, StorageError.
-        """
-        reported: set[str] = set()
-        for _ in range(PASSES):
-            findings = await self._recount()
-            self._report(findings, reported)
-            if not findings:
-                _RESYNCS.inc()
-                return True
-            for finding in findings:
-                await self._repair(finding)
-        _RESYNCS.inc()
-        return False
-
-    async def _recount(self) -> Sequence[LedgerDiscrepancy]:
-        recount = Recount(self._evaluator.kinds, self._evaluator.views)
-        revision = await self._backend.current_revision()
-        for prefix in (LEDGERS, f"{GROUP}/"):
-            pages = read_pages(self._backend, prefix, revision=revision, max_keys=PAGE_KEYS)
-            async for page in pages:
-                async for records in in_parts(page):
-                    recount.add(records)
-        found: list[LedgerDiscrepancy] = []
-        for number, finding in enumerate(recount.findings(), 1):
-            if finding is not None:
-                found.append(finding)
-            if number % COMPARED_LEDGERS == 0:
-                await asyncio.sleep(0)
-        return found
-
-    def _report(self, findings: Sequence[LedgerDiscrepancy], reported: set[str]) -> None:
-        """Logs and counts each wrong ledger once per round, even if several comparisons find it."""
+    Raises InconsistentRecord, and repairs nothing, if a newer release has stored charges that this one cannot count.
+    """
+    reported: set[str] = set()
+    for _ in range(PASSES):
+        findings = await _recount(context)
+        _report(findings, reported)
+        if not findings:
+            _RESYNCS.inc()
+            return True
         for finding in findings:
-            if finding.drift and finding.key not in reported:
-                reported.add(finding.key)
-                _LEDGER_DRIFT.inc()
-                counted = finding.kind not in (LedgerKind.USAGE, LedgerKind.QUOTA)
-                count = f"{finding.count} and " if counted else ""
-                _log.error(
-                    "drift: %s has %s, but should have %s%s",
-                    finding.key, finding.found, count, encode(finding.used),
-                )  # fmt: skip
+            await _repair(context, finding)
+    _RESYNCS.inc()
+    return False
 
-    async def _repair(self, finding: LedgerDiscrepancy) -> None:
-        change = LedgerCorrection(finding)
-        try:
-            committed = await self._run_write(
-                self._evaluator.admit_change(change, seen=None, fencing_token=self._fencing_token())
-            )
-        except ValueError as error:
-            # A balance that cannot be right, such as a negative one. It has been reported as drift.
-            _log.error("cannot repair %s: %s", finding.key, error)
-            return
-        if committed is None:
-            _log.info(
-                "%s has changed since it was compared, and will be compared again", finding.key
-            )
-            return
-        _LEDGER_REPAIRED.inc(finding.drift)
-        _log.log(
-            logging.WARNING if finding.drift else logging.DEBUG,
-            "repaired %s %s", finding.kind.name.lower(), finding.key,
-        )  # fmt: skip
+
+async def _recount(context: ControllerContext) -> Sequence[LedgerDiscrepancy]:
+    recount = Recount(context.evaluator.kinds, context.evaluator.views)
+    revision = await context.backend.current_revision()
+    for prefix in (LEDGERS, f"{GROUP}/"):
+        pages = read_pages(context.backend, prefix, revision=revision, max_keys=PAGE_KEYS)
+        async for page in pages:
+            async for records in in_parts(page):
+                recount.add(records)
+    found: list[LedgerDiscrepancy] = []
+    for number, finding in enumerate(recount.findings(), 1):
+        if finding is not None:
+            found.append(finding)
+        if number % COMPARED_LEDGERS == 0:
+            await asyncio.sleep(0)
+    return found
+
+
+def _report(findings: Sequence[LedgerDiscrepancy], reported: set[str]) -> None:
+    """Logs and counts each wrong ledger once per round, even if several comparisons find it."""
+    for finding in findings:
+        if finding.drift and finding.key not in reported:
+            reported.add(finding.key)
+            _LEDGER_DRIFT.inc()
+            counted = finding.kind not in (LedgerKind.USAGE, LedgerKind.QUOTA)
+            count = f"{finding.count} and " if counted else ""
+            _log.error(
+                "drift: %s has %s, but should have %s%s",
+                finding.key, finding.found, count, encode(finding.used),
+            )  # fmt: skip
+
+
+async def _repair(context: ControllerContext, finding: LedgerDiscrepancy) -> None:
+    try:
+        committed = await context.write_ledgers(LedgerCorrection(finding))
+    except InconsistentRecord as error:
+        # A balance that cannot be right, such as a negative one. It has been reported as drift.
+        _log.error("cannot repair %s: %s", finding.key, error)
+        return
+    if committed is None:
+        _log.info("%s has changed since it was compared, and will be compared again", finding.key)
+        return
+    _LEDGER_REPAIRED.inc(finding.drift)
+    _log.log(
+        logging.WARNING if finding.drift else logging.DEBUG,
+        "repaired %s %s", finding.kind.name.lower(), finding.key,
+    )  # fmt: skip

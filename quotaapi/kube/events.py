@@ -79,6 +79,8 @@ def reference_to(obj: Object) -> Object:
 _log = logging.getLogger(__name__)
 
 QUEUED_EVENTS: Final = 10_000
+FULL_QUEUE_SECONDS: Final = 30.0
+"""How long to wait before an event that found the queue full is offered again."""
 KNOWN_EVENTS: Final = 100_000
 KNOWN_SECONDS: Final = 3600.0
 """For this long an event is not sent again. The cluster would refuse the duplicate anyway."""
@@ -120,16 +122,11 @@ class EventRecorder:
                 self._queue.get_nowait()
             self._known.clear()
 
-    @property
-    def is_full(self) -> bool:
-        """Returns whether so many events are waiting that `offer` takes no more."""
-        return self._queue.full()
-
     def offer(self, event: ClusterEvent) -> bool:
         """Queues an event. Returns False if the queue is full; then offer it again later."""
         if event.name in self._known:
             return True
-        if self.is_full:
+        if self._queue.full():
             return False
         self._known[event.name] = None
         self._queue.put_nowait(event)

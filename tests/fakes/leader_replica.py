@@ -1,35 +1,30 @@
 """A replica on an in-memory etcd that is the leader, and the verification for its writes."""
 
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
-from typing import Any, TypeVar
 
 from admission.interface import FencingToken
 from apis.garden.v1beta1.shoot import SHOOT
 from apis.meta.storage.record import Header
 from apis.meta.storage.transaction import Committed, Delete, Put, Transaction
+from quotaapi.apiserver.registry.store import Store
 from quotaapi.cli.verify.revisions import RevisionRange, verify
 from quotaapi.cli.verify.stored_objects import LedgerViolation
 from quotaapi.cli.verify.verifier import Verifier
+from quotaapi.controllers.context import ControllerContext, WriteRunner
 from quotaapi.controllers.leader_election import KEY
 from tests import builders
+from tests.fakes.controllers import context_of, directly
 from tests.fakes.memory_backend import MemoryBackend
 from tests.fakes.namespaces import FakeNamespaces
 from tests.fakes.registry_rig import Rig
 from tests.unit.admission.quota.replica import Replica, replica
 
-T = TypeVar("T")
-
 QUOTA = "garden.sapcloud.io/quotas/garden-trial/quota"
 USAGE = "garden.sapcloud.io/quotausages/garden-dev/garden-trial.quota"
 LEDGER = ".ledger/bindings/crosssecretbindings/garden-dev/binding"
 REFERENCES = ".ledger/quotas/garden-trial/quota"
-
-
-async def directly(write: Coroutine[Any, Any, T]) -> T:
-    """Awaits a write without a task of its own."""
-    return await write
 
 
 class LeaderReplica:
@@ -52,6 +47,16 @@ class LeaderReplica:
 
     def fencing_token(self) -> FencingToken:
         return self.granted
+
+    def context(self, run_write: WriteRunner = directly) -> ControllerContext:
+        """Returns a context for controllers. Its clock is that of the replica."""
+        shoots = Store(replace(self.shoots, final_admission=self.one.evaluator))
+        return replace(
+            context_of({SHOOT.plural: shoots}, clock=lambda: self.one.now, run_write=run_write),
+            backend=self.backend,
+            evaluator=self.one.evaluator,
+            fencing_token=self.fencing_token,
+        )
 
     async def depose(self) -> None:
         """Another replica becomes the leader, and this one does not notice it."""

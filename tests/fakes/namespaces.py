@@ -1,6 +1,6 @@
 """The Namespaces of a cluster, in memory."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from apis.meta.values import Object
 
@@ -12,6 +12,7 @@ class FakeNamespaces:
         self.cluster: dict[str, Object] = {}
         self.cached: dict[str, Object] = {}
         self.lags = False
+        self.on_change: Callable[[], None] = lambda: None
 
     def put(self, name: str, labels: Mapping[str, str], uid: str = "first") -> None:
         self.cluster[name] = {"metadata": {"name": name, "uid": uid, "labels": dict(labels)}}
@@ -24,6 +25,7 @@ class FakeNamespaces:
     def _deliver(self) -> None:
         if not self.lags:
             self.cached = dict(self.cluster)
+            self.on_change()
 
     async def namespace(self, name: str) -> Object | None:
         return self.cached.get(name) or self.cluster.get(name)

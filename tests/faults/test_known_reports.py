@@ -13,7 +13,7 @@ import pytest
 from apis.meta.errors import StatusError
 from apis.meta.storage.record import Header
 from apis.meta.storage.transaction import Committed, Conflict, Transaction, Unavailable
-from quotaapi.controllers.resync import ResyncController
+from quotaapi.controllers.resync import recount_and_repair
 from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
 from tests.fakes.leader_replica import QUOTA, leader_replica
 from tests.fakes.memory_backend import MemoryBackend
@@ -351,13 +351,7 @@ async def test_a_resync_from_an_old_list_does_not_overwrite_newer_charges(counte
                 await leader.one.put(shoot)
             return await write
 
-        resync = ResyncController(
-            leader.backend,
-            leader.one.evaluator,
-            fencing_token=leader.fencing_token,
-            run_write=carry_out,
-        )
-        assert await resync.round()
+        assert await recount_and_repair(leader.context(carry_out))
 
         assert (await leader.charge(QUOTA))["cpu"] == "4"
         assert await leader.violations() == []

@@ -74,7 +74,7 @@ class ChargePath:
         return RequiredKeys(keys.exclusive | stored.exclusive, keys.shared | stored.shared)
 
     def accounts(self, balances: Balances) -> list[QuotaAccount]:
-        """Returns the accounts of all quotas. Raises UnresolvedError, or ValueError if a binding is gone."""
+        """Returns the accounts of all quotas. Raises UnresolvedError, or InconsistentRecord if a binding is gone."""
         selected = balances.selected_accounts(self._open_namespace(balances))
         return [*balances.accounts(self._bindings), *selected]
 

@@ -18,7 +18,7 @@ from admission.quota.usage import Usage
 from apis.garden.storage_keys import (
     namespace_of_ledger,
 )
-from apis.meta.storage.record import Grants, Record
+from apis.meta.storage.record import Grants, InconsistentRecord, Record
 from apis.meta.storage.transaction import Snapshot
 
 
@@ -96,7 +96,7 @@ class LedgerCorrection:
             usage.used, usage.touched = dict(self._finding.used), True
             usage.grants = self._finding.grants
         elif self._finding.used or self._finding.grants:
-            raise ValueError(f"{self.key} counts on a quota that does not exist")
+            raise InconsistentRecord(f"{self.key} counts on a quota that does not exist")
         else:
             balances.stray_usage(self.key).touched = True
 

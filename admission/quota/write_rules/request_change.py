@@ -21,7 +21,7 @@ from apis.garden.v1beta1.budget import Period
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quotarequest import unlimited_errors
 from apis.meta import field_errors
-from apis.meta.storage.record import Record
+from apis.meta.storage.record import InconsistentRecord, Record
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import format_rfc3339, next_month, parse_rfc3339
@@ -63,7 +63,7 @@ class RequestChange(ObjectChange):
         quota = balances.quota(self._quota)
         if self._after is None:
             if quota is None:
-                raise ValueError(f"quota of a grant is gone: {self._quota}")
+                raise InconsistentRecord(f"quota of a grant is gone: {self._quota}")
             return quota
         if quota is None:
             _, namespace, name = split_object_key(self._quota)

@@ -148,5 +148,9 @@ def is_protected(obj: Object) -> bool:
     return "deletionTimestamp" in metadata and IN_USE in metadata.get("finalizers", ())
 
 
+EXPIRING = "expiring"
+"""The name of the index of the Shoots and claims that have an expiration time, and its only value."""
+
+
 def protection_index(obj: Object) -> tuple[str, ...]:
     return (IN_USE,) if is_protected(obj) else ()

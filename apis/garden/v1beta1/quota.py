@@ -312,6 +312,8 @@ QUOTA = Resource(
     warnings=_warnings,
     indexes={
         BUDGET_INDEX: budget_index,
+        # Lets a watcher tell a change of the spec from the far more frequent ones of `used`, without decoding.
+        "generation": lambda quota: (str(quota["metadata"].get("generation")),),
         PROTECTED: protection_index,
         SELECTOR_INDEX: _selector_index,
     },

@@ -7,7 +7,7 @@ from apis.garden.v1beta1.amount_validation import amount_errors, amount_warnings
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER as METER_FINALIZER
 from apis.garden.v1beta1.claim_owners import OWNER_INDEX, is_metered, owner_index, resource_of
-from apis.garden.v1beta1.common import amounts_text, metric_name_errors, metric_quantities
+from apis.garden.v1beta1.common import EXPIRING, amounts_text, metric_name_errors, metric_quantities
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_metric, describe_metrics
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND
@@ -281,5 +281,9 @@ QUOTA_CLAIM = Resource(
     rules=bounded(_rules),
     warnings=_warnings,
     selectable_fields={path: _field(path) for path in _SELECTABLE},
-    indexes={"binding": _binding_keys, OWNER_INDEX: owner_index},
+    indexes={
+        "binding": _binding_keys,
+        OWNER_INDEX: owner_index,
+        EXPIRING: lambda claim: (EXPIRING,) if text_at(claim, "spec", "expirationTime") else (),
+    },
 )

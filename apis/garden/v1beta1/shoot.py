@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from apis.garden.v1beta1.common import amounts_text
+from apis.garden.v1beta1.common import EXPIRING, amounts_text
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.workers import (
     PROVIDERS,
@@ -207,6 +207,10 @@ the ledgers. An ordinary Shoot has one or two KiB, and one with a thousand worke
 """
 
 
+def _expiring_index(shoot: Object) -> tuple[str, ...]:
+    return (EXPIRING,) if text_at(shoot, "metadata", "annotations", EXPIRATION) else ()
+
+
 def _spent_budgets_index(shoot: Object) -> tuple[str, ...]:
     return (SPENT_BUDGETS,) if text_at(shoot, "metadata", "annotations", SPENT_BUDGETS) else ()
 
@@ -286,6 +290,7 @@ SHOOT = Resource(
     },
     indexes={
         "binding": _binding_keys,
+        EXPIRING: _expiring_index,
         SPENT_BUDGETS: _spent_budgets_index,
         "profile": lambda obj: (text_at(obj, "spec", "cloud", "profile"),),
     },

@@ -21,6 +21,10 @@ Grants = Mapping[str, Grant]
 """Name of a QuotaRequest -> its grant."""
 
 
+class InconsistentRecord(ValueError):
+    """A stored record contradicts others, or only a newer release can make sense of it. Resync repairs ledgers."""
+
+
 @valueclass
 class Header:
     """Data that is stored with an object and is not part of the API object.

@@ -208,6 +208,13 @@ groups:
       severity: warning
     annotations:
       summary: A webhook or policy keeps refusing the writes of {{ $labels.user }}.
+  - alert: QuotaapiControllerBug
+    expr: sum by (job, controller) (increase(quotaapi_controller_failures_total{cause="bug"}[10m])) > 0
+    for: 15m
+    labels:
+      severity: warning
+    annotations:
+      summary: The controller {{ $labels.controller }} keeps failing with an unexpected error.
   - alert: QuotaapiAdmissionOutdated
     expr: |
       min by (job) (quotaapi_admission_cluster_watch_up or quotaapi_admission_manifests_last_reload_successful) == 0

@@ -312,6 +312,21 @@ tests:
       exp_annotations:
         summary: quotaapi cannot write its audit log, and events are lost.
 
+- name: one controller meets an outage and another one a bug
+  interval: 1m
+  input_series:
+  - series: 'quotaapi_controller_failures_total{job="quotaapi", controller="resync", cause="expected"}'
+    values: '0+1x35'
+  - series: 'quotaapi_controller_failures_total{job="quotaapi", controller="protection", cause="bug"}'
+    values: '0+1x35'
+  alert_rule_test:
+  - eval_time: 22m
+    alertname: QuotaapiControllerBug
+    exp_alerts:
+    - exp_labels: {severity: warning, job: quotaapi, controller: protection}
+      exp_annotations:
+        summary: The controller protection keeps failing with an unexpected error.
+
 - name: one controller is refused once and another one for good, while policies cannot be read
   interval: 1m
   input_series:

@@ -8,7 +8,7 @@ Skipping an invalid file would turn its policies off, and admit what they refuse
 
 import asyncio
 import logging
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 from os import fsencode
@@ -57,12 +57,14 @@ class ManifestSource(Followers):
 
     def __init__(self) -> None:
         super().__init__()
+        self.on_change: Callable[[], None] = lambda: None
         self.replace(Manifests())
 
     def replace(self, manifests: Manifests) -> None:
         self._manifests = manifests
         for kind in KINDS:
             self.publish(kind, manifests.named(ParamKind(API_VERSION, kind)).values())
+        self.on_change()
 
     async def params(self, kind: ParamKind, namespace: str) -> Params:
         if not self._manifests.knows(kind):

@@ -30,6 +30,9 @@ MAX_TERMINATED: Final = 1000
 class NamespaceSource(Namespaces, Protocol):
     """The Namespaces of the cluster, or of `--admission-manifests-dir`."""
 
+    on_change: Callable[[], None]
+    """Is called when a Namespace has changed."""
+
     async def live_namespace(self, name: str) -> Object | None:
         """Returns what `namespace` does, but not older than this call."""
 
@@ -57,6 +60,7 @@ class ClusterNamespaces:
         spawn: Callable[..., object],
     ) -> None:
         self._api = api
+        self.on_change: Callable[[], None] = lambda: None
         self.informer = Informer(client, PATH, _namespace, self._changed)
         self._terminated: TTLCache[str, None] = TTLCache(
             MAX_TERMINATED, FORCE_LIVE_LOOKUP_SECONDS, timer=monotonic
@@ -113,6 +117,7 @@ class ClusterNamespaces:
         found = self.informer.values.get(key)
         if found is None or found.phase is NamespacePhase.TERMINATING:
             self._terminated[key.name] = None
+        self.on_change()
 
 
 def _namespace(item: Mapping[str, Any]) -> Namespace:

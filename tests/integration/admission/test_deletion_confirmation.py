@@ -75,9 +75,6 @@ async def test_the_end_of_a_life_and_a_missing_owner_need_no_confirmation(
     owned["metadata"]["ownerReferences"] = [owner]
     listed = await api.request("GET", "shoots")
     await api.have(annotated("old", **{CREATION_TIME: days_ago}), owned, a_shoot(name="kept"))
-    # A leader looks for expired shoots when it begins to lead.
-    await asyncio.to_thread(server.stop)
-    await asyncio.to_thread(server.start)
 
     gone: set[str] = set()
     params = {"watch": "1", "resourceVersion": listed.body["metadata"]["resourceVersion"]}

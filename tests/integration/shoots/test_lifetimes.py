@@ -57,9 +57,14 @@ def revision_of(obj: Object) -> int:
 async def test_expired_shoots_are_deleted_by_whoever_leads_next_and_their_charge_returns_with_them(
     tmp_path: Path, own_etcd_url: str
 ) -> None:
-    """A new leader immediately deletes what has expired without one. A shoot with a finalizer stays, and stays charged."""
+    """A new leader deletes at once what has expired before its term. A shoot with a finalizer stays, and stays charged."""
+    folder, deletes = AdmissionFolder(tmp_path / "admission"), [a_rule(operations=["DELETE"])]
+    keeps = a_policy(expression="false", matchConstraints={"resourceRules": deletes})
+    folder.write(keeps, a_policy_binding())  # for the first leader only
     with (
-        ServerProcess(tmp_path / "one", etcd_servers=own_etcd_url) as one,
+        ServerProcess(
+            tmp_path / "one", etcd_servers=own_etcd_url, arguments=folder.arguments
+        ) as one,
         ServerProcess(tmp_path / "two", etcd_servers=own_etcd_url) as two,
     ):
         async with one.client() as first, two.client() as second:

@@ -1,7 +1,6 @@
 """The leader's work on budgets: it refreshes their status, and carries out `whenSpent: Expire`."""
 
 from collections.abc import AsyncIterator
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -13,14 +12,14 @@ from apis.garden.v1beta1.shoot import EXPIRATION, SPENT_BUDGETS
 from apis.meta.errors import StatusError
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from quotaapi.apiserver.registry.store import Store
-from quotaapi.controllers.budget_deadlines import BudgetDeadlineController
-from quotaapi.controllers.budget_refresh import BudgetRefreshController
-from quotaapi.controllers.expiration import ExpirationController
-from quotaapi.controllers.lifetime_shortening import LifetimeController
-from quotaapi.controllers.resync import ResyncController
+from quotaapi.controllers.budget_deadlines import budget_deadlines
+from quotaapi.controllers.budget_refresh import budget_refresh
+from quotaapi.controllers.expiration import shoot_expiration
+from quotaapi.controllers.lifetime_shortening import lifetime_shortening
+from quotaapi.controllers.resync import recount_and_repair
 from tests.builders import a_binding, a_claim, a_quota, a_shoot
-from tests.fakes.leader_replica import LeaderReplica, directly, leader_replica
+from tests.fakes.controllers import reconcile_all
+from tests.fakes.leader_replica import LeaderReplica, leader_replica
 
 START = datetime(2026, 5, 20, tzinfo=UTC)
 JUNE = 12 * 24
@@ -41,26 +40,7 @@ class Scene:
     def __init__(self, leader: LeaderReplica) -> None:
         self.leader = leader
         leader.one.now = START
-        self.start_controllers()
-
-    def start_controllers(self) -> None:
-        """Replaces the controllers with new ones, as a change of leader does."""
-        leader, evaluator = self.leader, self.leader.one.evaluator
-        shared: dict[str, Any] = {"run_write": directly, "clock": lambda: leader.one.now}
-        fenced: dict[str, Any] = shared | {"fencing_token": leader.fencing_token}
-        graceful: dict[str, Any] = fenced | {"grace_seconds": GRACE * 3600}
-        self.refresh = BudgetRefreshController(leader.shoots.reader, evaluator, **fenced)
-        self.deadlines = BudgetDeadlineController(leader.shoots, evaluator, **graceful)
-        self.lifetimes = LifetimeController(leader.backend, leader.shoots, evaluator, **graceful)
-        self.resync = ResyncController(
-            leader.backend,
-            evaluator,
-            fencing_token=leader.fencing_token,
-            run_write=directly,
-            interval_seconds=1,
-        )
-        shoots = Store(replace(leader.shoots, final_admission=evaluator))
-        self.expiration = ExpirationController(shoots, recheck=self.deadlines.recheck, **shared)
+        self.context = leader.context()
 
     async def put(self, *objects: Object) -> None:
         for obj in objects:
@@ -76,13 +56,10 @@ class Scene:
         """Sets the clock, lets resync and the controllers of budgets work, and returns the number of transactions."""
         self.leader.one.now = START + timedelta(hours=hours)
         before = self.leader.backend.revision
-        for controller in (self.refresh, self.deadlines, self.resync):
-            await self.catch_up()
-            await controller.round()
+        await reconcile_all(budget_refresh, self.context)
+        await reconcile_all(budget_deadlines, self.context, timedelta(hours=GRACE))
+        await recount_and_repair(self.context)
         return self.leader.backend.revision - before
-
-    async def catch_up(self) -> None:
-        await self.leader.one.stack.reflector.wait_for_revision(self.leader.backend.revision, 30)
 
     async def get(self, plural: str, namespace: str, name: str) -> Object | None:
         key = object_key(plural, namespace, name)
@@ -137,8 +114,6 @@ async def test_the_leader_writes_once_at_each_threshold_and_renewal_and_never_be
     first, written = scene.leader.backend.revision, []
 
     for hours in sorted({*range(0, JUNE + 30, 6), 39.999, 40, 49.999, SPENT, JUNE - 0.001}):
-        if hours % 24 == 0:
-            scene.start_controllers()
         for _ in range(await scene.advance(hours) + await scene.advance(hours)):
             status = await scene.status(scope)
             [condition], cpus = status["conditions"], status["budget"]["metrics"]["cpus"]
@@ -188,11 +163,14 @@ async def test_a_new_threshold_reaches_the_usages_that_it_does_not_rewrite(scene
 async def test_a_former_leader_writes_nothing(scene: Scene) -> None:
     await scene.begin(expiring())
     await scene.leader.depose()
-    assert await scene.advance(SPENT) == 0
+    before = scene.leader.backend.revision
+    with pytest.raises(StatusError):
+        await scene.advance(SPENT)
+    assert scene.leader.backend.revision == before
 
     await scene.put(expiring(hours="99"))
     with pytest.raises(StatusError):
-        await scene.advance(SPENT)
+        await reconcile_all(budget_deadlines, scene.context, timedelta(hours=GRACE))
     assert await scene.annotations() == {}
 
 
@@ -216,9 +194,8 @@ async def test_a_spent_budget_expires_the_shoots_that_are_charged_its_metric_on_
         EXPIRATION: at(100 + GRACE),
         SPENT_BUDGETS: f"garden-trial/each={at(100 + GRACE)}",
     }
-    scene.start_controllers()
     assert await scene.advance(100 + GRACE) == 0
-    await scene.expiration.round()
+    await reconcile_all(shoot_expiration, scene.context, None)
     assert await scene.get("shoots", "garden-dev", "shoot") is None
     assert await scene.annotations("idle") == {}
     assert selects or await scene.annotations("other") == {}
@@ -260,10 +237,9 @@ async def test_a_shoot_is_not_deleted_for_a_budget_that_has_renewed_during_downt
 ) -> None:
     await scene.begin(expiring())
     await scene.advance(JUNE - 1)
-    await scene.catch_up()
 
     scene.leader.one.now += timedelta(hours=GRACE)
-    await scene.expiration.round()
+    await reconcile_all(shoot_expiration, scene.context, None)
 
     assert await scene.annotations() == {}
 
@@ -334,7 +310,7 @@ async def test_a_lifetime_that_is_set_during_the_grace_applies_afterwards(scene:
     limited = expiring()
     limited["spec"]["clusterLifetimeDays"] = 10
     await scene.put(limited)
-    await scene.lifetimes.round()
+    await reconcile_all(lifetime_shortening, scene.context, timedelta(hours=GRACE))
     assert (await scene.annotations())[EXPIRATION] == at(SPENT + GRACE)
 
     del limited["spec"]["budget"]

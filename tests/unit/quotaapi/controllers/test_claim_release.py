@@ -1,6 +1,7 @@
 """The release of claims whose Meter or Shoot is gone, on a registry whose etcd is in memory."""
 
 from collections.abc import AsyncIterator, Coroutine, Mapping
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -8,17 +9,19 @@ import pytest
 from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.encoding.codec import Decoded, decode_json
+from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.store import Store
-from quotaapi.controllers.claim_release import ClaimReleaseController
-from quotaapi.controllers.controller import WriteRunner
+from quotaapi.controllers.claim_release import claim_release
+from quotaapi.controllers.context import WriteRunner
 from storage.interface import ListOptions
 from tests.builders import a_binding, a_claim, a_meter, a_metered_claim, a_profile, a_shoot
-from tests.fakes.leader_replica import directly
+from tests.fakes.controllers import context_of, directly, reconcile_all, start
 from tests.fakes.stored_registry import a_registry
+from tests.waiting import until
 
 USER = UserInfo("someone", ())
 
@@ -42,12 +45,12 @@ class Garden:
         rest, namespace = self._place(obj)
         await rest.delete(USER, namespace, obj["metadata"]["name"], DeleteOptions())
 
-    def controller(self, run_write: WriteRunner = directly) -> ClaimReleaseController:
-        return ClaimReleaseController(self.reader, self.served, run_write)
+    async def claims_after_round(self, run_write: WriteRunner = directly) -> dict[str, Object]:
+        with suppress(StatusError):
+            await reconcile_all(claim_release, context_of(self.served, run_write=run_write))
+        return await self.claims()
 
-    async def claims_after_round(self, controller: ClaimReleaseController) -> dict[str, Object]:
-        await self.reader.current_version()
-        await controller.round()
+    async def claims(self) -> dict[str, Object]:
         page = await self.reader.list(resource_prefix("quotaclaims"), ListOptions())
         found = (record.object()["metadata"] for record in page.records)
         return {metadata["name"]: metadata for metadata in found}
@@ -71,23 +74,26 @@ async def test_only_metered_claims_without_a_meter_are_released(garden: Garden) 
     await garden.create(a_metered_claim("metered", resource="services"))
     await garden.create(a_claim("by-hand", objectRef={"cluster": "east", "resource": "pods"}))
 
-    assert set(await garden.claims_after_round(garden.controller())) == {"metered", "by-hand"}
+    assert set(await garden.claims_after_round()) == {"metered", "by-hand"}
 
 
 async def test_a_new_shoot_of_the_same_name_does_not_keep_the_claims_of_the_old(
     garden: Garden,
 ) -> None:
-    controller, old = garden.controller(), await garden.create(a_shoot())
+    async def only_new_is_left() -> bool:
+        return set(await garden.claims()) == {"new"}
+
+    old = await garden.create(a_shoot())
     await garden.create(a_metered_claim("old", resource="services", shoot=old))
-    assert set(await garden.claims_after_round(controller)) == {"old"}
+    await start(claim_release, context_of(garden.served))
 
     await garden.delete(old)
     new = await garden.create(a_shoot())
     await garden.create(a_metered_claim("new", resource="services", shoot=new))
 
-    assert set(await garden.claims_after_round(controller)) == {"new"}
+    await until(only_new_is_left)
     await garden.create(a_metered_claim("late", resource="services", shoot=old))
-    assert set(await garden.claims_after_round(controller)) == {"new"}
+    await until(only_new_is_left)
 
 
 async def test_a_terminating_shoot_keeps_its_claims(garden: Garden) -> None:
@@ -97,7 +103,7 @@ async def test_a_terminating_shoot_keeps_its_claims(garden: Garden) -> None:
     await garden.create(a_metered_claim(resource="services", shoot=shoot))
     await garden.delete(shoot)
 
-    assert set(await garden.claims_after_round(garden.controller())) == {"claim"}
+    assert set(await garden.claims_after_round()) == {"claim"}
 
 
 async def test_the_finalizers_of_others_stay(garden: Garden, counted) -> None:
@@ -105,8 +111,8 @@ async def test_the_finalizers_of_others_stay(garden: Garden, counted) -> None:
     claim["metadata"]["finalizers"].append("example.com/billing")
     await garden.create(claim)
 
-    await garden.claims_after_round(garden.controller())
-    left = await garden.claims_after_round(garden.controller())
+    await garden.claims_after_round()
+    left = await garden.claims_after_round()
 
     assert left["claim"]["finalizers"] == ["example.com/billing"]
     assert counted("quotaapi_claims_released_total") == 1
@@ -128,9 +134,9 @@ async def test_a_claim_stays_if_a_new_meter_raises_it_during_the_release(
         writes.append(write)
         return await write
 
-    await garden.claims_after_round(garden.controller(run_write))
+    await garden.claims_after_round(run_write)
 
-    assert set(await garden.claims_after_round(garden.controller())) == {"claim"}
+    assert set(await garden.claims_after_round()) == {"claim"}
 
 
 def _raised(claim: Object) -> Object:

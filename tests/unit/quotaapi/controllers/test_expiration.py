@@ -1,7 +1,8 @@
 """The controller that deletes expired shoots."""
 
 import asyncio
-from datetime import UTC, datetime
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
 from typing import Any
 from unittest.mock import AsyncMock
 
@@ -9,16 +10,21 @@ import pytest
 
 from apis.garden.v1beta1.register import SHOOT
 from apis.garden.v1beta1.shoot import EXPIRATION
-from apis.meta.storage.transaction import Unavailable
+from apis.meta import errors
+from apis.meta.errors import StatusError
+from apis.meta.storage.record import InconsistentRecord
 from apis.meta.values import Object
-from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
 from quotaapi.apiserver.registry.request_options import DeleteOptions
-from quotaapi.controllers.controller import repeat
-from quotaapi.controllers.expiration import USER, ExpirationController
+from quotaapi.controllers.expiration import shoot_expiration
+from quotaapi.controllers.shoot_updates import LIFETIME_USER
 from quotaapi.kube import events as event_recorder
+from quotaapi.kube.controller_loop import Again
+from quotaapi.kube.events import FULL_QUEUE_SECONDS, EventRecorder
 from tests.builders import a_shoot
+from tests.fakes.controllers import context_of, reconcile_all, start
 from tests.fakes.event_sink import EventSink
 from tests.fakes.registry_rig import NAMESPACE, Rig
+from tests.waiting import until
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
 PAST, FUTURE = "2026-05-01T11:59:59Z", "2026-05-01T12:00:01Z"
@@ -39,11 +45,9 @@ async def shoots(**expirations: str | None) -> Rig:
     return rig
 
 
-async def run_round(rig: Rig) -> ExpirationController:
-    async with asyncio.TaskGroup() as tasks:
-        controller = ExpirationController(rig.store, Mutations(tasks, 10).run, lambda: NOW)
-        await controller.round()
-    return controller
+async def run_round(rig: Rig, recorder: EventRecorder | None = None) -> dict[str, Again]:
+    context = context_of({"shoots": rig.store}, clock=lambda: NOW)
+    return await reconcile_all(shoot_expiration, context, recorder)
 
 
 async def test_only_expired_shoots_are_deleted(counted) -> None:
@@ -62,7 +66,7 @@ async def test_a_deletion_names_the_uid_and_the_controllers_user(monkeypatch) ->
 
     await run_round(rig)
 
-    assert rig.users == [USER]
+    assert rig.users == [LIFETIME_USER]
     options = delete.call_args.args[-1]
     assert isinstance(options, DeleteOptions)
     assert options.uid == "uid-old"
@@ -87,9 +91,8 @@ async def test_a_write_meanwhile_saves_a_shoot_only_if_it_extends_its_life(
         return await delete(*arguments)
 
     monkeypatch.setattr(rig.store, "delete", written_first)
-    async with asyncio.TaskGroup() as tasks:
-        controller = ExpirationController(rig.store, Mutations(tasks, 10).run, lambda: NOW)
-        await controller.round()
+    with suppress(StatusError):
+        await run_round(rig)
 
     assert counted("quotaapi_shoots_expired_total") == (not stays)
 
@@ -113,80 +116,43 @@ async def test_an_unreadable_time_deletes_nothing() -> None:
     assert list(rig.objects) == ["odd"]
 
 
-async def test_the_same_text_elsewhere_in_a_shoot_is_not_its_expiration() -> None:
-    rig = await shoots(plain=None)
-    shoot = rig.objects["plain"]
-    shoot["spec"]["unrelated"] = {EXPIRATION: PAST}
-    await put(rig, shoot)
-
-    await run_round(rig)
-
-    assert list(rig.objects) == ["plain"]
-
-
-async def test_a_shoot_with_a_damaged_ledger_does_not_protect_the_others() -> None:
-    rig = await shoots(first=PAST, second=PAST)
-    faults = [ValueError("ledger of cpu would fall below zero")]
-
-    async def before_write() -> None:
-        if faults:
-            raise faults.pop()
-
-    rig.before_write = before_write
-
-    await run_round(rig)
-
-    assert list(rig.objects) == ["first"]
-
-
-async def test_users_are_told_once_before_their_clusters_expire(monkeypatch) -> None:
-    """If too many events are waiting, the next round offers the rig again."""
+async def test_users_are_told_before_their_clusters_expire(monkeypatch) -> None:
+    """If too many events are waiting, the controller comes again soon."""
     monkeypatch.setattr(event_recorder, "QUEUED_EVENTS", 1)
     hour, day, later = "2026-05-01T13:00:00Z", "2026-05-02T12:00:00Z", "2026-05-03T12:00:00Z"
     rig, cluster = await shoots(day=day, hour=hour, later=later), EventSink(NOW)
     recorder = cluster.recorder()
-    async with asyncio.TaskGroup() as tasks:
-        run_write = Mutations(tasks, 10).run
-        controller = ExpirationController(rig.store, run_write, lambda: NOW, recorder)
-        for known in (1, 2, 2):
-            async with cluster.running(recorder, creating=known):
-                await controller.round()
 
-    assert sorted(cluster.created) == [("day", "ExpiresIn24Hours"), ("hour", "ExpiresIn1Hour")]
+    assert await run_round(rig, recorder) == {
+        "day": NOW + timedelta(hours=23),
+        "hour": FULL_QUEUE_SECONDS,
+        "later": NOW + timedelta(hours=24),
+    }
+    async with cluster.running(recorder, creating=2):
+        await until(lambda: cluster.created)
+        assert (await run_round(rig, recorder))["hour"] == NOW + timedelta(hours=1)
+
+    assert cluster.created == [("day", "ExpiresIn24Hours"), ("hour", "ExpiresIn1Hour")]
 
 
-async def test_the_event_of_a_deletion_comes_before_it(monkeypatch) -> None:
+async def test_no_event_reports_a_deletion_that_was_refused() -> None:
     rig, cluster = await shoots(old=PAST), EventSink(NOW)
-    present = []
-    delete = rig.store.delete
+    rig.before_write = AsyncMock(side_effect=[errors.internal_error("the webhook failed"), None])
 
-    async def watched(*arguments: Any) -> Any:
-        present.append(list(cluster.created))
-        return await delete(*arguments)
+    with pytest.raises(StatusError):
+        await run_round(rig, cluster.recorder())
+    assert cluster.created == []
 
-    monkeypatch.setattr(rig.store, "delete", watched)
-    async with asyncio.TaskGroup() as tasks:
-        run_write = Mutations(tasks, 10).run
-        await ExpirationController(rig.store, run_write, lambda: NOW, cluster.recorder()).round()
-
-    assert present == [[("old", "Expired")]]
-    assert not rig.objects
+    await run_round(rig, cluster.recorder())
+    assert (cluster.created, rig.objects) == ([("old", "Expired")], {})
 
 
-async def test_a_controller_goes_on_after_a_round_that_failed(caplog) -> None:
-    work = AsyncMock(side_effect=[Unavailable("etcd is away"), None, asyncio.CancelledError])
+async def test_a_deletion_that_hangs_or_fails_holds_up_no_other() -> None:
+    rig = await shoots(a=PAST, b=PAST)
+    hangs, fails = asyncio.Event().wait, AsyncMock(side_effect=InconsistentRecord("below zero"))
+    webhooks: list[Any] = [hangs, fails]
+    rig.before_write = lambda: webhooks.pop(0)() if webhooks else asyncio.sleep(0)
 
-    with pytest.raises(asyncio.CancelledError):
-        await repeat(work, 0, "look")
+    await start(shoot_expiration, context_of({"shoots": rig.store}, clock=lambda: NOW), None)
 
-    assert caplog.messages == ["cannot look, retrying: etcd is away"]
-
-
-async def test_the_next_write_begins_while_a_slow_one_waits(counted) -> None:
-    rig = await shoots(first=PAST, second=PAST)
-    both = asyncio.Barrier(2)
-    rig.before_write = lambda: asyncio.wait_for(both.wait(), 60)
-
-    await run_round(rig)
-
-    assert counted("quotaapi_shoots_expired_total") == 2
+    await until(lambda: list(rig.objects) == ["a"])

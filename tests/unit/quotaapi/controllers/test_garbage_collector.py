@@ -6,16 +6,15 @@ from contextlib import asynccontextmanager
 from typing import Any
 from unittest.mock import patch
 
-from apis.garden.v1beta1.register import QUOTA
 from apis.meta.encoding.codec import Decoded, decode_json
-from apis.meta.errors import StatusError, service_unavailable
+from apis.meta.errors import service_unavailable
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions, Written
-from quotaapi.apiserver.registry.rest import ListQuery, Rest
-from quotaapi.controllers.garbage_collector import GarbageCollector
-from storage.interface import Page
+from quotaapi.apiserver.registry.rest import Rest
+from quotaapi.controllers.garbage_collector import garbage_collector
+from storage.interface import Expired
 from tests.builders import API_VERSION, a_profile, a_quota
-from tests.fakes.leader_replica import directly
+from tests.fakes.controllers import context_of
 from tests.fakes.registry_rig import USER, a_query
 from tests.fakes.stored_registry import a_registry
 from tests.waiting import until
@@ -87,7 +86,8 @@ async def collected() -> AsyncIterator[Garden]:
 
 @asynccontextmanager
 async def collecting(served: Mapping[str, Rest]) -> AsyncIterator[None]:
-    running = asyncio.ensure_future(GarbageCollector(served, directly, retry_seconds=0.05).run())
+    context = context_of(served)
+    running = asyncio.ensure_future(garbage_collector(context).run(context))
     try:
         yield
     finally:
@@ -290,70 +290,18 @@ async def test_a_cluster_scoped_object_can_own_a_namespaced_one() -> None:
         await garden.until_left()
 
 
-async def test_a_watch_that_breaks_is_opened_again() -> None:
+async def test_what_happens_while_a_watch_is_broken_is_found_afterwards() -> None:
     async with a_registry() as (served, _):
-        garden = Garden(served)
-        broken = Breaking(served["quotas"])
-        async with collecting({**served, "quotas": broken}):
-            async with asyncio.timeout(10):
-                await broken.broke.wait()
-            owner = await garden.quota("owner")
-            await garden.quota("dependent", owner)
-            await garden.delete("owner", "Background")
+        garden, broke = Garden(served), asyncio.Event()
+        await garden.quota("dependent", await garden.quota("owner"))
+
+        async def breaking(*_arguments: object) -> None:
+            broke.set()
+            raise Expired("the watch cache was rebuilt")
+
+        async with collecting(served):
+            with patch("storage.cache.subscription.CacheSubscription.next", breaking):
+                await broke.wait()
+                await garden.delete("owner", "Background")
 
             await garden.until_left()
-
-
-class Breaking:
-    """Quotas whose first watch cannot be opened."""
-
-    def __init__(self, rest: Rest) -> None:
-        self._rest = rest
-        self.broke = asyncio.Event()
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._rest, name)
-
-    def watch(self, namespace: str, query: Any, since: int) -> Any:
-        if not self.broke.is_set():
-            self.broke.set()
-            raise StatusError(410, "Expired", "gone")
-        return self._rest.watch(namespace, query, since)
-
-
-class Failing:
-    """A collection whose watch fails at the moment at which its reader is ended."""
-
-    resource = QUOTA
-
-    def __init__(self) -> None:
-        self.waited = asyncio.Event()
-
-    async def list(self, _namespace: str, _query: ListQuery) -> Page:
-        return Page((), 1)
-
-    @asynccontextmanager
-    async def watch(
-        self, _namespace: str, _query: ListQuery, _since: int
-    ) -> AsyncIterator["Failing"]:
-        yield self
-
-    async def next(self, _timeout_seconds: float) -> tuple[()]:
-        self.waited.set()
-        try:
-            await asyncio.Event().wait()
-        except asyncio.CancelledError:
-            raise service_unavailable("the watch broke", 1) from None
-        return ()
-
-
-async def test_the_collector_can_be_cancelled_while_its_watches_fail() -> None:
-    failing = Failing()
-    collector = GarbageCollector({"quotas": failing}, directly)  # type: ignore[dict-item]  # what it uses
-    running = asyncio.ensure_future(collector.run())
-    await failing.waited.wait()
-
-    running.cancel()
-    await asyncio.wait([running], timeout=5)
-
-    assert running.cancelled()

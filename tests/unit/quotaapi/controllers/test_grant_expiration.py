@@ -1,13 +1,12 @@
 """The controller that ends QuotaRequests at their `until`."""
 
-import asyncio
 from datetime import UTC, datetime
 
 from apis.garden.v1beta1.register import QUOTA_REQUEST
 from apis.meta.values import Object
-from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
-from quotaapi.controllers.grant_expiration import GrantExpirationController
+from quotaapi.controllers.grant_expiration import grant_expiration
 from tests.builders import a_request
+from tests.fakes.controllers import context_of, reconcile_all
 from tests.fakes.registry_rig import Rig
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
@@ -30,8 +29,9 @@ def granted(until: str | None) -> Object:
 
 
 async def run_round(rig: Rig, now: datetime = NOW) -> dict[str, Object]:
-    async with asyncio.TaskGroup() as tasks:
-        await GrantExpirationController(rig.store, Mutations(tasks, 10).run, lambda: now).round()
+    await reconcile_all(
+        grant_expiration, context_of({"quotarequests": rig.store}, clock=lambda: now)
+    )
     return {name: obj["status"] for name, obj in rig.objects.items()}
 
 
@@ -64,26 +64,3 @@ async def test_a_deleted_request_that_a_finalizer_keeps_stops_showing_its_grant(
 
     conditions = {each["type"]: each["status"] for each in status["conditions"]}
     assert (status["phase"], conditions["Granted"]) == ("Expired", "False")
-
-
-async def test_a_grant_that_cannot_be_ended_does_not_protect_the_others() -> None:
-    rig = await requests(first=granted(PAST), second=granted(PAST))
-    faults = [ValueError("quota of a grant is gone")]
-
-    async def before_write() -> None:
-        if faults:
-            raise faults.pop()
-
-    rig.before_write = before_write
-
-    found = await run_round(rig)
-
-    assert (found["first"]["phase"], found["second"]["phase"]) == ("Granted", "Expired")
-
-
-async def test_the_next_write_begins_while_a_slow_one_waits() -> None:
-    rig = await requests(first=granted(PAST), second=granted(PAST))
-    both = asyncio.Barrier(2)
-    rig.before_write = lambda: asyncio.wait_for(both.wait(), 60)
-
-    assert {status["phase"] for status in (await run_round(rig)).values()} == {"Expired"}

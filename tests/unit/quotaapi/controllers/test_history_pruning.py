@@ -3,6 +3,7 @@
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta
+from unittest.mock import patch
 
 import pytest
 import pytest_asyncio
@@ -10,12 +11,13 @@ import pytest_asyncio
 from admission.quota.history import KEPT_DAYS
 from admission.quota.spending import HOUR, millis_of
 from apis.garden.storage_keys import HISTORY, IDLE_SPENDING
-from apis.meta.storage.transaction import Conflict
+from apis.meta.storage.transaction import Conflict, Unavailable
 from apis.meta.types.quantity import NANOS
-from quotaapi.controllers.history_pruning import RECORDS_PER_ROUND, HistoryPruningController
+from quotaapi.controllers.history_pruning import RECORDS_PER_DAY, history_pruning
 from quotaapi.quotaserver.computed.history_reader import HistoryReader
 from tests.builders import a_claim
-from tests.fakes.leader_replica import LeaderReplica, directly, leader_replica
+from tests.fakes.controllers import reconcile_again
+from tests.fakes.leader_replica import LeaderReplica, leader_replica
 from tests.unit.admission.quota.replica import replica
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
@@ -35,16 +37,13 @@ class Past:
         return sorted(key for key in self.leader.backend.records if key.startswith(prefix))
 
     async def prune(self) -> None:
-        one = self.leader.one
-        await one.stack.reader.current_version()
-        await HistoryPruningController(
-            self.leader.backend,
-            one.stack.reader,
-            one.stack.transactor,
-            fencing_token=self.leader.fencing_token,
-            run_write=directly,
-            clock=lambda: one.now,
-        ).round()
+        """Prunes as a leader whose term began a second ago, just before midnight."""
+        one, context = self.leader.one, self.leader.context()
+        controller, second = history_pruning(context), timedelta(seconds=1)
+        one.now -= second
+        assert await reconcile_again(controller, context) == {"all": 2}
+        one.now += second
+        await reconcile_again(controller, context)
 
     async def cpus(self, first: int, last: int) -> list[int]:
         reader = HistoryReader(self.leader.one.stack.reader, self.leader.backend)
@@ -97,12 +96,32 @@ async def test_nothing_is_written_until_a_day_is_too_old(past: Past) -> None:
     assert await past.cpus(0, 3) == [3, 4]
 
 
-async def test_a_clock_that_is_years_ahead_removes_only_a_few_records_in_a_round(
+async def test_a_clock_that_is_years_ahead_removes_only_a_few_records_in_a_day(
     past: Past,
 ) -> None:
     past.go_to(10_000)
     await past.prune()
-    assert len(past.keys(HISTORY)) == WRITTEN_DAYS - RECORDS_PER_ROUND
+    assert len(past.keys(HISTORY)) == WRITTEN_DAYS - RECORDS_PER_DAY
+
+
+async def test_nothing_is_removed_at_the_start_and_a_failure_is_made_up_for_once(
+    past: Past,
+) -> None:
+    context = past.leader.context()
+    controller = history_pruning(context)
+    past.go_to(10_000)
+    await reconcile_again(controller, context)
+    past.go_to(10_001)
+    with (
+        patch.object(context.backend, "range", side_effect=Unavailable),
+        pytest.raises(Unavailable),
+    ):
+        await reconcile_again(controller, context)
+    assert len(past.keys(HISTORY)) == WRITTEN_DAYS
+
+    for _ in range(2):
+        await reconcile_again(controller, context)
+        assert len(past.keys(HISTORY)) == WRITTEN_DAYS - RECORDS_PER_DAY
 
 
 async def test_a_deposed_leader_removes_nothing(past: Past) -> None:

@@ -91,7 +91,7 @@ async def running(lessor: Lessor, name: str = "one") -> AsyncIterator[Running]:
         lessor,
         lessor.confirm,
         name=name,
-        clock=lessor.clock,
+        monotonic=lessor.clock,
         jitter=lambda: 0.5,
         sleep=lessor.sleep,
         unfit=lambda: found.fault,
@@ -187,7 +187,7 @@ async def test_a_failed_controller_is_restarted_and_the_others_continue() -> Non
         lessor,
         lessor.confirm,
         name="one",
-        clock=lessor.clock,
+        monotonic=lessor.clock,
         jitter=lambda: 0.5,
         sleep=lessor.sleep,
     )

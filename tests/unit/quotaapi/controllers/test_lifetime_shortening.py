@@ -11,13 +11,16 @@ import pytest
 from admission.attributes import Attributes
 from apis.garden.storage_keys import PENDING_LIFETIMES
 from apis.garden.v1beta1.shoot import CREATION_TIME, EXPIRATION
+from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import TooLarge
 from apis.meta.values import Object
-from quotaapi.controllers.controller import WriteRunner
-from quotaapi.controllers.lifetime_shortening import LifetimeController
+from quotaapi.controllers.context import WriteRunner
+from quotaapi.controllers.lifetime_shortening import lifetime_shortening
 from tests import builders
 from tests.fakes.blocking_webhook import BlockingWebhook
-from tests.fakes.leader_replica import LeaderReplica, directly, leader_replica
+from tests.fakes.controllers import directly, reconcile_again, reconcile_all, start
+from tests.fakes.leader_replica import LeaderReplica, leader_replica
+from tests.waiting import until
 
 T = TypeVar("T")
 
@@ -30,20 +33,12 @@ SOON = "2026-05-02T12:00:00Z"
 @pytest.fixture
 async def leader() -> AsyncIterator[LeaderReplica]:
     async with leader_replica() as found:
+        found.one.now = NOW
         yield found
 
 
-def a_controller(leader: LeaderReplica, *, run_write: WriteRunner = directly) -> LifetimeController:
-    one = leader.one
-    return LifetimeController(
-        leader.backend,
-        leader.shoots,
-        one.evaluator,
-        fencing_token=leader.fencing_token,
-        run_write=run_write,
-        clock=lambda: NOW,
-        grace_seconds=GRACE.total_seconds(),
-    )
+async def shorten(leader: LeaderReplica, run_write: WriteRunner = directly) -> None:
+    await reconcile_all(lifetime_shortening, leader.context(run_write), GRACE)
 
 
 def aged_shoot(name: str, *, days_old: int = 0, **fields: object) -> Object:
@@ -89,8 +84,7 @@ async def test_shoots_get_the_end_of_their_lifetime_but_at_least_the_grace_perio
     first = leader.backend.revision
 
     await set_lifetime(leader, 10)
-    controller = a_controller(leader)
-    await controller.round()
+    await shorten(leader)
 
     assert await expirations(leader) == {
         "young": "2026-05-08T12:00:00Z",
@@ -105,10 +99,21 @@ async def test_shoots_get_the_end_of_their_lifetime_but_at_least_the_grace_perio
     assert await leader.violations(first=first) == []
 
 
+async def test_a_running_controller_finds_the_work_items_of_bindings(leader: LeaderReplica) -> None:
+    await leader.one.put(aged_shoot("shoot"))
+    await leader.one.put(builders.a_quota(name="other", metrics={"cpu": "1000"}, days=5))
+    await start(lifetime_shortening, leader.context(), GRACE)
+
+    await leader.one.put(builders.a_binding(quotas=["other"]))
+
+    await until(lambda: not any(PENDING_LIFETIMES in key for key in leader.backend.records))
+    assert await expirations(leader) == {"shoot": "2026-05-06T12:00:00Z"}
+
+
 async def test_only_a_shorter_lifetime_leaves_work(leader: LeaderReplica) -> None:
     await set_lifetime(leader, 10)
     assert await work_items(leader) == ["garden-trial/quota"]
-    await a_controller(leader).round()
+    await shorten(leader)
 
     for days in (10, 11, None):
         await set_lifetime(leader, days)
@@ -125,7 +130,7 @@ async def test_many_shoots_share_a_transaction(leader: LeaderReplica) -> None:
     await set_lifetime(leader, 10)
     before = leader.backend.commits
 
-    await a_controller(leader).round()
+    await shorten(leader)
 
     assert set((await expirations(leader)).values()) == {"2026-05-11T12:00:00Z"}
     assert leader.backend.commits - before <= 5
@@ -145,7 +150,7 @@ async def test_an_extension_after_the_change_of_the_quota_stays(leader: LeaderRe
     )
     await leader.one.put(aged_shoot("new", annotations=expiring(later)))
 
-    await a_controller(leader).round()
+    await shorten(leader)
 
     end = "2026-05-11T12:00:00Z"
     assert await expirations(leader) == {
@@ -161,7 +166,7 @@ async def test_an_earlier_time_does_not_protect_a_shoot_from_a_shorter_lifetime(
     await set_lifetime(leader, 10)
     await leader.one.put(aged_shoot("shoot", annotations=expiring("2026-11-30T00:00:00Z")))
 
-    await a_controller(leader).round()
+    await shorten(leader)
 
     assert await expirations(leader) == {"shoot": "2026-05-11T12:00:00Z"}
 
@@ -178,7 +183,7 @@ async def test_of_two_lifetimes_that_arrive_together_the_shorter_counts_without_
     await leader.one.put(each)
     await set_lifetime(leader, total_days)
 
-    await a_controller(leader).round()
+    await shorten(leader)
 
     assert await expirations(leader) == {"shoot": "2026-05-11T12:00:00Z"}
 
@@ -190,7 +195,7 @@ async def test_a_first_expiration_that_a_sponsor_sets_after_the_change_stays(
     await set_lifetime(leader, 10)
     await leader.one.put(aged_shoot("shoot", annotations=expiring("2027-01-01T00:00:00Z")))
 
-    await a_controller(leader).round()
+    await shorten(leader)
 
     assert await expirations(leader) == {"shoot": "2027-01-01T00:00:00Z"}
 
@@ -201,7 +206,7 @@ async def test_the_shoots_of_a_binding_get_the_lifetime_of_its_new_quota(
     await set_lifetime(leader, 10)
     await leader.one.put(builders.a_quota(name="other", metrics={"cpu": "1000"}, days=5))
     await leader.one.put(builders.a_binding(name="another", quotas=["other"]))
-    await a_controller(leader).round()
+    await shorten(leader)
     extended = expiring("2027-01-01T00:00:00Z")
     elsewhere = aged_shoot("elsewhere", annotations=extended)
     elsewhere["spec"]["cloud"]["secretBindingRef"]["name"] = "another"
@@ -212,7 +217,7 @@ async def test_the_shoots_of_a_binding_get_the_lifetime_of_its_new_quota(
 
     binding = "crosssecretbindings/garden-dev/binding"
     assert await work_items(leader) == [f"garden-trial/other/{binding}"]
-    await a_controller(leader).round()
+    await shorten(leader)
     assert await expirations(leader) == {
         "elsewhere": "2027-01-01T00:00:00Z", "shoot": "2026-05-06T12:00:00Z"
     }  # fmt: skip
@@ -227,7 +232,7 @@ async def test_a_quota_that_the_binding_no_longer_names_shortens_nothing(
     await leader.one.put(builders.a_binding(quotas=["other"]))
     await leader.one.put(builders.a_binding(quotas=["quota"]))
 
-    await a_controller(leader).round()
+    await shorten(leader)
 
     assert await expirations(leader) == {"shoot": None}
     assert await work_items(leader) == []
@@ -244,7 +249,7 @@ async def test_a_grant_is_added_to_the_lifetime(leader: LeaderReplica) -> None:
     each["spec"]["clusterLifetimeDays"] = 10
     await leader.one.put(each)
 
-    await a_controller(leader).round()
+    await shorten(leader)
 
     assert await expirations(leader) == {"shoot": "2026-05-14T12:00:00Z"}
 
@@ -260,7 +265,6 @@ async def test_a_binding_without_shoots_leaves_no_work(leader: LeaderReplica) ->
 async def test_a_shoot_that_is_too_large_to_be_written_does_not_hold_up_the_others(
     leader: LeaderReplica, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The leader writes 64 shoots at a time."""
     for number in range(100):
         await leader.one.put(aged_shoot(f"shoot-{number:03}"))
     await set_lifetime(leader, 10)
@@ -272,7 +276,7 @@ async def test_a_shoot_that_is_too_large_to_be_written_does_not_hold_up_the_othe
         return await admit(change, **more)
 
     monkeypatch.setattr(leader.one.evaluator, "admit_change", refusing)
-    await a_controller(leader).round()
+    await shorten(leader)
 
     found = await expirations(leader)
     assert [name for name, expires in found.items() if expires is None] == ["shoot-000"]
@@ -285,13 +289,14 @@ async def test_the_next_leader_finishes_the_work(leader: LeaderReplica) -> None:
     granted = leader.granted
     await leader.depose()
 
-    await a_controller(leader).round()
+    with pytest.raises(StatusError):
+        await shorten(leader)
     assert await expirations(leader) == {"shoot": None}
     assert await work_items(leader) == ["garden-trial/quota"]
 
     record = (await leader.backend.read([granted.key]))[1][granted.key]
     leader.granted = type(granted)(granted.key, record.mod_revision)
-    await a_controller(leader).round()
+    await shorten(leader)
     assert await expirations(leader) == {"shoot": "2026-05-11T12:00:00Z"}
     assert await work_items(leader) == []
 
@@ -309,11 +314,10 @@ async def test_a_lifetime_that_is_shortened_meanwhile_is_applied_next(
             await set_lifetime(leader, again.pop())
         return result
 
-    controller = a_controller(leader, run_write=run_write)
-    await controller.round()
+    await shorten(leader, run_write)
     assert await work_items(leader) == ["garden-trial/quota"]
 
-    await controller.round()
+    await shorten(leader)
     assert await work_items(leader) == []
 
 
@@ -334,7 +338,7 @@ async def test_clients_write_shoots_meanwhile(leader: LeaderReplica, counted) ->
     await set_lifetime(leader, 10)
 
     await asyncio.gather(
-        a_controller(leader).round(),
+        shorten(leader),
         *(leader.one.write(None, "Shoot", "garden-dev", f"shoot-{n}") for n in range(20)),
         *(leader.one.put(aged_shoot(f"new-{n}")) for n in range(40)),
     )
@@ -351,14 +355,16 @@ async def test_a_blocked_shoot_is_tried_again_and_holds_up_no_other(leader: Lead
     await set_lifetime(leader, 10)
     webhook = BlockingWebhook(others=1)
     leader.shoots = replace(leader.shoots, validate=webhook.validate)
-    controller = a_controller(leader)
+    context = leader.context()
+    controller = lifetime_shortening(context, GRACE)
 
-    await controller.round()
+    with pytest.raises(StatusError):
+        await reconcile_again(controller, context)
 
     assert await expirations(leader) == {"blocked": None, "free": SOON}
 
     webhook.blocks = False
-    await controller.round()
+    await reconcile_again(controller, context)
 
     assert await expirations(leader) == {"blocked": SOON, "free": SOON}
     assert await work_items(leader) == []
@@ -375,7 +381,7 @@ async def test_only_an_expiration_that_admission_has_seen_is_stored(leader: Lead
         await set_lifetime(leader, 20)
 
     leader.shoots = replace(leader.shoots, validate=validate)
-    await a_controller(leader).round()
+    await shorten(leader)
 
     assert seen == ["2026-05-11T12:00:00Z", "2026-05-21T12:00:00Z"]
     assert await expirations(leader) == {"a": seen[1]}

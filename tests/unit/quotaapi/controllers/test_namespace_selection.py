@@ -20,9 +20,10 @@ from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
 from apis.meta import errors
 from apis.meta.storage.transaction import Committed, Transaction
 from apis.meta.values import Object
-from quotaapi.controllers.namespace_selection import NamespaceSelectionController
+from quotaapi.controllers.namespace_selection import namespace_selection
 from tests.builders import a_binding, a_quota, a_request, a_shoot
-from tests.fakes.leader_replica import LeaderReplica, directly, leader_replica
+from tests.fakes.controllers import reconcile_again
+from tests.fakes.leader_replica import LeaderReplica, leader_replica
 from tests.unit.admission.quota.replica import replica
 
 BLUE, RED = {"team": "blue"}, {"team": "red"}
@@ -34,18 +35,10 @@ class Platform:
     def __init__(self, leader: LeaderReplica) -> None:
         self.leader, self.one, self.namespaces = leader, leader.one, leader.namespaces
         self._uids = count()
-        self._controller = NamespaceSelectionController(
-            self.one.stack.reader,
-            self.one.evaluator,
-            self.one.resolver,
-            self.namespaces,
-            fencing_token=leader.fencing_token,
-            run_write=directly,
-        )
+        self._controller = namespace_selection(leader.context(), self.one.resolver, self.namespaces)
 
     async def round(self) -> None:
-        await self.one.stack.reflector.wait_for_revision(self.leader.backend.revision, 10)
-        await self._controller.round()
+        await reconcile_again(self._controller, self.leader.context())
 
     async def quota(
         self,
@@ -210,7 +203,8 @@ async def test_a_quota_is_not_ready_while_one_of_its_namespaces_fails(
     await platform.quota("red", labels=RED)
     with monkeypatch.context() as patch:
         patch.setattr(platform.namespaces, "live_namespace", unavailable)
-        await platform.round()
+        with pytest.raises(errors.StatusError):
+            await platform.round()
     assert [platform.ready(name)["status"] for name in ("blue", "red")] == ["False", "True"]
 
     await platform.round()

@@ -1,20 +1,24 @@
 """The removal of terminating quotas and bindings, on a registry whose etcd is in memory."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
-from apis.garden.v1beta1.common import PROTECTED
+import pytest
+
 from apis.meta.encoding.codec import Decoded
+from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.store import Store
-from quotaapi.controllers.protection import ProtectionController
+from quotaapi.controllers.protection import protection
 from storage.interface import Reader
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.fakes.leader_replica import directly
+from tests.fakes.controllers import context_of, directly, reconcile_all, start
 from tests.fakes.stored_registry import a_registry
+from tests.waiting import until
 
 USER = UserInfo("someone", ())
 QUOTA, BINDING, SHOOT = a_quota(), a_binding(quotas=["quota"]), a_shoot()
@@ -50,18 +54,31 @@ async def test_a_new_leader_finishes_what_was_left_after_the_last_user() -> None
 
         for left in (["Quota", "CrossSecretBinding"], ["Quota"], []):
             assert await kinds_left(reader) == left
-            await ProtectionController(reader, served, directly, AsyncMock()).round()
+            await reconcile_all(protection, context_of(served))
+
+
+async def test_the_removal_of_the_last_user_ends_the_protection() -> None:
+    async with a_registry() as (served, _):
+        reader = await create_then_delete(served, QUOTA, BINDING)
+        await start(protection, context_of(served))
+
+        await served["shoots"].delete(USER, *place(SHOOT)[1:], DeleteOptions())
+
+        async def is_empty() -> bool:
+            return not await kinds_left(reader)
+
+        await until(is_empty)
 
 
 async def test_a_leader_whose_cache_misses_the_users_removes_nothing() -> None:
     async with a_registry() as (served, _):
         reader = await create_then_delete(served, QUOTA, BINDING)
-        lagging, run_write = Mock(), AsyncMock(side_effect=directly)
-        lagging.by_index = lambda plural, index, value, **_: (
-            reader.by_index(plural, index, value) if index == PROTECTED else ()
-        )
+        lagging, run_write = Mock(wraps=reader), AsyncMock(side_effect=directly)
+        lagging.by_index = Mock(return_value=())
+        context = replace(context_of(served, run_write=run_write), reader=lagging)
 
-        await ProtectionController(lagging, served, run_write, AsyncMock()).round()
+        with pytest.raises(StatusError):
+            await reconcile_all(protection, context)
 
         assert run_write.await_count == 2
         assert await kinds_left(reader) == ["Quota", "CrossSecretBinding"]

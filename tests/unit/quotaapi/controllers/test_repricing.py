@@ -8,10 +8,11 @@ import pytest
 
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
-from quotaapi.controllers.repricing import RepricingController
+from quotaapi.controllers.repricing import repricing
 from tests import builders
 from tests.fakes.blocking_webhook import BlockingWebhook
-from tests.fakes.leader_replica import QUOTA, LeaderReplica, directly, leader_replica
+from tests.fakes.controllers import reconcile_all, start
+from tests.fakes.leader_replica import QUOTA, LeaderReplica, leader_replica
 from tests.waiting import until
 
 SHOOT = "garden.sapcloud.io/shoots/garden-dev/shoot"
@@ -24,14 +25,8 @@ async def leader() -> AsyncIterator[LeaderReplica]:
         yield found
 
 
-def a_controller(leader: LeaderReplica) -> RepricingController:
-    one = leader.one
-    return RepricingController(
-        leader.shoots,
-        one.evaluator,
-        fencing_token=leader.fencing_token,
-        run_write=directly,
-    )
+async def sweep(leader: LeaderReplica) -> None:
+    await reconcile_all(repricing, leader.context(), 300)
 
 
 async def settled(leader: LeaderReplica) -> None:
@@ -50,9 +45,9 @@ async def test_shoots_are_charged_by_the_new_prices_and_every_revision_is_exact(
     for number in range(150):
         await leader.one.put(builders.a_shoot(name=f"shoot-{number}"))
     await reprice(leader)
-    controller, before = a_controller(leader), leader.backend.commits
+    before = leader.backend.commits
 
-    await controller.sweep({"aws"})
+    await sweep(leader)
 
     assert counted("quotaapi_shoots_repriced_total") == 150
     assert (await leader.charge(QUOTA))["cpu"] == "450"
@@ -64,9 +59,9 @@ async def test_shoots_are_charged_by_the_new_prices_and_every_revision_is_exact(
 async def test_equal_prices_write_nothing(leader: LeaderReplica, counted) -> None:
     await leader.one.put(builders.a_shoot())
     await reprice(leader, {**builders.MACHINES, "new": {"cpu": "1", "memory": "1Gi"}})
-    controller, before = a_controller(leader), leader.backend.revision
+    before = leader.backend.revision
 
-    await controller.sweep(None)
+    await sweep(leader)
 
     assert (counted("quotaapi_shoots_repriced_total"), leader.backend.revision) == (0, before)
 
@@ -75,9 +70,8 @@ async def test_shoots_of_other_profiles_are_left_alone(leader: LeaderReplica, co
     await leader.one.put(builders.a_profile(name="other"))
     await leader.one.put(builders.a_shoot(profile="other"))
     await reprice(leader)
-    controller = a_controller(leader)
 
-    await controller.sweep({"aws"})
+    await sweep(leader)
 
     assert counted("quotaapi_shoots_repriced_total") == 0
 
@@ -87,7 +81,7 @@ async def test_repricing_ignores_the_limits_of_quotas(leader: LeaderReplica) -> 
     await leader.one.put(builders.a_quota(metrics={"cpu": "2"}))
     await reprice(leader)
 
-    await a_controller(leader).sweep(None)
+    await sweep(leader)
 
     assert (await leader.charge(QUOTA))["cpu"] == "3"
     assert await leader.violations() == []
@@ -100,7 +94,7 @@ async def test_a_removed_machine_type_keeps_its_price(
     await leader.one.put(builders.a_shoot(workers=workers))
     await reprice(leader, {"large": {"cpu": "5", "gpu": "0", "memory": "16Gi"}})
 
-    await a_controller(leader).sweep(None)
+    await sweep(leader)
 
     assert (await leader.charge(SHOOT))["cpu"] == "7"
     assert (await leader.charge(QUOTA))["cpu"] == "7"
@@ -111,7 +105,7 @@ async def test_a_shoot_keeps_its_charge_when_its_profile_is_deleted(leader: Lead
     await leader.one.write(None, "CloudProfile", "", "aws")
     await settled(leader)
 
-    await a_controller(leader).sweep(None)
+    await sweep(leader)
 
     assert (await leader.charge(SHOOT))["cpu"] == "2"
 
@@ -123,7 +117,7 @@ async def test_a_terminating_shoot_is_charged_by_the_new_prices(leader: LeaderRe
     await leader.one.put(shoot)
     await reprice(leader)
 
-    await a_controller(leader).sweep(None)
+    await sweep(leader)
 
     assert (await leader.charge(QUOTA))["cpu"] == "3"
 
@@ -139,7 +133,7 @@ async def test_an_update_and_the_following_repricing_are_separate_changes(
     await leader.one.put(builders.a_shoot(workers=[builders.a_worker(maximum=4)]))
     assert (await leader.charge(QUOTA))["cpu"] == "8"
 
-    await a_controller(leader).sweep({"aws"})
+    await sweep(leader)
 
     assert (await leader.charge(QUOTA))["cpu"] == "4M"
     assert await leader.violations(first=first, growth=True) == []
@@ -153,7 +147,7 @@ async def test_clients_can_write_shoots_during_repricing(leader: LeaderReplica, 
     big = [builders.a_worker(maximum=2)]
 
     await asyncio.gather(
-        a_controller(leader).sweep(None),
+        sweep(leader),
         *(one.write(None, "Shoot", "garden-dev", f"shoot-{n}") for n in range(20)),
         *(one.put(builders.a_shoot(name=f"shoot-{n}", workers=big)) for n in range(20, 40)),
         *(one.put(builders.a_shoot(name=f"new-{n}")) for n in range(40)),
@@ -172,7 +166,7 @@ async def test_a_deposed_leader_reprices_nothing_and_blocks_no_client(
     await leader.depose()
 
     outcomes = await asyncio.gather(
-        a_controller(leader).sweep(None),
+        sweep(leader),
         *(leader.one.admits(builders.a_shoot(name=f"new-{n}")) for n in range(10)),
         return_exceptions=True,
     )
@@ -186,15 +180,10 @@ async def test_a_deposed_leader_reprices_nothing_and_blocks_no_client(
 async def test_a_changed_profile_is_noticed_by_the_watch(leader: LeaderReplica, counted) -> None:
     await leader.one.put(builders.a_shoot())
     await settled(leader)
-    controller = a_controller(leader)
-    running = asyncio.ensure_future(controller.run())
-    try:
-        await reprice(leader)
+    await start(repricing, leader.context(), 300)
 
-        await until(lambda: counted("quotaapi_shoots_repriced_total"))
-    finally:
-        running.cancel()
-        await asyncio.wait([running])
+    await reprice(leader)
+    await until(lambda: counted("quotaapi_shoots_repriced_total"))
 
     assert (await leader.charge(QUOTA))["cpu"] == "3"
 
@@ -207,7 +196,8 @@ async def test_a_blocked_shoot_keeps_its_charge_and_holds_up_no_other(
     await reprice(leader)
     leader.shoots = replace(leader.shoots, validate=BlockingWebhook(others=70).validate)
 
-    await a_controller(leader).sweep(None)
+    with pytest.raises(StatusError):
+        await sweep(leader)
 
     assert (await leader.charge(QUOTA))["cpu"] == str(2 + 70 * 3)
     assert await leader.violations() == []

@@ -1,12 +1,15 @@
 """The controller that deletes QuotaRequests some time after their end."""
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
+
+import pytest
 
 from apis.garden.v1beta1.register import QUOTA_REQUEST
+from apis.meta.errors import StatusError
 from apis.meta.values import Object
-from quotaapi.controllers.request_cleanup import RequestCleanupController
+from quotaapi.controllers.request_cleanup import request_cleanup
 from tests.builders import a_request
-from tests.fakes.leader_replica import directly
+from tests.fakes.controllers import context_of, reconcile_all
 from tests.fakes.registry_rig import NAMESPACE, Rig
 
 NOW = datetime(2026, 5, 31, 12, tzinfo=UTC)
@@ -36,8 +39,11 @@ async def test_requests_are_deleted_thirty_days_after_their_end() -> None:
         just_expired=expired(LATELY),
     )
 
-    await RequestCleanupController(rig.store, directly, lambda: NOW).round()
+    again = await reconcile_all(
+        request_cleanup, context_of({"quotarequests": rig.store}, clock=lambda: NOW)
+    )
 
+    assert again["just_denied"] == again["just_expired"] == NOW + timedelta(seconds=1)
     assert set(rig.objects) == {"pending", "granted", "just_denied", "just_expired"}
 
 
@@ -49,6 +55,9 @@ async def test_a_request_that_is_granted_meanwhile_stays() -> None:
         )
     )
 
-    await RequestCleanupController(rig.store, directly, lambda: NOW).round()
+    with pytest.raises(StatusError):
+        await reconcile_all(
+            request_cleanup, context_of({"quotarequests": rig.store}, clock=lambda: NOW)
+        )
 
     assert set(rig.objects) == {"one"}

@@ -6,9 +6,9 @@ from typing import Any, TypeVar
 import pytest
 
 from apis.meta.errors import StatusError
-from apis.meta.storage.record import Header, encode_body
+from apis.meta.storage.record import Header, InconsistentRecord, encode_body
 from apis.meta.storage.transaction import Delete, Put
-from quotaapi.controllers.resync import ResyncController
+from quotaapi.controllers.resync import recount_and_repair
 from storage.interface import RawPage
 from storage.paging import PAGE_BYTES
 from tests import builders
@@ -18,7 +18,6 @@ from tests.fakes.leader_replica import (
     REFERENCES,
     USAGE,
     LeaderReplica,
-    directly,
     leader_replica,
 )
 
@@ -34,16 +33,10 @@ async def leader() -> AsyncIterator[LeaderReplica]:
         yield found
 
 
-def a_resync(leader: LeaderReplica) -> ResyncController:
-    return ResyncController(
-        leader.backend, leader.one.evaluator, fencing_token=leader.fencing_token, run_write=directly
-    )
-
-
 async def test_exact_ledgers_are_not_written(leader: LeaderReplica, counted) -> None:
-    resync, before = a_resync(leader), leader.backend.revision
+    context, before = leader.context(), leader.backend.revision
 
-    assert await resync.round()
+    assert await recount_and_repair(context)
 
     assert (
         counted("quotaapi_ledger_drift_total"),
@@ -71,9 +64,9 @@ async def test_a_wrong_ledger_is_repaired_and_counted(
 ) -> None:
     await leader.corrupt(key, header)
     assert await leader.violations()
-    resync = a_resync(leader)
+    context = leader.context()
 
-    assert await resync.round()
+    assert await recount_and_repair(context)
 
     assert await leader.violations() == []
     assert (counted("quotaapi_ledger_drift_total"), counted("quotaapi_ledger_repaired_total")) == (
@@ -85,9 +78,9 @@ async def test_a_wrong_ledger_is_repaired_and_counted(
 @pytest.mark.parametrize("key", [LEDGER, USAGE, REFERENCES])
 async def test_a_missing_ledger_is_restored(leader: LeaderReplica, key: str, counted) -> None:
     await leader.overwrite(Delete(key))
-    resync = a_resync(leader)
+    context = leader.context()
 
-    assert await resync.round()
+    assert await recount_and_repair(context)
 
     assert await leader.violations() == []
     assert counted("quotaapi_ledger_drift_total") == 1
@@ -102,9 +95,9 @@ async def test_a_wrong_status_is_repaired_even_if_the_sum_is_right(
     quota = record.object()
     quota["status"]["used"] = {"cpu": "3"}
     await leader.overwrite(Put(QUOTA, encode_body(quota), record.header))
-    resync = a_resync(leader)
+    context = leader.context()
 
-    assert await resync.round()
+    assert await recount_and_repair(context)
 
     assert await leader.violations() == []
     assert counted("quotaapi_ledger_drift_total") == 1
@@ -118,9 +111,9 @@ async def test_ledgers_of_missing_objects_are_removed(leader: LeaderReplica, cou
     await leader.overwrite(Put(strange, record.body, record.header))
     await leader.overwrite(Put(".ledger/quotas/no/such", b"{}", Header(count=1)))
     await leader.overwrite(Put(".ledger/bindings/secretbindings/no/such", b"{}", Header(count=1)))
-    resync = a_resync(leader)
+    context = leader.context()
 
-    assert await resync.round()
+    assert await recount_and_repair(context)
 
     assert await leader.violations() == []
     assert counted("quotaapi_ledger_drift_total") == 3
@@ -131,9 +124,9 @@ async def test_several_faults_are_repaired_in_one_round(leader: LeaderReplica, c
         await leader.corrupt(key, Header(charge=WRONG, count=1 if key == LEDGER else None))
     await leader.overwrite(Delete(REFERENCES))
     await leader.overwrite(Delete("garden.sapcloud.io/shoots/garden-dev/shoot-1"))
-    resync = a_resync(leader)
+    context = leader.context()
 
-    assert await resync.round()
+    assert await recount_and_repair(context)
 
     assert await leader.violations() == []
     assert (await leader.charge(QUOTA))["cpu"] == "2"
@@ -152,9 +145,9 @@ async def test_outdated_limits_in_a_status_are_refreshed_and_do_not_count_as_dri
     assert record is not None
     await leader.one.put(quota)
     await leader.overwrite(Put(USAGE, record.body, record.header))
-    resync = a_resync(leader)
+    context = leader.context()
 
-    assert await resync.round()
+    assert await recount_and_repair(context)
 
     _, seen = await leader.backend.read([USAGE])
     record = seen[USAGE].record
@@ -178,11 +171,9 @@ async def test_a_resync_from_an_old_list_never_overwrites_newer_charges(
             await leader.one.put(builders.a_shoot(name=f"newer-{number}"))
         return await write
 
-    resync = ResyncController(
-        leader.backend, leader.one.evaluator, fencing_token=leader.fencing_token, run_write=late
-    )
+    context = leader.context(late)
 
-    assert await resync.round()
+    assert await recount_and_repair(context)
 
     assert await leader.violations() == []
     assert (await leader.charge(QUOTA))["cpu"] == "10"
@@ -195,10 +186,10 @@ async def test_a_resync_from_an_old_list_never_overwrites_newer_charges(
 async def test_a_deposed_leader_repairs_nothing(leader: LeaderReplica, counted) -> None:
     await leader.corrupt(QUOTA, Header(charge=WRONG))
     await leader.depose()
-    resync, before = a_resync(leader), leader.backend.revision
+    context, before = leader.context(), leader.backend.revision
 
     with pytest.raises(StatusError) as refused:
-        await resync.round()
+        await recount_and_repair(context)
 
     assert refused.value.code == 503
     assert (counted("quotaapi_ledger_repaired_total"), leader.backend.revision) == (0, before)
@@ -219,9 +210,9 @@ async def test_a_ledger_that_cannot_be_repaired_does_not_block_the_others(
         )
     )
     await leader.corrupt(QUOTA, Header(charge=WRONG))
-    resync = a_resync(leader)
+    context = leader.context()
 
-    assert not await resync.round()
+    assert not await recount_and_repair(context)
 
     assert (await leader.charge(QUOTA))["cpu"] == "4"
 
@@ -236,8 +227,8 @@ async def test_nothing_is_repaired_if_a_later_release_has_stored_charges(
     await leader.overwrite(Put(key, b"{}", Header(charge={"cpu": "3"}, count=1)))
     before = leader.backend.revision
 
-    with pytest.raises(LookupError, match="this server does not know"):
-        await a_resync(leader).round()
+    with pytest.raises(InconsistentRecord, match="this server does not know"):
+        await recount_and_repair(leader.context())
 
     assert leader.backend.revision == before
 
@@ -256,5 +247,5 @@ async def test_large_objects_are_recounted_a_few_at_a_time(
 
     monkeypatch.setattr(leader.backend, "range", measured)
 
-    assert await a_resync(leader).round()
+    assert await recount_and_repair(leader.context())
     assert max(sizes) <= PAGE_BYTES < sum(sizes)

@@ -1,0 +1,104 @@
+"""What all controllers read from and write through."""
+
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Final, Protocol, TypeVar
+
+from admission.interface import FencingToken
+from admission.quota.evaluator import QuotaEvaluator
+from admission.quota.write_rules.change import Change
+from apis.garden.storage_keys import split_object_key
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Committed, Unavailable
+from apis.meta.storage.transactor import Transactor
+from apis.meta.user import UserInfo
+from apis.meta.values import Object
+from quotaapi.apiserver.registry.request_options import (
+    DeleteOptions,
+    Transform,
+    WriteOptions,
+    Written,
+)
+from quotaapi.apiserver.registry.store import Store
+from storage.interface import Backend, Reader
+
+T = TypeVar("T")
+
+WRITE_OPTIONS: Final = WriteOptions(field_manager="quotaapi")
+
+
+class WriteRunner(Protocol):
+    """Runs a write to its end, even if the caller is cancelled."""
+
+    async def __call__(self, write: Coroutine[Any, Any, T]) -> T: ...
+
+
+def controller_user(name: str) -> UserInfo:
+    """Returns the user under which admission sees a controller's writes."""
+    return UserInfo(f"system:quotaapi:{name}", ("system:authenticated",))
+
+
+@dataclass(frozen=True, slots=True)
+class ControllerContext:
+    """The leader's access to storage. Every write is guarded by the leader's fencing token.
+
+    `stores` has the verbs of each stored kind, by plural; they add the token themselves. `fencing_token` raises
+    StatusError if this replica is no longer the leader.
+    """
+
+    backend: Backend
+    reader: Reader
+    transactor: Transactor
+    evaluator: QuotaEvaluator
+    stores: Mapping[str, Store]
+    fencing_token: Callable[[], FencingToken]
+    run_write: WriteRunner
+    clock: Callable[[], datetime]
+
+    async def get(self, key: str) -> Record | None:
+        """Returns a record from the watch cache, or None if the key does not exist."""
+        return await self.reader.get(key, resource_version=0)
+
+    def cached(self, prefix: str) -> Sequence[Record]:
+        """Returns the watch cache's records under a prefix. Raises Unavailable if the cache is not loaded."""
+        if (records := self.reader.cached(prefix)) is None:
+            raise Unavailable("the watch cache is not loaded")
+        return records
+
+    async def delete(self, user: UserInfo, key: str, options: DeleteOptions) -> Written:
+        """Deletes an object as a client would: admission and finalizers apply. Raises StatusError."""
+        plural, namespace, name = split_object_key(key)
+        return await self.run_write(self.stores[plural].delete(user, namespace, name, options))
+
+    async def delete_if_due(
+        self, user: UserInfo, record: Record, due_at: Callable[[Object], datetime | None]
+    ) -> None:
+        """Deletes an object if `due_at` of its newest version has come. Raises a Conflict as StatusError otherwise.
+
+        A precondition on the resourceVersion would instead spare an object that its users write all the time.
+        """
+
+        def is_due(newest: Object) -> bool:
+            return (due := due_at(newest)) is not None and due <= self.clock()
+
+        uid = record.object()["metadata"]["uid"]
+        await self.delete(user, record.key, DeleteOptions(uid=uid, condition=is_due))
+
+    async def patch(
+        self, user: UserInfo, key: str, change: Transform, subresource: str = ""
+    ) -> None:
+        """Applies `change` to the newest version of an object, as a client would. Raises StatusError."""
+        plural, namespace, name = split_object_key(key)
+        await self.run_write(
+            self.stores[plural].patch(
+                user, namespace, name, change, WRITE_OPTIONS, subresource=subresource
+            )
+        )
+
+    async def write_ledgers(self, change: Change) -> Committed | None:
+        """Commits a change that passes no admission plugin. Returns None if there was nothing to write."""
+        token = self.fencing_token()
+        return await self.run_write(
+            self.evaluator.admit_change(change, seen=None, fencing_token=token)
+        )
