@@ -138,6 +138,6 @@ async def _check_server(server: KubeClient, *, is_registered: bool) -> None:
     except KubeError as error:
         if isinstance(error, NotFound) and not is_registered:
             raise InstallationError(
-                f"{server.server} does not serve Meters: install quotaapi there (hack/deploy/README.md), "
+                f"{server.server} does not serve Meters: install quotaapi there (docs/install.md), "
                 "or name the server that has the quotas with --quota-kubeconfig"
             ) from error
