@@ -138,7 +138,7 @@ class Balances:
         self._opened: dict[str, tuple[ChargeTargets, list[QuotaAccount]]] = {}
 
     @cached_property
-    def now(self) -> int:
+    def now_millis(self) -> int:
         """This replica's time for the whole batch, in Unix milliseconds."""
         return millis_of(self.dependencies.clock())
 
@@ -160,7 +160,7 @@ class Balances:
         if not target.has_total:
             return QuotaAccount(quota, usage, None)
         total = self.quota_ledger(target.quota)
-        total.now = max(total.now, usage.now)
+        total.now_millis = max(total.now_millis, usage.now_millis)
         self._totals[usage] = total
         return QuotaAccount(quota, usage, total)
 
@@ -214,17 +214,17 @@ class Balances:
         return self._ledger(NamespaceLedger, namespace_ledger_key(namespace), self.views)
 
     def quota_ledger(self, key: str) -> QuotaLedger:
-        return self._ledger(QuotaLedger, key, self.views, self.dependencies, self.now)
+        return self._ledger(QuotaLedger, key, self.views, self.dependencies, self.now_millis)
 
     def usage_ledger(self, key: str, quota: QuotaView) -> UsageLedger:
         if key in self._ledgers:
             return self._ledger(UsageLedger, key)
         idle = self._idle_spending(key)
-        return self._ledger(UsageLedger, key, idle, quota, self.dependencies, self.now)
+        return self._ledger(UsageLedger, key, idle, quota, self.dependencies, self.now_millis)
 
     def stray_usage(self, key: str) -> ProjectLedger:
         """Returns the ledger of a QuotaUsage whose quota is gone. Writing it removes the QuotaUsage and keeps its history."""
-        return self._ledger(ProjectLedger, key, self._idle_spending(key), self.now)
+        return self._ledger(ProjectLedger, key, self._idle_spending(key), self.now_millis)
 
     def _idle_spending(self, usage_key: str) -> Record | None:
         """Returns the hidden record with the spending of a removed QuotaUsage. It is guarded only if the QuotaUsage is absent."""
@@ -264,7 +264,7 @@ class Balances:
     def clock_lag(self) -> int:
         """The milliseconds by which the latest of the ledgers' times is ahead of this replica's clock."""
         ledgers = (each for each in self._ledgers.values() if isinstance(each, SpendingLedger))
-        return max((each.now - self.now for each in ledgers), default=0)
+        return max((each.now_millis - self.now_millis for each in ledgers), default=0)
 
     def transaction(self, max_operations: int = POSITIONS) -> Transaction | None:
         """Returns a transaction with everything that was entered, or None if nothing was.
@@ -275,7 +275,7 @@ class Balances:
         if not (self._objects or any(ledger.touched for ledger in self._ledgers.values())):
             return None
         for usage, total in self._totals.items():
-            usage.now = total.now
+            usage.now_millis = total.now_millis
         ledgers = [each for each in self._ledgers.values() if each.touched or each.prepared]
         projects = [each for each in ledgers if isinstance(each, ProjectLedger)]
         self._guarded.update(each.idle_key for each in projects if each.writes_idle)

@@ -153,15 +153,15 @@ class BatchProcessor:
         return min(self._commit_seconds, MAX_PAUSE_SECONDS) * (1 + self._jitter())
 
     def _remember_conflict(self, lost: Conflict) -> None:
-        now = asyncio.get_running_loop().time()
+        instant = asyncio.get_running_loop().time()
         if len(self._back_off_until) > 1000:
-            self._back_off_until = {k: t for k, t in self._back_off_until.items() if t > now}
-        self._back_off_until.update(dict.fromkeys(lost.current, now + BACK_OFF_SECONDS))
+            self._back_off_until = {k: t for k, t in self._back_off_until.items() if t > instant}
+        self._back_off_until.update(dict.fromkeys(lost.current, instant + BACK_OFF_SECONDS))
 
     async def _back_off(self, batch: Batch) -> None:
         """Holds the locks a moment longer if another replica writes the same ledgers."""
-        now = asyncio.get_running_loop().time()
-        if any(self._back_off_until.get(key, 0.0) > now for key in batch.keys):
+        instant = asyncio.get_running_loop().time()
+        if any(self._back_off_until.get(key, 0.0) > instant for key in batch.keys):
             await asyncio.sleep(self._pause_seconds())
 
     @staticmethod

@@ -64,8 +64,8 @@ def outdated_at(quota: QuotaView, ledger: Header) -> int | None:
     return min((at for at in moments if at is not None and at > spending.at), default=None)
 
 
-def expiring_metrics(quota: QuotaView, ledger: Header, now: int) -> set[str]:
-    """Returns the metrics whose budget is spent at the time `now`; none unless the quota has `whenSpent: Expire`.
+def expiring_metrics(quota: QuotaView, ledger: Header, now_millis: int) -> set[str]:
+    """Returns the metrics whose budget is spent at the time `now_millis`; none unless the quota has `whenSpent: Expire`.
 
     A ledger whose time has not come yet has none: a wrong clock has charged it in advance, and no cluster is
     deleted for that.
@@ -73,7 +73,7 @@ def expiring_metrics(quota: QuotaView, ledger: Header, now: int) -> set[str]:
     budget = granted_budget(quota.budget, ledger.grants)
     if budget is None or budget.when_spent is not WhenSpent.EXPIRE:
         return set()
-    if (spending := spending_of(ledger)) is None or spending.at > now + MAX_CLOCK_LAG:
+    if (spending := spending_of(ledger)) is None or spending.at > now_millis + MAX_CLOCK_LAG:
         return set()
-    spent = spending.advanced(now).for_quota(quota.uid).spent(budget.period)
+    spent = spending.advanced(now_millis).for_quota(quota.uid).spent(budget.period)
     return {x.metric for x in budget.limits if spent.get(x.metric, 0) >= x.nanos * HOUR}

@@ -62,7 +62,7 @@ def set_near_limit(
     stored: Object | None,
     metrics: Sequence[NearMetric | BudgetUse],
     percent: int,
-    now: Callable[[], datetime],
+    clock: Callable[[], datetime],
 ) -> None:
     """Sets the condition in `status`. `stored` is the status before the write.
 
@@ -73,9 +73,9 @@ def set_near_limit(
     before = _find(stored)
     others = [each for each in status.get("conditions") or () if each.get("type") != NEAR_LIMIT]
     if metrics or before is not None:
-        condition = _condition(before, metrics, percent, now)
+        condition = _condition(before, metrics, percent, clock)
         if reached_budgets(status) != reached_budgets(stored):
-            condition["lastUpdateTime"] = format_rfc3339(now())
+            condition["lastUpdateTime"] = format_rfc3339(clock())
         others.insert(0, condition)
     if others:
         status["conditions"] = others
@@ -98,7 +98,7 @@ def _condition(
     before: Object | None,
     metrics: Sequence[NearMetric | BudgetUse],
     percent: int,
-    now: Callable[[], datetime],
+    clock: Callable[[], datetime],
 ) -> Object:
     value, reason = "False", BELOW_THRESHOLD
     message = f"less than {percent}% of every limit is used"
@@ -109,19 +109,21 @@ def _condition(
     return {
         "type": NEAR_LIMIT,
         "status": value,
-        **_times(before, value, reason, now),
+        **_times(before, value, reason, clock),
         "reason": reason,
         "message": message,
     }
 
 
-def _times(before: Object | None, value: str, reason: str, now: Callable[[], datetime]) -> Object:
+def _times(before: Object | None, value: str, reason: str, clock: Callable[[], datetime]) -> Object:
     """Returns the times: `lastTransitionTime` changes with the status, `lastUpdateTime` also with the reason."""
     if before is None or before["status"] != value:
-        changed = format_rfc3339(now())
+        changed = format_rfc3339(clock())
         return {"lastTransitionTime": changed, "lastUpdateTime": changed}
     names = ("lastTransitionTime", "lastUpdateTime")
     times = {name: before[name] for name in names if name in before}
     return (
-        times if before["reason"] == reason else {**times, "lastUpdateTime": format_rfc3339(now())}
+        times
+        if before["reason"] == reason
+        else {**times, "lastUpdateTime": format_rfc3339(clock())}
     )

@@ -35,12 +35,14 @@ class QuotaLedger(SpendingLedger):
         record: Record | None,
         views: ViewCache,
         dependencies: Dependencies,
-        now: int,
+        now_millis: int,
     ) -> None:
         if record is None:
             raise InconsistentRecord(f"no quota to charge: {key}")
         self._view = view = views.quota(record)
-        super().__init__(key, record, total_spending(record.header, view.uid, now), view.uid, now)
+        super().__init__(
+            key, record, total_spending(record.header, view.uid, now_millis), view.uid, now_millis
+        )
         self._quota = record
         self._views = views
         self._dependencies = dependencies
@@ -58,7 +60,7 @@ def fill_status(
     stored: Object | None,
     view: QuotaView,
     spending: Spending,
-    now: Callable[[], datetime],
+    clock: Callable[[], datetime],
 ) -> None:
     """Sets the server's part of the status of a quota with a total. `stored` is the status before the write.
 
@@ -68,7 +70,7 @@ def fill_status(
     status["hard"] = dict(view.hard)
     status["used"] = shown(view.limits, spending.rate)
     status["observedGeneration"] = obj["metadata"].get("generation", 1)
-    _show_thresholds(status, stored, view, {}, spending, now)
+    _show_thresholds(status, stored, view, {}, spending, clock)
     obj["status"] = status
 
 
@@ -78,7 +80,7 @@ def _show_thresholds(
     quota: QuotaView,
     grants: Grants,
     spending: Spending,
-    now: Callable[[], datetime],
+    clock: Callable[[], datetime],
 ) -> None:
     """Sets the budget and the condition NearLimit in `status`."""
     budget, percent = granted_budget(quota.budget, grants), quota.warn_at
@@ -88,7 +90,7 @@ def _show_thresholds(
         status["budget"] = budget_status(budget, spending, percent)
     limits = near(granted_limits(quota.limits, grants), spending.rate, percent)
     reached: list[NearMetric | BudgetUse] = [*near_budgets(budget, spending, percent), *limits]
-    set_near_limit(status, stored, reached, percent, now)
+    set_near_limit(status, stored, reached, percent, clock)
 
 
 class UsageLedger(ProjectLedger):
@@ -105,10 +107,10 @@ class UsageLedger(ProjectLedger):
         idle: Record | None,
         quota: QuotaView,
         dependencies: Dependencies,
-        now: int,
+        now_millis: int,
     ) -> None:
         self._is_new = record is None or is_left_behind(record, quota)
-        super().__init__(key, record, idle, now, quota.uid)
+        super().__init__(key, record, idle, now_millis, quota.uid)
         self.grants: Grants = self._header.grants or {}
         self._quota = quota
         self._dependencies = dependencies
@@ -170,14 +172,14 @@ def usage_status(
     quota: QuotaView,
     grants: Grants,
     spending: Spending,
-    now: Callable[[], datetime],
+    clock: Callable[[], datetime],
 ) -> Object:
     """Returns the status of a QuotaUsage. `stored` is the one before the write."""
     status: Object = {"used": shown(quota.limits, spending.rate)}
     if not quota.scope.has_total:
         limits = granted_limits(quota.limits, grants)
         status["hard"] = granted_hard(quota.hard, limits, grants)
-        _show_thresholds(status, stored, quota, grants, spending, now)
+        _show_thresholds(status, stored, quota, grants, spending, clock)
     return status
 
 

@@ -174,7 +174,7 @@ class BatchScheduler:
 
     def _schedule(self) -> None:
         self._is_scheduled = False
-        now = asyncio.get_running_loop().time()
+        instant = asyncio.get_running_loop().time()
         reserved: set[str] = set()
         for head in self._queues.heads():
             if self._running >= self._workers or self._tasks is None:
@@ -188,7 +188,7 @@ class BatchScheduler:
             if batch is not None:
                 self._running += 1
                 self._tasks.create_task(self._run_batch(batch))
-            elif now - head.since > STARVING_SECONDS:
+            elif instant - head.since > STARVING_SECONDS:
                 reserved |= keys
                 if head.sequence not in self._starving and _lockable_objects(keys):
                     task = self._tasks.create_task(self._prevent_starvation(head))
@@ -239,10 +239,10 @@ class BatchScheduler:
         lock = self._transactor.try_lock(exclusive - held, shared - held)
         if lock is None:
             return None
-        now = asyncio.get_running_loop().time()
+        instant = asyncio.get_running_loop().time()
         for waiter in waiters:
             self._queues.leave(waiter)
-            _QUEUE_DURATION.observe(now - waiter.since)
+            _QUEUE_DURATION.observe(instant - waiter.since)
         _QUEUE_ADDS.inc(len(waiters))
         return Batch(waiters, lock, exclusive | shared, exclusive)
 

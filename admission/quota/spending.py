@@ -113,27 +113,36 @@ class Spending:
     total: Spent = field(default_factory=dict)
     ended: tuple[Span, ...] = ()
 
-    def advanced(self, now: int) -> "Spending":
-        """Returns the spending advanced to the time `now`. It is unchanged if `now` is not after `at`."""
+    def advanced(self, now_millis: int) -> "Spending":
+        """Returns the spending advanced to the time `now_millis`. It is unchanged if `now_millis` is not after `at`."""
         at, rate = self.at, self.rate
-        if now <= at:
+        if now_millis <= at:
             return self
         day, month, ended = self.day, self.month, self.ended
         day_from = month_from = at
-        if now // DAY != at // DAY:
-            day, day_from, ended = {}, now - now % DAY, ended + self._days_before(now)
-            if (month_start := _month_bounds(now // DAY)[0]) > at:
+        if now_millis // DAY != at // DAY:
+            day, day_from, ended = (
+                {},
+                now_millis - now_millis % DAY,
+                ended + self._days_before(now_millis),
+            )
+            if (month_start := _month_bounds(now_millis // DAY)[0]) > at:
                 month, month_from = {}, month_start
-        day, month = _plus(day, rate, now - day_from), _plus(month, rate, now - month_from)
-        total = _plus(self.total, rate, now - at)
-        return Spending(self.uid, self.since, now, rate, day, month, total, ended)
+        day, month = (
+            _plus(day, rate, now_millis - day_from),
+            _plus(month, rate, now_millis - month_from),
+        )
+        total = _plus(self.total, rate, now_millis - at)
+        return Spending(self.uid, self.since, now_millis, rate, day, month, total, ended)
 
-    def _days_before(self, now: int) -> tuple[Span, ...]:
-        """Returns the day of `at`, completed, and the days without a write until the day of `now`."""
+    def _days_before(self, now_millis: int) -> tuple[Span, ...]:
+        """Returns the day of `at`, completed, and the days without a write until the day of `now_millis`."""
         own, midnight = day_of(self.at), self.at - self.at % DAY + DAY
         spans = [Span(own, own, _plus(self.day, self.rate, midnight - self.at))]
-        if now - midnight >= DAY:
-            spans.append(Span(day_of(midnight), day_of(now - DAY), _plus({}, self.rate, DAY)))
+        if now_millis - midnight >= DAY:
+            spans.append(
+                Span(day_of(midnight), day_of(now_millis - DAY), _plus({}, self.rate, DAY))
+            )
         return tuple(span for span in spans if span.daily)
 
     def spent(self, period: Period) -> Spent:

@@ -24,9 +24,9 @@ def idle_spending_keys(keys: Collection[str]) -> list[str]:
     return [idle_spending_key(key) for key in keys if key.startswith(_USAGES)]
 
 
-def total_spending(header: Header, uid: str, now: int) -> Spending:
-    """Returns the spending in a ledger's header. The spending of a new ledger starts at the time `now`."""
-    return spending_of(header) or Spending(uid, now, now, decode(header.charge))
+def total_spending(header: Header, uid: str, now_millis: int) -> Spending:
+    """Returns the spending in a ledger's header. The spending of a new ledger starts at the time `now_millis`."""
+    return spending_of(header) or Spending(uid, now_millis, now_millis, decode(header.charge))
 
 
 def total_header(spending: Spending, quota: QuotaView) -> Header:
@@ -36,23 +36,23 @@ def total_header(spending: Spending, quota: QuotaView) -> Header:
 
 
 class SpendingLedger(Ledger):
-    """A ledger of the quota with `uid`. Its time `now` is in Unix milliseconds, and not before the stored one.
+    """A ledger of the quota with `uid`. Its time `now_millis` is in Unix milliseconds, and not before the stored one.
 
-    However `used` is changed, the time until `now` is spent at the stored rate.
+    However `used` is changed, the time until `now_millis` is spent at the stored rate.
     """
 
     def __init__(
-        self, key: str, record: Record | None, stored: Spending, uid: str, now: int
+        self, key: str, record: Record | None, stored: Spending, uid: str, now_millis: int
     ) -> None:
         super().__init__(key, record, dict(stored.rate))
-        self.now = max(now, stored.at)
+        self.now_millis = max(now_millis, stored.at)
         self._uid = uid
         self._spending = stored
 
     @property
     def spending(self) -> Spending:
-        """The spending until `now`. Its rate is the present `used`."""
-        self._spending = self._spending.advanced(self.now)
+        """The spending until `now_millis`. Its rate is the present `used`."""
+        self._spending = self._spending.advanced(self.now_millis)
         return self._spending.for_quota(self._uid).at_rate(self.used)
 
 
@@ -63,12 +63,12 @@ class ProjectLedger(SpendingLedger):
     """
 
     def __init__(
-        self, key: str, record: Record | None, idle: Record | None, now: int, uid: str = ""
+        self, key: str, record: Record | None, idle: Record | None, now_millis: int, uid: str = ""
     ) -> None:
         """If `uid` is empty, the quota's uid is taken from the stored spending."""
         holder = record or idle
-        stored = total_spending(holder.header if holder else NO_HEADER, uid, now)
-        super().__init__(key, record, stored, uid or stored.uid, now)
+        stored = total_spending(holder.header if holder else NO_HEADER, uid, now_millis)
+        super().__init__(key, record, stored, uid or stored.uid, now_millis)
         self.idle_key = idle_spending_key(key)
         self._idle = idle
 
@@ -84,7 +84,7 @@ class ProjectLedger(SpendingLedger):
 
     def take_history(self) -> Put | None:
         """Returns the write of the days that have ended, if any. Otherwise they stay in the ledger."""
-        self._spending = self._spending.advanced(self.now)
+        self._spending = self._spending.advanced(self.now_millis)
         ended = self._spending.ended
         if not ended or (self.is_idle and self._record is None):
             return None

@@ -64,8 +64,8 @@ class ExpirationChange(ABC):
         new = {**old, "metadata": {**old["metadata"], "annotations": dict(self._proposed)}}
         if not self._proposed:
             del new["metadata"]["annotations"]
-        now = format_rfc3339(self._now)
-        if entries := _MANAGED_FIELDS.updated(new, old, manager=MANAGER, now=now):
+        timestamp = format_rfc3339(self._now)
+        if entries := _MANAGED_FIELDS.updated(new, old, manager=MANAGER, timestamp=timestamp):
             new["metadata"]["managedFields"] = entries
         self._body = encode_body(new)
         return new

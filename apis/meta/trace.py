@@ -11,7 +11,7 @@ from contextvars import ContextVar
 class Trace:
     """The trace of one request.
 
-    * `steps` has the name and end of each step so far, on the clock `now`. A step begins when the previous one ends.
+    * `steps` has the name and end of each step so far, by `monotonic`. A step begins when the previous one ends.
     * `annotations` are written to the audit event. They are None if the request is not audited.
     * `reference` is the event's `objectRef`, if it has one.
     * `records_body` is true if the audit level is at least Request, so that annotations may quote the object.
@@ -21,7 +21,7 @@ class Trace:
 
     __slots__ = (
         "annotations",
-        "now",
+        "monotonic",
         "on_written",
         "records_body",
         "reference",
@@ -30,9 +30,9 @@ class Trace:
         "writes",
     )
 
-    def __init__(self, now: Callable[[], float]) -> None:
-        self.now = now
-        self.started = now()
+    def __init__(self, monotonic: Callable[[], float]) -> None:
+        self.monotonic = monotonic
+        self.started = monotonic()
         self.steps: list[tuple[str, float]] = []
         self.annotations: dict[str, str] | None = None
         self.reference: dict[str, str] | None = None
@@ -42,7 +42,7 @@ class Trace:
 
     def step(self, name: str) -> None:
         """Records the end of a step."""
-        self.steps.append((name, self.now()))
+        self.steps.append((name, self.monotonic()))
 
     def durations(self) -> dict[str, float]:
         """Returns the seconds spent on each step. Repetitions of a step are added up."""
@@ -57,9 +57,9 @@ class Trace:
 _CURRENT: ContextVar[Trace | None] = ContextVar("trace", default=None)
 
 
-def begin(now: Callable[[], float]) -> Trace:
-    """Starts the trace of a request, in seconds of the monotonic clock `now`."""
-    trace = Trace(now)
+def begin(monotonic: Callable[[], float]) -> Trace:
+    """Starts the trace of a request, timed in seconds by `monotonic`."""
+    trace = Trace(monotonic)
     _CURRENT.set(trace)
     return trace
 

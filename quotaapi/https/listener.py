@@ -150,9 +150,9 @@ class Listener:
 
     def _warn(self, message: str, reason: str) -> None:
         """Logs each reason once a minute at most, since anybody can cause it."""
-        now = time.monotonic()
-        if now >= self._quiet_until.get(reason, now):
-            self._quiet_until[reason] = now + _QUIET_SECONDS
+        instant = time.monotonic()
+        if instant >= self._quiet_until.get(reason, instant):
+            self._quiet_until[reason] = instant + _QUIET_SECONDS
             _log.warning(message, reason)
 
     async def stop(self, grace_seconds: float) -> None:

@@ -102,10 +102,13 @@ class ReviewCache(Generic[K, V]):
             del self._reviews[key]
 
     def _store(self, key: K, value: V) -> None:
-        ttl_seconds, now = self._ttl_of(key), self._monotonic()
+        ttl_seconds, instant = self._ttl_of(key), self._monotonic()
         if ttl_seconds > 0:
             self._entries[key] = _CachedDecision(
-                value, self._weight_of(key), now + ttl_seconds, now + UNAVAILABLE_TTL_SECONDS
+                value,
+                self._weight_of(key),
+                instant + ttl_seconds,
+                instant + UNAVAILABLE_TTL_SECONDS,
             )
 
     def _extend(self, key: K, entry: _CachedDecision[V]) -> None:

@@ -119,7 +119,7 @@ class Controller:
             state.pop(key, None)
         found = self._inventory.objects.values.get(key)
         if found and found.price.changes_at is not None and self._inventory.is_selected(key):
-            left = found.price.changes_at - self._context.settings.clock()
+            left = found.price.changes_at - self._context.settings.unix_time()
             return max(left, 0) + SETTLE_SECONDS
         return None
 
@@ -134,19 +134,19 @@ class Controller:
         inventory, store = self._inventory, self._inventory.store
         claim = await store.get(key) if key in self._retries else inventory.claims.values.get(key)
         holds, landed = self._follow(key, claim), inventory.landed(key, claim)
-        obj, now = await self._read(key, holds)
+        obj, now_seconds = await self._read(key, holds)
         over = landed | holds.passed
         before = claim.holding if claim else rule.NOTHING
         if obj is None:
             after = rule.settle(before, None, {}, over)
         else:
-            found = inventory.evaluator.cached(obj, now)
+            found = inventory.evaluator.cached(obj, now_seconds)
             inventory.repriced(key, found)
             is_selected = inventory.is_selected(key)
             cost = inventory.cost(found, claim, self._context.limited) if is_selected else {}
             after = rule.settle(before, found.version, cost, over)
             if claim and (not after.charged or rule.excess(before.charged, after.charged)):
-                cost = await self._confirmed_cost(key, obj, now, claim)
+                cost = await self._confirmed_cost(key, obj, now_seconds, claim)
                 after = rule.settle(before, found.version, cost, over)
 
         if not after.charged:
@@ -175,7 +175,9 @@ class Controller:
         holds.answered(sent, time.monotonic())
         return reading
 
-    async def _confirmed_cost(self, key: Key, obj: Object, now: float, claim: Claim) -> Usage:
+    async def _confirmed_cost(
+        self, key: Key, obj: Object, now_seconds: float, claim: Claim
+    ) -> Usage:
         """Returns an object's cost from live reads alone. A claim is lowered only to such a cost."""
         inventory, context = self._inventory, self._context
         present = await context.read_meter(inventory.name), await context.read_shoot()
@@ -185,7 +187,7 @@ class Controller:
             labels = None if context.settings.shoot else await context.read_labels(key.namespace)
             if not inventory.selects(key.namespace, labels, has_claim=True):
                 return {}
-        found = await inventory.evaluator.confirmed(obj, now, trust_cache=False)
+        found = await inventory.evaluator.confirmed(obj, now_seconds, trust_cache=False)
         limited = context.limited
         if (found.price.dynamic & claim.holding.charged.keys()) - limited:
             limited = await context.read_limited()

@@ -67,22 +67,24 @@ class Evaluator:
         self._pricer, self._changed = pricer, changed
         self.informers = {resource: self._informer(resource) for resource in pricer.resources}
 
-    def cached(self, obj: Object, now: float) -> PricedObject:
-        """Prices an object at `now`, in seconds since 1970, with references from the cache."""
-        return self._evaluate(obj, now, self._lookup)
+    def cached(self, obj: Object, now_seconds: float) -> PricedObject:
+        """Prices an object at `now_seconds`, in seconds since 1970, with references from the cache."""
+        return self._evaluate(obj, now_seconds, self._lookup)
 
     def is_current(self, priced: PricedObject) -> bool:
         """Reports whether no object that a price refers to has changed in the cache."""
         return all(_version(self._lookup(key)) == was for key, was in priced.references)
 
-    async def confirmed(self, obj: Object, now: float, *, trust_cache: bool) -> PricedObject:
+    async def confirmed(
+        self, obj: Object, now_seconds: float, *, trust_cache: bool
+    ) -> PricedObject:
         """Prices an object, and reads the objects that it refers to from the cluster. Raises KubeError.
 
         If `trust_cache` is set, it reads only the objects that the cache lacks, since they may be new.
         """
         known: dict[ObjectKey, Object | None] = {}
         while True:
-            priced = self._evaluate(obj, now, lambda key: known.get(key, self._lookup(key)))
+            priced = self._evaluate(obj, now_seconds, lambda key: known.get(key, self._lookup(key)))
             unconfirmed = [
                 key
                 for key, version in priced.references
@@ -93,13 +95,13 @@ class Evaluator:
             for key in unconfirmed:
                 known[key] = await self._read(key)
 
-    def _evaluate(self, obj: Object, now: float, lookup: Lookup) -> PricedObject:
+    def _evaluate(self, obj: Object, now_seconds: float, lookup: Lookup) -> PricedObject:
         try:
             try:
-                price, problem = self._pricer.price(obj, now, lookup), ""
+                price, problem = self._pricer.price(obj, now_seconds, lookup), ""
                 used = price.read
             except Unpriceable as error:
-                price = self._pricer.least_price(obj, now, self._context.limited)
+                price = self._pricer.least_price(obj, now_seconds, self._context.limited)
                 problem, used = str(error), error.read
         # Tenants write these objects. One that trips the pricer must not stop the meter for all.
         except Exception:  # noqa: BLE001

@@ -66,7 +66,7 @@ class Inventory:
         self.objects = Informer(
             context.cluster,
             self.resource.path(),
-            lambda obj: self.evaluator.cached(obj, settings.clock()),
+            lambda obj: self.evaluator.cached(obj, settings.unix_time()),
             self._object_changed,
             listed=self._objects_listed,
         )
@@ -244,10 +244,10 @@ class Inventory:
 
     def _remember(self, uid: str) -> None:
         """Remembers the uid of a deleted object for one hold, since the watch of claims may show its create later."""
-        now, departed = time.monotonic(), self._departed
-        while departed and next(iter(departed.values())) < now:
+        instant, departed = time.monotonic(), self._departed
+        while departed and next(iter(departed.values())) < instant:
             departed.popitem(last=False)
-        departed[uid] = now + self.context.settings.hold_seconds
+        departed[uid] = instant + self.context.settings.hold_seconds
 
     def _touch(self, key: Key) -> None:
         if key in self.backlog and not self._lacks_claim(key):
@@ -256,6 +256,6 @@ class Inventory:
         self.enqueue(key)
 
     def _is_stale(self, found: PricedObject) -> bool:
-        now = self.context.settings.clock()
-        is_past = found.price.changes_at is not None and found.price.changes_at < now
+        now_seconds = self.context.settings.unix_time()
+        is_past = found.price.changes_at is not None and found.price.changes_at < now_seconds
         return is_past or not self.evaluator.is_current(found)

@@ -33,8 +33,8 @@ async def read(client: KubeClient, resource: ApiResource, key: Key) -> Reading:
     query = {"fieldSelector": f"metadata.name={escape_field_value(key.name)}"}
     response = await client.request("GET", resource.path(key.namespace), query=query)
     found = (item for item in items_of(response) if key_of(item) == key)
-    now = parsedate_to_datetime(response.date).timestamp() if response.date else 0
-    return Reading(next(found, None), now)
+    now_seconds = parsedate_to_datetime(response.date).timestamp() if response.date else 0
+    return Reading(next(found, None), now_seconds)
 
 
 async def discover(client: KubeClient, resource: ApiResource) -> dict[str, bool]:

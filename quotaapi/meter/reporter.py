@@ -97,15 +97,15 @@ class Reporter:
         try:
             while True:
                 await asyncio.sleep(ROUND_SECONDS)
-                readiness, now = self._readiness(), time.monotonic()
+                readiness, instant = self._readiness(), time.monotonic()
                 if readiness.ready:
-                    self._good_until = now + PATIENCE_SECONDS
+                    self._good_until = instant + PATIENCE_SECONDS
                 elif self._inventory.backlog:
-                    self._good_until = now
-                elif self._is_stored_as_ready() and now < self._good_until:
+                    self._good_until = instant
+                elif self._is_stored_as_ready() and instant < self._good_until:
                     continue
-                if readiness != last or now >= quiet_until:
-                    last, quiet_until = readiness, now + QUIET_SECONDS
+                if readiness != last or instant >= quiet_until:
+                    last, quiet_until = readiness, instant + QUIET_SECONDS
                     await self._write(self._entry(readiness))
         finally:
             for gauge in (_READY, _OBJECTS, _PENDING):

@@ -171,9 +171,9 @@ class Holds:
         self._seconds = seconds
         self._holds: dict[str, _Hold] = {}
 
-    def follow(self, ids: Iterable[str], now: float) -> None:
+    def follow(self, ids: Iterable[str], instant: float) -> None:
         """Begins a hold for each new write in `ids`, and forgets the holds of all other writes."""
-        due = now + self._seconds * _DEADLINE_SHARE
+        due = instant + self._seconds * _DEADLINE_SHARE
         self._holds = {each: self._holds.get(each) or _Hold(due) for each in ids}
 
     def answered(self, sent: float, received: float) -> None:

@@ -12,10 +12,6 @@ MAX_PENDING: Final = 500
 """The default of `max_pending`. kube-apiserver has fewer writes in flight, so a burst alone does not reach it."""
 
 
-def _now() -> float:
-    return datetime.now(UTC).timestamp()
-
-
 @dataclass(frozen=True, slots=True)
 class MeterSettings:
     """The options of one meter process.
@@ -25,7 +21,7 @@ class MeterSettings:
 
     Nothing is refused in `excluded_namespaces`, and they are counted only for a Shoot.
     `max_pending` bounds, for each namespace, the objects that were admitted but do not exist.
-    `clock` returns seconds since 1970.
+    `unix_time` returns seconds since 1970.
     """
 
     cluster: str
@@ -34,4 +30,4 @@ class MeterSettings:
     excluded_namespaces: frozenset[str] = frozenset({"kube-system"})
     hold_seconds: float = HOLD_SECONDS
     max_pending: int = MAX_PENDING
-    clock: Callable[[], float] = _now
+    unix_time: Callable[[], float] = lambda: datetime.now(UTC).timestamp()

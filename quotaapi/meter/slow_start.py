@@ -77,44 +77,46 @@ class SlowStart:
         self._seconds = seconds
         self._windows: OrderedDict[Workload, _Window] = OrderedDict()
 
-    def begin(self, workload: Workload, name: str, now: float) -> PendingCreate | None:
+    def begin(self, workload: Workload, name: str, instant: float) -> PendingCreate | None:
         """Counts a create as pending and returns None, or returns the oldest of the creates that are in its way.
 
         After None, the caller must call `admitted` or `refused`.
         """
-        window = self._window(workload, now)
-        window.pending = {each: t for each, t in window.pending.items() if t > now - self._seconds}
+        window = self._window(workload, instant)
+        window.pending = {
+            each: t for each, t in window.pending.items() if t > instant - self._seconds
+        }
         if name not in window.pending and len(window.pending) > len(window.landed):
             return PendingCreate(*min(window.pending.items(), key=lambda each: each[1]))
         window.pending.setdefault(name, math.inf)
         return None
 
-    def admitted(self, workload: Workload, name: str, now: float) -> None:
-        pending = self._window(workload, now).pending
+    def admitted(self, workload: Workload, name: str, instant: float) -> None:
+        pending = self._window(workload, instant).pending
         if name in pending:
-            pending[name] = now
+            pending[name] = instant
 
-    def refused(self, workload: Workload, name: str, now: float) -> None:
+    def refused(self, workload: Workload, name: str, instant: float) -> None:
         """Takes back `begin`. An earlier attempt under the same name stays pending if it was admitted."""
-        pending = self._window(workload, now).pending
+        pending = self._window(workload, instant).pending
         if pending.get(name) == math.inf:
             del pending[name]
 
-    def landed(self, workload: Workload, name: str, now: float) -> None:
+    def landed(self, workload: Workload, name: str, instant: float) -> None:
         """Records that a new object exists, whichever replica has admitted it."""
-        window = self._window(workload, now)
+        window = self._window(workload, instant)
         window.pending.pop(name, None)
         window.landed.pop(name, None)
-        window.landed[name] = now
+        window.landed[name] = instant
 
-    def _window(self, workload: Workload, now: float) -> _Window:
+    def _window(self, workload: Workload, instant: float) -> _Window:
         """Returns a workload's window without its old landings, and drops the windows of idle workloads."""
-        windows, expired = self._windows, now - self._seconds
+        windows, expired = self._windows, instant - self._seconds
         while windows and next(iter(windows.values())).used_at <= expired:
             windows.popitem(last=False)
         window = windows.setdefault(workload, _Window())
         windows.move_to_end(workload)
-        window.used_at = now
+        window.used_at = instant
         for name in [*takewhile(lambda each: window.landed[each] <= expired, window.landed)]:
             del window.landed[name]
         return window

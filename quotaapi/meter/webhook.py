@@ -195,9 +195,9 @@ class Webhook:
     ) -> rule.AdmittedWrite | None:
         """Returns the write to record in the claim, or None if the write costs no more than the old version."""
         evaluator, limited = inventory.evaluator, self._context.limited
-        now = self._context.settings.clock()
-        amounts = (await evaluator.confirmed(new, now, trust_cache=True)).amounts(limited)
-        before = None if old is None else evaluator.cached(old, now).amounts(limited)
+        now_seconds = self._context.settings.unix_time()
+        amounts = (await evaluator.confirmed(new, now_seconds, trust_cache=True)).amounts(limited)
+        before = None if old is None else evaluator.cached(old, now_seconds).amounts(limited)
         if isinstance(amounts, str):
             if old and isinstance(before, str) and (shrinks or _is_harmless(new, old)):
                 return None

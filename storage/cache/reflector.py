@@ -210,12 +210,12 @@ class Reflector:
     async def _follow(self) -> bool:
         """Applies events until the stream ends (returns False) or is silent for too long (returns
         True)."""
-        clock = asyncio.get_running_loop().time
+        monotonic = asyncio.get_running_loop().time
         silence_seconds = self._settings.silence_seconds
         stream = self._backend.events(self._cache.revision)
         try:
             async with asyncio.timeout(silence_seconds) as self._watchdog:
-                renewed, applied, size = clock(), 0, 0
+                renewed, applied, size = monotonic(), 0, 0
                 async for revision, raw_events in stream:
                     self._apply(revision, raw_events)
                     applied += len(raw_events)
@@ -224,8 +224,8 @@ class Reflector:
                         applied = size = 0
                         await asyncio.sleep(0)
                     # Not for every revision, which would cost a timer each, nor after `force_relist`.
-                    if clock() > renewed + silence_seconds / 4 and not self._must_load:
-                        renewed = clock()
+                    if monotonic() > renewed + silence_seconds / 4 and not self._must_load:
+                        renewed = monotonic()
                         self._watchdog.reschedule(renewed + silence_seconds)
         except TimeoutError:
             return self._watchdog is not None and self._watchdog.expired()

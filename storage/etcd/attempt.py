@@ -64,7 +64,7 @@ class CommitTimeouts:
 
     attempt_seconds: float
     deadline_seconds: float
-    clock: Callable[[], float]
+    monotonic: Callable[[], float]
 
 
 @dataclass(slots=True)
@@ -111,7 +111,7 @@ class Attempt:
         self._inapplicable_after = 0
         """After this revision the Txn cannot be applied: a new epoch began, or a value that it
         replaces was replaced. 0 if not known yet."""
-        self._give_up_at = timeouts.clock() + timeouts.deadline_seconds
+        self._give_up_at = timeouts.monotonic() + timeouts.deadline_seconds
         self._known_write = store.restores.newest_write(group.guards)
 
     async def run(self) -> Sequence[Pending]:
@@ -231,7 +231,7 @@ class Attempt:
         """
         backoff = Backoff(_FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
         pause_seconds = backoff.next() if if_not_applied is None else 0.0
-        while self._timeouts.clock() <= self._give_up_at:
+        while self._timeouts.monotonic() <= self._give_up_at:
             self._on_pause()
             await asyncio.sleep(pause_seconds)
             pause_seconds = backoff.next()

@@ -84,7 +84,7 @@ class Client:
         timeout_seconds: float = 5.0,
         connect_seconds: float = 2.0,
         avoid_seconds: float = 5.0,
-        clock: Callable[[], float] = time.monotonic,
+        monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
         """Opens no connection yet. Raises OSError if a socket's path is too long and cannot be linked."""
         if not endpoints:
@@ -92,7 +92,7 @@ class Client:
         self._timeout_seconds = timeout_seconds
         self._connect_seconds = connect_seconds
         self._avoid_seconds = avoid_seconds
-        self._clock = clock
+        self._monotonic = monotonic
         self._calls = 0
         self._failures = 0
         sockets = [Path(url.removeprefix(UNIX)) for url in endpoints if url.startswith(UNIX)]
@@ -120,8 +120,8 @@ class Client:
             self._socket.close()
 
     def statistics(self) -> ClientStatistics:
-        now = self._clock()
-        avoided = sum(endpoint.avoid_until > now for endpoint in self._endpoints)
+        instant = self._monotonic()
+        avoided = sum(endpoint.avoid_until > instant for endpoint in self._endpoints)
         return ClientStatistics(self._calls, self._failures, avoided)
 
     async def call(
@@ -198,12 +198,14 @@ class Client:
         """Returns the endpoints in the configured order, with those that failed recently last."""
         if len(self._endpoints) == 1:
             return self._endpoints
-        now = self._clock()
-        return sorted(self._endpoints, key=lambda e: e.avoid_until if e.avoid_until > now else 0.0)
+        instant = self._monotonic()
+        return sorted(
+            self._endpoints, key=lambda e: e.avoid_until if e.avoid_until > instant else 0.0
+        )
 
     def _avoid(self, endpoint: _Endpoint) -> None:
         self._failures += 1
-        endpoint.avoid_until = self._clock() + self._avoid_seconds
+        endpoint.avoid_until = self._monotonic() + self._avoid_seconds
 
     async def _request(
         self, endpoint: _Endpoint, method: str, body: bytes, timeout_seconds: float | None

@@ -85,14 +85,14 @@ class EmbeddedEtcd:
         start_seconds: float = 30.0,
         stop_seconds: float = 5.0,
         quota_backend_bytes: int = QUOTA_BACKEND_BYTES,
-        clock: Callable[[], float] = time.monotonic,
+        monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
         self._directory = directory.absolute()
         self._environment = environment
         self._start_seconds = start_seconds
         self._stop_seconds = stop_seconds
         self._quota_backend_bytes = quota_backend_bytes
-        self._clock = clock
+        self._monotonic = monotonic
         self._lock: IO[str] | None = None
         self._process: asyncio.subprocess.Process | None = None
         self._stopping = False
@@ -135,11 +135,11 @@ class EmbeddedEtcd:
         """Restarts etcd whenever it ends, until `stop`. Cancelling this leaves etcd running."""
         backoff = Backoff(_FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
         while True:
-            started = self._clock()
+            started = self._monotonic()
             code = await self._wait_for_end()
             if self._is_stopping():
                 return
-            if self._clock() - started > _SETTLED_SECONDS:
+            if self._monotonic() - started > _SETTLED_SECONDS:
                 backoff.reset()
             _log.warning("etcd ended (%s), restarting: %s", code, self._log_tail())
             await asyncio.sleep(backoff.next())

@@ -109,13 +109,13 @@ class GroupCommit:
         max_waiting: int = 4096,
         deadline_seconds: float = 10.0,
         attempt_seconds: float = 3.0,
-        clock: Callable[[], float] = time.monotonic,
+        monotonic: Callable[[], float] = time.monotonic,
         new_id: Callable[[], str] = lambda: secrets.token_hex(8),
     ) -> None:
         self._store = store
         self._limits = limits or TxnLimits()
         self._max_waiting = max_waiting
-        self._timeouts = CommitTimeouts(attempt_seconds, deadline_seconds, clock)
+        self._timeouts = CommitTimeouts(attempt_seconds, deadline_seconds, monotonic)
         self._new_id = new_id
         self._stopped = False
         process = new_id()
@@ -145,7 +145,7 @@ class GroupCommit:
             transaction,
             asyncio.get_running_loop().create_future(),
             prefix=self._store.prefix,
-            arrived=self._timeouts.clock(),
+            arrived=self._timeouts.monotonic(),
             limits=self._limits,
         )
         queue = self._large if _has_large_value(pending) else self._ordinary
@@ -192,12 +192,12 @@ class GroupCommit:
             timeouts=self._timeouts,
             on_pause=lambda: self._drop_expired(queue),
         )
-        started = self._timeouts.clock()
+        started = self._timeouts.monotonic()
         try:
             again = await attempt.run()
         except TooLarge as error:
             again = self._reduce_limits(group, error)
-        seconds = self._timeouts.clock() - started
+        seconds = self._timeouts.monotonic() - started
         for member in group.members:
             observe_writes(member.transaction, seconds)
         # Ahead of the queue: conflicts of other members must not make a transaction starve.
@@ -217,7 +217,7 @@ class GroupCommit:
 
     def _drop_expired(self, queue: _CommitQueue) -> None:
         """Removes transactions whose caller was cancelled, and fails those that have waited too long."""
-        oldest = self._timeouts.clock() - self._timeouts.deadline_seconds
+        oldest = self._timeouts.monotonic() - self._timeouts.deadline_seconds
         fresh = []
         for pending in queue.waiting:
             if pending.outcome.done():

@@ -28,9 +28,9 @@ _log = logging.getLogger(__name__)
 class SpaceAlarm:
     """The latest known state of the alarm, learned from refused writes and from etcd's status."""
 
-    def __init__(self, client: Client, *, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, client: Client, *, monotonic: Callable[[], float] = time.monotonic) -> None:
         self._client = client
-        self._clock = clock
+        self._monotonic = monotonic
         self._warned_at = 0.0
         self.full = False
         self.database_bytes = 0
@@ -40,9 +40,9 @@ class SpaceAlarm:
 
     def raised(self) -> None:
         """Records that etcd has refused a write for lack of space, or reports the alarm."""
-        now = self._clock()
-        if not self.full or now - self._warned_at >= WARN_SECONDS:
-            self._warned_at = now
+        instant = self._monotonic()
+        if not self.full or instant - self._warned_at >= WARN_SECONDS:
+            self._warned_at = instant
             _log.error(
                 "etcd's database is full: it refuses every write, and reads go on. Make room: compact it "
                 "and defragment each member (etcdctl compact REVISION; etcdctl defrag --cluster), or give it a "

@@ -29,7 +29,7 @@ class BudgetRefresh:
         ledger, quota = balances.read(self.key), balances.quota(self._quota_key)
         if not enter or ledger is None or quota is None:
             return
-        if (due := outdated_at(quota, ledger.header)) is None or due > balances.now:
+        if (due := outdated_at(quota, ledger.header)) is None or due > balances.now_millis:
             return
         if self.key == self._quota_key:
             balances.quota_ledger(self.key).touched = True

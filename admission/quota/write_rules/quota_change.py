@@ -118,7 +118,9 @@ class QuotaChange(ObjectChange):
         view = quota_view(self.key, obj)
         header = self._header
         if view.scope.has_total:
-            spending = total_spending(header, view.uid, balances.now).advanced(balances.now)
+            spending = total_spending(header, view.uid, balances.now_millis).advanced(
+                balances.now_millis
+            )
             stored = self._old.get("status") if self._old is not None else None
             fill_status(obj, stored, view, spending, balances.dependencies.clock)
             header = total_header(spending, view)

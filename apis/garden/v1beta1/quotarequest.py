@@ -99,9 +99,9 @@ _STATUS = Struct(
 )
 
 
-def _initial_status(user: str, now: str) -> Object:
+def _initial_status(user: str, timestamp: str) -> Object:
     return {
-        **phase_fields({}, PENDING, "Waiting for a sponsor's decision", now),
+        **phase_fields({}, PENDING, "Waiting for a sponsor's decision", timestamp),
         "requestedBy": user,
     }
 

@@ -25,8 +25,8 @@ _STATUSES: Final = {
 _MAX_MESSAGE_LENGTH: Final = 256
 
 
-def phase_fields(before: Mapping[str, Any], phase: str, message: str, now: str) -> Object:
-    """Returns `phase` and `conditions` for a request whose status was `before`. `now` is an RFC 3339 time."""
+def phase_fields(before: Mapping[str, Any], phase: str, message: str, timestamp: str) -> Object:
+    """Returns `phase` and `conditions` for a request whose status was `before`. `timestamp` is an RFC 3339 time."""
     if len(message) > _MAX_MESSAGE_LENGTH:
         message = f"{message[: _MAX_MESSAGE_LENGTH - 1]}…"
     since = {
@@ -37,8 +37,8 @@ def phase_fields(before: Mapping[str, Any], phase: str, message: str, now: str) 
         {
             "type": name,
             "status": value,
-            "lastTransitionTime": since.get((name, value), now),
-            "lastUpdateTime": now,
+            "lastTransitionTime": since.get((name, value), timestamp),
+            "lastUpdateTime": timestamp,
             "reason": phase,
             "message": message,
         }

@@ -50,10 +50,10 @@ class Applied:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Apply:
-    """The options of an apply. `now` is in RFC 3339 format."""
+    """The options of an apply. `timestamp` is in RFC 3339 format."""
 
     manager: str
-    now: str
+    timestamp: str
     force: bool = False
     subresource: str = ""
 
@@ -80,7 +80,7 @@ class Applier:
         entries: Entries = base["metadata"].get("managedFields") or []
         if not entries and live is not None:
             entries = self._updater.before_first_apply(
-                live, subresource=options.subresource, now=options.now
+                live, subresource=options.subresource, timestamp=options.timestamp
             )
         try:
             return self._merge(base, config, entries, options, force=options.force)
@@ -151,7 +151,7 @@ class Applier:
             result = self._updater.taken_from(others, changed, removed)
         # managedFields never contains `.metadata` itself.
         if fields := field_set.difference(applied, {"f:metadata": field_set.LEAF}):
-            time = options.now if is_changed else (last or {}).get("time")
+            time = options.timestamp if is_changed else (last or {}).get("time")
             entry = self._updater.entry(
                 options.manager, APPLY, subresource=options.subresource, time=time, fields=fields
             )

@@ -52,7 +52,7 @@ class ManagedFieldsUpdater:
     def type_of(self, subresource: str) -> ObjectType:
         return self._types[subresource]
 
-    def created(self, obj: Object, *, manager: str, now: str, given: Any = ABSENT) -> Entries:
+    def created(self, obj: Object, *, manager: str, timestamp: str, given: Any = ABSENT) -> Entries:
         """Returns the entries of a new object. `given` are the managedFields that the client sent."""
         taken: FieldSet = {}
         self._types[""].compare_fields(_EMPTY, obj, changed=taken, removed={})
@@ -60,7 +60,7 @@ class ManagedFieldsUpdater:
         if not taken:
             return entries
         fields = field_set.ordered(taken) if entries else _sorted_top(taken)
-        added = self.entry(manager, UPDATE, subresource="", time=now, fields=fields)
+        added = self.entry(manager, UPDATE, subresource="", time=timestamp, fields=fields)
         return in_order(self._joined(entries, added)) if entries else [added]
 
     def updated(
@@ -69,7 +69,7 @@ class ManagedFieldsUpdater:
         old: Object,
         *,
         manager: str,
-        now: str,
+        timestamp: str,
         subresource: str = "",
         given: Any = ABSENT,
     ) -> Entries:
@@ -88,7 +88,9 @@ class ManagedFieldsUpdater:
         rest = self.taken_from(entries, changed, removed)
         if changed:
             fields = field_set.ordered(changed)
-            added = self.entry(manager, UPDATE, subresource=subresource, time=now, fields=fields)
+            added = self.entry(
+                manager, UPDATE, subresource=subresource, time=timestamp, fields=fields
+            )
             rest = self._joined(rest, added)
         return in_order(capped(rest))
 
@@ -106,12 +108,14 @@ class ManagedFieldsUpdater:
                 left.append(kept)
         return left
 
-    def before_first_apply(self, live: Object, *, subresource: str, now: str) -> Entries:
+    def before_first_apply(self, live: Object, *, subresource: str, timestamp: str) -> Entries:
         taken, _ = compare_objects(self._types[subresource], _EMPTY, live)
         if not taken:
             return []
         fields = field_set.ordered(taken)
-        return [self.entry(BEFORE_APPLY, UPDATE, subresource=subresource, time=now, fields=fields)]
+        return [
+            self.entry(BEFORE_APPLY, UPDATE, subresource=subresource, time=timestamp, fields=fields)
+        ]
 
     def entry(
         self, manager: str, operation: str, *, subresource: str, time: str | None, fields: FieldSet

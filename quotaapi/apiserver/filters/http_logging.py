@@ -37,11 +37,11 @@ def with_http_logging(
             response = await inner(exchange)
             status = response.status
         finally:
-            info, now = exchange.info, monotonic()
-            is_slow = now - steps.started > SLOW_SECONDS and not info.long_running
-            if (is_slow and now >= next_slow_line) or every or (writes and info.mutating):
+            info, instant = exchange.info, monotonic()
+            is_slow = instant - steps.started > SLOW_SECONDS and not info.long_running
+            if (is_slow and instant >= next_slow_line) or every or (writes and info.mutating):
                 if is_slow:
-                    next_slow_line = now + SLOW_LINE_SECONDS
+                    next_slow_line = instant + SLOW_LINE_SECONDS
                 steps.step("response")
                 _write(exchange, status, steps, is_slow=is_slow)
         return response

@@ -116,16 +116,16 @@ class _Series:
 class _InFlight:
     """The number of running requests of one kind, and its recent maximum."""
 
-    def __init__(self, now: float) -> None:
+    def __init__(self, instant: float) -> None:
         self.running = 0
-        self._most = RecentMaximum(_INFLIGHT_SECONDS, now)
+        self._most = RecentMaximum(_INFLIGHT_SECONDS, instant)
 
-    def enter(self, now: float) -> None:
+    def enter(self, instant: float) -> None:
         self.running += 1
-        self._most.record(now, self.running)
+        self._most.record(instant, self.running)
 
-    def most(self, now: float) -> float:
-        return max(self._most.value(now), self.running)
+    def most(self, instant: float) -> float:
+        return max(self._most.value(instant), self.running)
 
 
 class RequestMetrics:
@@ -165,9 +165,9 @@ class RequestMetrics:
         return self._series(verb, _dry_run(info), ("", "", "", path, ""), "")
 
     def collect(self) -> Iterator[Metric]:
-        now = self.monotonic()
+        instant = self.monotonic()
         yield _INFLIGHT.by(
-            {("mutating",): self.writes.most(now), ("readOnly",): self.reads.most(now)}
+            {("mutating",): self.writes.most(instant), ("readOnly",): self.reads.most(instant)}
         )
 
 

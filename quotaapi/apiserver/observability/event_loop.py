@@ -30,20 +30,20 @@ _TASKS = metrics.sampled("quotaapi_tasks", "asyncio tasks.")
 class RecentMaximum:
     """The largest value in the current and the previous window of time, so that a gauge shows peaks between scrapes."""
 
-    def __init__(self, window_seconds: float, now: float) -> None:
+    def __init__(self, window_seconds: float, instant: float) -> None:
         self._window_seconds = window_seconds
-        self._ends = now + window_seconds
+        self._ends = instant + window_seconds
         self._current = self._previous = 0.0
 
-    def record(self, now: float, value: float) -> None:
-        if now >= self._ends:
-            self._previous = self._current if now < self._ends + self._window_seconds else 0.0
+    def record(self, instant: float, value: float) -> None:
+        if instant >= self._ends:
+            self._previous = self._current if instant < self._ends + self._window_seconds else 0.0
             self._current = 0.0
-            self._ends = now + self._window_seconds
+            self._ends = instant + self._window_seconds
         self._current = max(self._current, value)
 
-    def value(self, now: float) -> float:
-        self.record(now, 0.0)
+    def value(self, instant: float) -> float:
+        self.record(instant, 0.0)
         return max(self._current, self._previous)
 
 
@@ -57,8 +57,8 @@ class EventLoopMonitor:
         while True:
             due = time.monotonic() + _PROBE_SECONDS
             await asyncio.sleep(_PROBE_SECONDS)
-            now = time.monotonic()
-            self._lag.record(now, now - due)
+            instant = time.monotonic()
+            self._lag.record(instant, instant - due)
 
     def collect(self) -> Iterator[Metric]:
         yield _LOOP_LAG.of(self._lag.value(time.monotonic()))

@@ -87,12 +87,14 @@ def decode(
 
     def managed_fields(final: Object) -> Entries:
         manager = options.field_manager
-        return store.managed_fields.created(final, manager=manager, now=now, given=given)
+        return store.managed_fields.created(
+            final, manager=manager, timestamp=timestamp, given=given
+        )
 
     attributes = new_attributes(
         store, user, namespace, obj, options, warnings, FieldOwners(managed_fields)
     )
-    now: str = obj["metadata"]["creationTimestamp"]  # set by `new_attributes`
+    timestamp: str = obj["metadata"]["creationTimestamp"]  # set by `new_attributes`
     return NewObject(attributes, prepare.before_admission(attributes), body.size)
 
 

@@ -68,7 +68,7 @@ def _applied(store: StoreOptions, target: Target, live: Object | None, config: D
     options = target.options
     how = Apply(
         manager=options.field_manager,
-        now=store.now(),
+        timestamp=store.timestamp(),
         force=options.force,
         subresource=target.subresource,
     )

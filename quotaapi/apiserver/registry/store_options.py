@@ -57,7 +57,7 @@ class StoreOptions:
         object.__setattr__(self, "managed_fields", managed_fields)
         object.__setattr__(self, "applier", Applier(self.resource, managed_fields))
 
-    def now(self) -> str:
+    def timestamp(self) -> str:
         """Returns the time as objects state it: RFC 3339, in whole seconds."""
         return format_rfc3339(self.clock())
 

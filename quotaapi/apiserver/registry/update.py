@@ -205,7 +205,7 @@ def _attributes(
             final,
             old,
             manager=target.options.field_manager,
-            now=store.now(),
+            timestamp=store.timestamp(),
             # What another subresource writes is the server's own status, which has no manager.
             subresource=prepare.STATUS if target.subresource else "",
             given=desired.given,

@@ -74,7 +74,7 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
 
 async def _run(options: argparse.Namespace) -> int:
     now = datetime.now(UTC)
-    verifier = Verifier(growth=options.growth, now=int(now.timestamp()))
+    verifier = Verifier(growth=options.growth, now_seconds=int(now.timestamp()))
     violations: list[LedgerViolation] = []
 
     def report(violation: LedgerViolation) -> None:

@@ -59,11 +59,11 @@ class _Period:
 class SpendingVerifier:
     """Follows the records with spending, and checks them.
 
-    History may have been pruned if it is too old at `now`, in Unix seconds, or at the time of any ledger.
+    History may have been pruned if it is too old at `now_seconds`, in Unix seconds, or at the time of any ledger.
     """
 
-    def __init__(self, now: int) -> None:
-        self._now = now * 1000
+    def __init__(self, now_seconds: int) -> None:
+        self._now_millis = now_seconds * 1000
         self._records: dict[str, Record] = {}
         self._periods: dict[str, tuple[_Period, ...]] = {}
 
@@ -74,7 +74,7 @@ class SpendingVerifier:
         for key, record in self._records.items():
             if (stored := read_spending(record)) is None:
                 continue
-            self._now = max(self._now, stored.at)
+            self._now_millis = max(self._now_millis, stored.at)
             if not key.startswith(_QUOTAS):
                 today = stored.at // DAY
                 month = max((today - date_of(today).day + 1) * DAY, stored.since)
@@ -113,7 +113,7 @@ class SpendingVerifier:
         self._periods = {}
 
     def _may_be_pruned(self, day: int) -> bool:
-        return day < self._now // DAY - KEPT_DAYS
+        return day < self._now_millis // DAY - KEPT_DAYS
 
     def apply(self, changes: Iterable[Change], findings: Findings) -> None:
         """Applies the changes of a revision, and checks the ledgers that it writes."""
@@ -150,7 +150,7 @@ class SpendingVerifier:
                 findings.add(key, "spending", "to be kept", "none")
             return
         findings.checks += 1
-        self._now = max(self._now, after.at)
+        self._now_millis = max(self._now_millis, after.at)
         if before is None:
             before = StoredSpending(after.uid, after.since, after.since, Counter())
         if after.at < before.at:

@@ -30,13 +30,13 @@ class Verifier:
     """Checks a history: call `load` once, then `apply` for each revision. Both return violations.
 
     With `growth`, it also reports revisions that raised a usage above its limit, except by repricing
-    or by a namespace that joins a quota. `now` is the Unix time, by which it judges the pruning of history.
+    or by a namespace that joins a quota. `now_seconds` is the Unix time, by which it judges the pruning of history.
     """
 
-    def __init__(self, *, growth: bool = False, now: int = 0) -> None:
+    def __init__(self, *, growth: bool = False, now_seconds: int = 0) -> None:
         self.statistics = Statistics()
         self.state = VerifiedState()
-        self.spending = SpendingVerifier(now)
+        self.spending = SpendingVerifier(now_seconds)
         self.versions: dict[str, int] = {}
         """Key -> mod_revision of everything that is stored, except the history of spending."""
         self._growth = growth

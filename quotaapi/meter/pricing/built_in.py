@@ -17,11 +17,11 @@ _VPN_SERVICE: Final = "vpn-shoot"
 _NGINX_SERVICE: Final = "addons-nginx-ingress-controller"
 
 
-def pod_usage(pod: Object, now: float) -> tuple[Usage, float | None]:
+def pod_usage(pod: Object, now_seconds: float) -> tuple[Usage, float | None]:
     """Returns the usage of a pod, and the time at which it stops counting if it is being deleted."""
     status = pod.get("status") or {}
     end = _end_of_grace(pod["metadata"])
-    if status.get("phase") in ("Succeeded", "Failed") or (end is not None and now > end):
+    if status.get("phase") in ("Succeeded", "Failed") or (end is not None and now_seconds > end):
         return {}, None
     generation = pod["metadata"].get("generation", 0)
     return {"pods": NANOS, **pod_resources(pod.get("spec") or {}, status, generation)}, end

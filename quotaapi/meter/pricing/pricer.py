@@ -72,8 +72,8 @@ class Pricer:
         self._shoot, self._cost_limit = shoot, cost_limit
         self.resources = frozenset(self._program.resources)
 
-    def price(self, obj: Object, now: float, lookup: Lookup) -> Price:
-        """Returns the price at `now`, in seconds since 1970. Raises Unpriceable."""
+    def price(self, obj: Object, now_seconds: float, lookup: Lookup) -> Price:
+        """Returns the price at `now_seconds`, in seconds since 1970. Raises Unpriceable."""
         read: set[ObjectKey] = set()
 
         def noting(key: ObjectKey) -> Object | None:
@@ -81,7 +81,7 @@ class Pricer:
             return lookup(key)
 
         try:
-            usage, changes_at = self._built_in(obj, now)
+            usage, changes_at = self._built_in(obj, now_seconds)
             for metric, nanos in self._program.evaluate(obj, noting, self._cost_limit).items():
                 usage[metric] = usage.get(metric, 0) + nanos
             _check_names({**usage, self._count: NANOS})
@@ -92,7 +92,7 @@ class Pricer:
             raise
         return price
 
-    def least_price(self, obj: Object, now: float, limited: Container[str]) -> Price:
+    def least_price(self, obj: Object, now_seconds: float, limited: Container[str]) -> Price:
         """Returns what an object is charged although it has no price: its count and its built-in amounts.
 
         If the object has too many metrics, the metrics that are not in `limited` are dropped first.
@@ -100,7 +100,7 @@ class Pricer:
         usage: Usage = {}
         changes_at = None
         with suppress(Unpriceable):
-            usage, changes_at = self._built_in(obj, now)
+            usage, changes_at = self._built_in(obj, now_seconds)
         usage = _chargeable(usage)
         names = sorted(usage, key=lambda name: (self._is_dynamic(name), name not in limited, name))
         kept = {name: usage[name] for name in names[: MAX_NAMES - 1]}
@@ -113,11 +113,11 @@ class Pricer:
         dynamic = frozenset(filter(self._is_dynamic, usage))
         return Price(usage, dynamic or _NO_NAMES, read or _NO_KEYS, changes_at)
 
-    def _built_in(self, obj: Object, now: float) -> tuple[Usage, float | None]:
+    def _built_in(self, obj: Object, now_seconds: float) -> tuple[Usage, float | None]:
         try:
             match self._name:
                 case meters.PODS:
-                    return built_in.pod_usage(obj, now)
+                    return built_in.pod_usage(obj, now_seconds)
                 case meters.VOLUME_CLAIMS:
                     return volume_claim_usage(obj, in_shoot=self._shoot is not None), None
                 case meters.SERVICES:

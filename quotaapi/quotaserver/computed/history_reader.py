@@ -59,16 +59,16 @@ class HistoryReader:
         return dict(sorted(by_project.items()))
 
     async def days(
-        self, ledger: CachedLedger, first: date, last: date, now: int
+        self, ledger: CachedLedger, first: date, last: date, now_millis: int
     ) -> Mapping[date, Spent]:
         """Returns what a project has spent on each day from `first` to `last` inclusive, in order.
 
-        The present day counts until `now`, in Unix milliseconds. Days without spending, and those that are no
+        The present day counts until `now_millis`, in Unix milliseconds. Days without spending, and those that are no
         longer kept, are left out. This takes at most one range request.
         """
         if (stored := ledger.spending) is None:
             return {}
-        first = max(first, day_of(now) - timedelta(KEPT_DAYS))
+        first = max(first, day_of(now_millis) - timedelta(KEPT_DAYS))
         in_ledger = stored.ended[0].first if stored.ended else day_of(stored.at)
         until, days = min(last, in_ledger - timedelta(1)), dict[date, Spent]()
         if first <= until:
@@ -80,5 +80,5 @@ class HistoryReader:
             )
             for record in page.records:
                 days.update(days_of(stored_spans(record), first, until))
-        days.update(days_of(open_spans(stored.advanced(now)), first, last))
+        days.update(days_of(open_spans(stored.advanced(now_millis)), first, last))
         return days

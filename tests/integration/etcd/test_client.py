@@ -65,7 +65,7 @@ async def test_a_failed_endpoint_is_used_again_after_a_while(
 ) -> None:
     now = [0.0]
     async with fault_proxy(etcd_process.port) as one, fault_proxy(etcd_process.port) as two:
-        client = Client([one.endpoint, two.endpoint], avoid_seconds=5, clock=lambda: now[0])
+        client = Client([one.endpoint, two.endpoint], avoid_seconds=5, monotonic=lambda: now[0])
         await one.refuse()
         await client.read(RANGE, READ)
         await one.listen()

@@ -328,7 +328,7 @@ async def test_the_outcome_is_unknown_if_etcd_stays_away_after_a_txn_was_sent(
     async with (
         fault_proxy(etcd_process.port) as proxy,
         etcd_stack(
-            proxy.endpoint, prefix=prefix, attempt_seconds=0.1, clock=lambda: now[0]
+            proxy.endpoint, prefix=prefix, attempt_seconds=0.1, monotonic=lambda: now[0]
         ) as stack,
     ):
         await stack.commits.commit(create("warm"))
@@ -359,7 +359,7 @@ async def test_a_transaction_that_waits_too_long_behind_a_stuck_write_is_never_s
             prefix=prefix,
             attempt_seconds=0.1,
             deadline_seconds=10,
-            clock=lambda: now[0],
+            monotonic=lambda: now[0],
         ) as stack,
     ):
         await stack.commits.commit(create("warm"))

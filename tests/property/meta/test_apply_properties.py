@@ -70,7 +70,7 @@ APPLIER = Applier(SHOOT, OWNERSHIP)
 
 
 def apply(live: Object | None, config: Object, manager: str, *, force: bool = True) -> Object:
-    new = APPLIER.apply(live, config, Apply(manager=manager, now=NOW, force=force)).obj
+    new = APPLIER.apply(live, config, Apply(manager=manager, timestamp=NOW, force=force)).obj
     copied: Object = codec.deep_copy(new)
     return copied
 
@@ -85,7 +85,7 @@ def histories(draw: st.DrawFn) -> Object:
             live = apply(live, other, manager)
         else:
             other["metadata"].pop("managedFields", None)
-            entries = OWNERSHIP.updated(other, live, manager=manager, now=NOW)
+            entries = OWNERSHIP.updated(other, live, manager=manager, timestamp=NOW)
             if entries:
                 other["metadata"]["managedFields"] = codec.deep_copy(entries)
             live = other
@@ -104,7 +104,7 @@ def members(fields: field_set.FieldSet) -> set[str]:
 @given(histories(), shoots(), MANAGERS)
 def test_applying_twice_is_applying_once(live: Object, config: Object, manager: str) -> None:
     once = apply(live, config, manager)
-    again = APPLIER.apply(once, config, Apply(manager=manager, now="2025-01-01T00:00:00Z"))
+    again = APPLIER.apply(once, config, Apply(manager=manager, timestamp="2025-01-01T00:00:00Z"))
     assert again.obj is once
 
 
@@ -116,7 +116,7 @@ def test_an_applied_empty_list_survives_the_pruning_of_its_parent() -> None:
     once = apply(live, config, "alice")
 
     assert once["spec"]["cloud"]["aws"] == {"workers": []}
-    again = APPLIER.apply(once, config, Apply(manager="alice", now="2025-01-01T00:00:00Z"))
+    again = APPLIER.apply(once, config, Apply(manager="alice", timestamp="2025-01-01T00:00:00Z"))
     assert again.obj is once
 
 
@@ -205,15 +205,15 @@ def test_entries_are_unique_ordered_and_canonical(live: Object) -> None:
 
 @given(shoots())
 def test_an_update_that_changes_nothing_keeps_the_entries(obj: Object) -> None:
-    obj["metadata"]["managedFields"] = OWNERSHIP.created(obj, manager="a", now=NOW)
-    entries = OWNERSHIP.updated(codec.deep_copy(obj), obj, manager="b", now=NOW)
+    obj["metadata"]["managedFields"] = OWNERSHIP.created(obj, manager="a", timestamp=NOW)
+    entries = OWNERSHIP.updated(codec.deep_copy(obj), obj, manager="b", timestamp=NOW)
     assert entries is obj["metadata"]["managedFields"]
 
 
 @given(shoots(), shoots())
 def test_no_two_updaters_own_what_one_of_them_changed_last(one: Object, other: Object) -> None:
-    one["metadata"]["managedFields"] = OWNERSHIP.created(one, manager="a", now=NOW)
-    entries = OWNERSHIP.updated(other, one, manager="b", now=NOW)
+    one["metadata"]["managedFields"] = OWNERSHIP.created(one, manager="a", timestamp=NOW)
+    entries = OWNERSHIP.updated(other, one, manager="b", timestamp=NOW)
     by_manager = {entry["manager"]: entry["fieldsV1"] for entry in entries}
     assert field_set.intersection(by_manager.get("a", {}), by_manager.get("b", {})) == {}
 
@@ -226,6 +226,6 @@ def test_numbers_and_their_quantities_are_the_same_configuration(metrics: dict[s
 
     applier = Applier(QUOTA, ManagedFieldsUpdater(QUOTA))
     live = applier.apply(
-        None, config({k: str(v) for k, v in metrics.items()}), Apply(manager="a", now=NOW)
+        None, config({k: str(v) for k, v in metrics.items()}), Apply(manager="a", timestamp=NOW)
     ).obj
-    assert applier.apply(live, config(dict(metrics)), Apply(manager="a", now=NOW)).obj is live
+    assert applier.apply(live, config(dict(metrics)), Apply(manager="a", timestamp=NOW)).obj is live

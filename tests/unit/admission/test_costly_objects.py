@@ -25,7 +25,7 @@ UPDATER = ManagedFieldsUpdater(SHOOT)
 def apply(live: Object | None, manager: str, **spec: object) -> Object:
     config = a_shoot()
     config["spec"] |= spec
-    return Applier(SHOOT, UPDATER).apply(live, config, Apply(manager=manager, now=NOW)).obj
+    return Applier(SHOOT, UPDATER).apply(live, config, Apply(manager=manager, timestamp=NOW)).obj
 
 
 def entries(operation: str, count: int) -> Entries:

@@ -63,7 +63,7 @@ async def serve_watch(watches: OpenWatches, rest: Rest, exchange: Exchange) -> w
     representation = streamed(exchange.header("Accept"))
     transform.check_shape(representation, is_list=False)
     wanted = watch_query(resource, info.query)
-    now = asyncio.get_running_loop().time()
+    instant = asyncio.get_running_loop().time()
     server = _WatchServer(
         watches,
         rest,
@@ -72,8 +72,8 @@ async def serve_watch(watches: OpenWatches, rest: Rest, exchange: Exchange) -> w
         _encoder(exchange, resource, representation, watches.lines),
         exchange.offload,
         web.StreamResponse(headers=respond.headers(exchange)),
-        ends_at=now + watches.lifetime_seconds(wanted.timeout_seconds),
-        bookmark_at=now + watches.bookmark_interval_seconds(),
+        ends_at=instant + watches.lifetime_seconds(wanted.timeout_seconds),
+        bookmark_at=instant + watches.bookmark_interval_seconds(),
     )
     try:
         initial, since = await _starting_point(rest, info.namespace, wanted)

@@ -76,9 +76,9 @@ class OpenWatches:
     def end(self) -> None:
         """Wakes every waiting watch with a TimeoutError. Later ones do not wait at all."""
         self._ended = True
-        now = asyncio.get_running_loop().time()
+        instant = asyncio.get_running_loop().time()
         for timeout in self._waiting:
-            timeout.reschedule(now)
+            timeout.reschedule(instant)
 
     @contextmanager
     def counted(self) -> Iterator[None]:

@@ -124,9 +124,9 @@ class AuditLog:
             self._report("it takes events more slowly than they occur")
 
     def _report(self, why: str) -> None:
-        now = self._monotonic()
-        if now >= self._next_report:
-            self._next_report = now + _REPORT_SECONDS
+        instant = self._monotonic()
+        if instant >= self._next_report:
+            self._next_report = instant + _REPORT_SECONDS
             self._reported = self.dropped
             lost = self.dropped + self.failed
             _log.error("the audit log cannot be written, %d events are lost so far: %s", lost, why)

@@ -20,12 +20,12 @@ def a_config(**spec: Any) -> Object:
 
 def applied(live: Object | None, config: Any, manager: str = "alice", **how: Any) -> Applied:
     applier = Applier(QUOTA, QUOTAS)
-    return applier.apply(live, config, Apply(manager=manager, now=NOW, **how))
+    return applier.apply(live, config, Apply(manager=manager, timestamp=NOW, **how))
 
 
 def applied_shoot(live: Object | None, config: Any, manager: str = "alice", **how: Any) -> Object:
     applier = Applier(SHOOT, SHOOTS)
-    return applier.apply(live, config, Apply(manager=manager, now=NOW, **how)).obj
+    return applier.apply(live, config, Apply(manager=manager, timestamp=NOW, **how)).obj
 
 
 def refusal(live: Object | None, config: Any, manager: str = "alice", **how: Any) -> StatusError:
@@ -71,7 +71,7 @@ def test_fields_of_other_managers_below_a_removed_field_are_kept() -> None:
 def test_an_emptied_object_that_another_owns_stays_empty() -> None:
     live = a_quota()
     live["spec"]["metrics"] = {}
-    live["metadata"]["managedFields"] = QUOTAS.created(live, manager="creator", now=NOW)
+    live["metadata"]["managedFields"] = QUOTAS.created(live, manager="creator", timestamp=NOW)
     live = applied(live, a_config(metrics={"cpu": "1"}), "bob").obj
     live = applied(live, a_config(scope="secret"), "bob").obj
     assert live["spec"] == {"scope": "secret", "metrics": {}}
@@ -187,7 +187,9 @@ def test_kubectl_takes_over_what_it_applied_without_the_server() -> None:
     live = a_quota(metrics={"cpu": "1"})
     last = codec.encode({**live, "metadata": {"name": "quota"}}).decode()
     live["metadata"]["annotations"] = {LAST_APPLIED: last}
-    live["metadata"]["managedFields"] = QUOTAS.created(live, manager="kubectl-client", now=NOW)
+    live["metadata"]["managedFields"] = QUOTAS.created(
+        live, manager="kubectl-client", timestamp=NOW
+    )
     new = applied(live, a_config(scope="secret", metrics={"cpu": "2"}), "kubectl").obj
     assert new["spec"]["metrics"] == {"cpu": "2"}
     assert '"cpu":"2"' in new["metadata"]["annotations"][LAST_APPLIED]
@@ -198,7 +200,7 @@ def test_kubectl_does_not_take_over_what_others_changed_since() -> None:
     live = a_quota(metrics={"cpu": "1"})
     last = {**live, "spec": {"scope": "secret", "metrics": {"cpu": "7"}}}
     live["metadata"]["annotations"] = {LAST_APPLIED: codec.encode(last).decode()}
-    live["metadata"]["managedFields"] = QUOTAS.created(live, manager="creator", now=NOW)
+    live["metadata"]["managedFields"] = QUOTAS.created(live, manager="creator", timestamp=NOW)
     assert refusal(live, a_config(metrics={"cpu": "2"}), "kubectl").code == 409
 
 

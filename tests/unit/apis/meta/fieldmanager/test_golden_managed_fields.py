@@ -60,7 +60,7 @@ class RecordedObjects:
         if step.content == APPLY:
             how = Apply(
                 manager=manager,
-                now=NOW,
+                timestamp=NOW,
                 force=query.get("force") == "true",
                 subresource=subresource,
             )
@@ -74,10 +74,10 @@ class RecordedObjects:
             given = wanted["metadata"].get("managedFields", ABSENT)
             new = settled(resource, wanted, old, subresource)
             if old is None:
-                entries = ownership.created(new, manager=manager, now=NOW, given=given)
+                entries = ownership.created(new, manager=manager, timestamp=NOW, given=given)
             else:
                 entries = ownership.updated(
-                    new, old, manager=manager, now=NOW, subresource=subresource, given=given
+                    new, old, manager=manager, timestamp=NOW, subresource=subresource, given=given
                 )
             if entries:
                 new["metadata"]["managedFields"] = codec.deep_copy(entries)

@@ -23,7 +23,7 @@ QUOTAS, SHOOTS = ManagedFieldsUpdater(QUOTA), ManagedFieldsUpdater(SHOOT)
 def tracked(
     obj: Object, manager: str = "creator", ownership: ManagedFieldsUpdater = QUOTAS
 ) -> Object:
-    obj["metadata"]["managedFields"] = ownership.created(obj, manager=manager, now=T0)
+    obj["metadata"]["managedFields"] = ownership.created(obj, manager=manager, timestamp=T0)
     return obj
 
 
@@ -45,7 +45,7 @@ def fields_of(entries: Entries, manager: str, subresource: str = "") -> Any:
 def test_a_changed_field_gets_a_new_owner() -> None:
     old = tracked(a_quota(metrics={"cpu": "1", "gpu": "1"}))
     new = changed(old, metrics={"cpu": "2", "gpu": "1"})
-    entries = QUOTAS.updated(new, old, manager="bob", now=T1)
+    entries = QUOTAS.updated(new, old, manager="bob", timestamp=T1)
     assert fields_of(entries, "bob") == {"f:spec": {"f:metrics": {"f:cpu": {}}}}
     assert fields_of(entries, "creator") == {
         "f:spec": {".": {}, "f:metrics": {".": {}, "f:gpu": {}}, "f:scope": {}}
@@ -56,20 +56,22 @@ def test_a_removed_field_has_no_owner() -> None:
     old = tracked(a_quota(days=3))
     new: Object = codec.deep_copy(old)
     del new["spec"]["clusterLifetimeDays"]
-    (entry,) = QUOTAS.updated(new, old, manager="bob", now=T1)
+    (entry,) = QUOTAS.updated(new, old, manager="bob", timestamp=T1)
     assert "f:clusterLifetimeDays" not in entry["fieldsV1"]["f:spec"]
     assert (entry["manager"], entry["time"]) == ("creator", T0)
 
 
 def test_the_time_is_that_of_the_last_write_that_gave_a_field() -> None:
     old = tracked(a_quota())
-    (entry,) = QUOTAS.updated(changed(old, metrics={"cpu": "9"}), old, manager="creator", now=T1)
+    (entry,) = QUOTAS.updated(
+        changed(old, metrics={"cpu": "9"}), old, manager="creator", timestamp=T1
+    )
     assert entry["time"] == T1
 
 
 def test_a_write_without_changes_returns_the_stored_entries() -> None:
     old = tracked(a_quota())
-    entries = QUOTAS.updated(codec.deep_copy(old), old, manager="bob", now=T1)
+    entries = QUOTAS.updated(codec.deep_copy(old), old, manager="bob", timestamp=T1)
     assert entries is old["metadata"]["managedFields"]
 
 
@@ -77,7 +79,7 @@ def test_a_set_is_owned_value_by_value() -> None:
     old = tracked(a_quota())
     old["spec"]["machineTypes"] = ["a"]
     new = changed(old, machineTypes=["b", "a"])
-    entries = QUOTAS.updated(new, old, manager="bob", now=T1)
+    entries = QUOTAS.updated(new, old, manager="bob", timestamp=T1)
     assert fields_of(entries, "bob") == {"f:spec": {"f:machineTypes": {'v:"b"': {}}}}
 
 
@@ -85,7 +87,7 @@ def test_items_of_a_list_are_owned_by_their_keys() -> None:
     old = tracked(a_shoot(workers=[a_worker(name="a")]), ownership=SHOOTS)
     new: Object = codec.deep_copy(old)
     new["spec"]["cloud"]["aws"]["workers"] = [a_worker(name="b"), a_worker(name="a", maximum=5)]
-    entries = SHOOTS.updated(new, old, manager="bob", now=T1)
+    entries = SHOOTS.updated(new, old, manager="bob", timestamp=T1)
     workers = fields_of(entries, "bob")["f:spec"]["f:cloud"]["f:aws"]["f:workers"]
     assert workers['k:{"name":"a"}'] == {"f:autoScalerMax": {}}
     assert workers['k:{"name":"b"}']["."] == {}
@@ -94,7 +96,7 @@ def test_items_of_a_list_are_owned_by_their_keys() -> None:
 def test_an_undeclared_object_is_granular_and_an_undeclared_list_is_atomic() -> None:
     shoot = a_shoot()
     shoot["spec"]["dns"] = {"domain": "x", "providers": [{"a": 1}]}
-    (entry,) = SHOOTS.created(shoot, manager="m", now=T0)
+    (entry,) = SHOOTS.created(shoot, manager="m", timestamp=T0)
     assert entry["fieldsV1"]["f:spec"]["f:dns"] == {".": {}, "f:domain": {}, "f:providers": {}}
 
 
@@ -103,7 +105,7 @@ def test_an_undeclared_field_that_becomes_an_object_is_owned_with_all_that_is_in
     old["spec"]["dns"] = "x"
     old = tracked(old, ownership=SHOOTS)
     new = changed(old, dns={"domain": "x"})
-    entries = SHOOTS.updated(new, old, manager="bob", now=T1)
+    entries = SHOOTS.updated(new, old, manager="bob", timestamp=T1)
     assert fields_of(entries, "bob") == {"f:spec": {"f:dns": {".": {}, "f:domain": {}}}}
 
 
@@ -111,7 +113,7 @@ def test_true_is_another_value_than_one() -> None:
     old = a_shoot()
     old["spec"]["extra"] = {"a": 1}
     old = tracked(old, ownership=SHOOTS)
-    entries = SHOOTS.updated(changed(old, extra={"a": True}), old, manager="bob", now=T1)
+    entries = SHOOTS.updated(changed(old, extra={"a": True}), old, manager="bob", timestamp=T1)
     assert fields_of(entries, "bob") == {"f:spec": {"f:extra": {"f:a": {}}}}
 
 
@@ -119,7 +121,7 @@ def test_the_status_that_the_server_writes_has_no_owner() -> None:
     old = tracked(a_quota())
     new: Object = codec.deep_copy(old)
     new["status"] = {"used": {"cpu": "1"}, "hard": {"cpu": "2"}}
-    entries = QUOTAS.updated(new, old, manager="ctl", now=T1, subresource="status")
+    entries = QUOTAS.updated(new, old, manager="ctl", timestamp=T1, subresource="status")
     assert fields_of(entries, "ctl", "status") == {"f:status": {}}
 
 
@@ -128,7 +130,7 @@ def test_a_write_of_the_status_owns_no_other_fields() -> None:
     new: Object = codec.deep_copy(old)
     new["metadata"]["labels"] = {"a": "b"}
     new["status"] = {"seed": "s"}
-    entries = SHOOTS.updated(new, old, manager="ctl", now=T1, subresource="status")
+    entries = SHOOTS.updated(new, old, manager="ctl", timestamp=T1, subresource="status")
     assert fields_of(entries, "ctl", "status") == {"f:status": {".": {}, "f:seed": {}}}
 
 
@@ -136,16 +138,16 @@ def test_an_owner_reference_is_owned_as_a_whole() -> None:
     quota = a_quota()
     reference = {"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": "u1"}
     quota["metadata"]["ownerReferences"] = [reference]
-    (entry,) = QUOTAS.created(quota, manager="m", now=T0)
+    (entry,) = QUOTAS.created(quota, manager="m", timestamp=T0)
     assert entry["fieldsV1"]["f:metadata"] == {"f:ownerReferences": {".": {}, 'k:{"uid":"u1"}': {}}}
 
 
 @pytest.mark.parametrize("sent", [[], [{}], [{"manager": "", "operation": None}]])
 def test_empty_entries_from_a_client_end_the_tracking(sent: list[Any]) -> None:
     old = tracked(a_quota())
-    assert QUOTAS.updated(old, old, manager="bob", now=T1, given=sent) == []
+    assert QUOTAS.updated(old, old, manager="bob", timestamp=T1, given=sent) == []
     del old["metadata"]["managedFields"]
-    assert QUOTAS.updated(changed(old, metrics={}), old, manager="bob", now=T1) == []
+    assert QUOTAS.updated(changed(old, metrics={}), old, manager="bob", timestamp=T1) == []
 
 
 @pytest.mark.parametrize(
@@ -161,7 +163,7 @@ def test_empty_entries_from_a_client_end_the_tracking(sent: list[Any]) -> None:
 )  # fmt: skip
 def test_invalid_entries_from_a_client_are_ignored(sent: Any) -> None:
     old = tracked(a_quota())
-    entries = QUOTAS.updated(old, old, manager="bob", now=T1, given=sent)
+    entries = QUOTAS.updated(old, old, manager="bob", timestamp=T1, given=sent)
     assert entries is old["metadata"]["managedFields"]
 
 
@@ -169,13 +171,13 @@ def test_entries_from_a_client_replace_the_stored_ones() -> None:
     old = tracked(a_quota(), manager="kubectl-client-side-apply")
     sent = codec.deep_copy(old["metadata"]["managedFields"])
     sent[0] |= {"manager": "kubectl", "operation": "Apply"}
-    (entry,) = QUOTAS.updated(old, old, manager="kubectl", now=T1, given=sent)
+    (entry,) = QUOTAS.updated(old, old, manager="kubectl", timestamp=T1, given=sent)
     assert identity(entry) == ("kubectl", "Apply", "", "")
 
 
 def test_entries_sent_with_a_status_update_are_ignored() -> None:
     old = tracked(a_quota())
-    entries = QUOTAS.updated(old, old, manager="b", now=T1, subresource="status", given=[])
+    entries = QUOTAS.updated(old, old, manager="b", timestamp=T1, subresource="status", given=[])
     assert entries is old["metadata"]["managedFields"]
 
 
@@ -184,7 +186,7 @@ def test_entries_of_a_version_that_is_not_served_are_dropped() -> None:
     other = {**old["metadata"]["managedFields"][0], "apiVersion": "garden.sapcloud.io/v1alpha1"}
     old["metadata"]["managedFields"] = [other]
     new = changed(old, metrics={"cpu": "9"})
-    (entry,) = QUOTAS.updated(new, old, manager="bob", now=T1)
+    (entry,) = QUOTAS.updated(new, old, manager="bob", timestamp=T1)
     assert entry["manager"] == "bob"
 
 
@@ -194,7 +196,7 @@ def test_the_oldest_updaters_become_one_entry() -> None:
         new: Object = codec.deep_copy(obj)
         new["metadata"].setdefault("labels", {})[f"l{second}"] = "x"
         new["metadata"]["managedFields"] = QUOTAS.updated(
-            new, obj, manager=f"m{second:02}", now=f"2024-01-01T00:01:{second:02}Z"
+            new, obj, manager=f"m{second:02}", timestamp=f"2024-01-01T00:01:{second:02}Z"
         )
         obj = new
     entries = obj["metadata"]["managedFields"]
@@ -232,7 +234,7 @@ def test_the_manager_is_who_the_client_says_it_is(named: str, agent: str, expect
 
 
 def test_a_client_without_a_name_is_unknown() -> None:
-    (entry,) = QUOTAS.created(a_quota(), manager="", now=T0, given=ABSENT)
+    (entry,) = QUOTAS.created(a_quota(), manager="", timestamp=T0, given=ABSENT)
     assert entry["manager"] == "unknown"
 
 
@@ -241,6 +243,6 @@ def test_entries_are_in_the_order_of_operation_time_and_name() -> None:
     for manager, now in (("b", T1), ("a", T1)):
         new: Object = codec.deep_copy(obj)
         new["metadata"].setdefault("labels", {})[manager] = "x"
-        new["metadata"]["managedFields"] = QUOTAS.updated(new, obj, manager=manager, now=now)
+        new["metadata"]["managedFields"] = QUOTAS.updated(new, obj, manager=manager, timestamp=now)
         obj = new
     assert [entry["manager"] for entry in obj["metadata"]["managedFields"]] == ["z", "a", "b"]
