@@ -96,10 +96,17 @@ class AppliedQuotas:
             yield _object(account, quota.object(), status)
 
 
+def applied_spec(quota: Object) -> Object:
+    """Returns the spec of a Quota's AppliedQuotas."""
+    reference = {field: quota["metadata"][field] for field in ("namespace", "name")}
+    spec = quota["spec"]
+    return {"quotaRef": reference, **{field: spec[field] for field in _FROM_SPEC if field in spec}}
+
+
 def _object(account: QuotaAccount, quota: Object, status: Object) -> Object:
     """Returns an AppliedQuota. It has the QuotaUsage's name and the quota's creationTimestamp."""
     _, namespace, name = split_object_key(account.usage.key)
-    spec, created = quota["spec"], quota["metadata"].get("creationTimestamp")
+    created = quota["metadata"].get("creationTimestamp")
     return {
         "apiVersion": APPLIED_QUOTA.api_version,
         "kind": APPLIED_QUOTA.kind,
@@ -108,10 +115,7 @@ def _object(account: QuotaAccount, quota: Object, status: Object) -> Object:
             "namespace": namespace,
             **({"creationTimestamp": created} if created else {}),
         },
-        "spec": {
-            "quotaRef": {"namespace": account.quota.namespace, "name": account.quota.name},
-            **{field: spec[field] for field in _FROM_SPEC if field in spec},
-        },
+        "spec": applied_spec(quota),
         "status": status,
     }
 

@@ -10,7 +10,6 @@ import re
 import signal
 import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
@@ -21,16 +20,17 @@ from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
 from quotaapi.cli.kubectl_quota_flags import LISTS, parse
-from quotaapi.console.allowances import applied_limits
 from quotaapi.console.calls import ConsoleError, new_object
+from quotaapi.console.clock import Clock, utc_now
 from quotaapi.console.display import time_words
 from quotaapi.console.faults import faults
+from quotaapi.console.limits import applied_limits
 from quotaapi.console.names import full_name
 from quotaapi.console.plugin import expiry, overview, report, requests, top
 from quotaapi.console.plugin.member_view import binding_warnings, print_each_limit
 from quotaapi.console.plugin.overview import elsewhere, place
-from quotaapi.console.plugin.own_quotas import own_quotas
 from quotaapi.console.plugin.request_view import outcome, print_requests
+from quotaapi.console.plugin.scope import chosen_quotas
 from quotaapi.console.plugin.session import Session, connect
 from quotaapi.console.plugin.view import View, note
 from quotaapi.console.plugin.why.claim_review import quotas_of_claim, review_claim
@@ -45,10 +45,10 @@ DOES_NOT_FIT: Final = 3
 Options = argparse.Namespace
 
 
-def main(argv: Sequence[str] | None = None) -> int:
+def main(argv: Sequence[str] | None = None, clock: Clock = utc_now) -> int:
     options = parse(argv)
     try:
-        return asyncio.run(_run(options))
+        return asyncio.run(_run(options, clock))
     except ClusterAccessError as error:
         note(f"Error: {error}")
     except OSError as error:
@@ -58,9 +58,9 @@ def main(argv: Sequence[str] | None = None) -> int:
     return 1
 
 
-async def _run(options: Options) -> int:
+async def _run(options: Options, clock: Clock) -> int:
     namespace = "" if options.all_namespaces else options.namespace
-    async with connect(kubeconfig_of(options), overrides_of(options), namespace) as session:
+    async with connect(kubeconfig_of(options), overrides_of(options), namespace, clock) as session:
         try:
             return await _COMMANDS[options.command](session, options)
         except KubeError as error:
@@ -77,7 +77,7 @@ async def _show(session: Session, options: Options) -> int:
     if not options.output:
         await overview.show(session, View(), options.quota)
     elif options.quota:
-        _printed(options, await own_quotas(session, options.quota) or ())
+        _printed(options, await chosen_quotas(session, options.quota) or ())
     else:
         _printed(options, await session.list("appliedquotas"))
     return 0
@@ -97,7 +97,7 @@ async def _top(session: Session, options: Options) -> int:
 
 
 async def _expiring(session: Session, options: Options) -> int:
-    now = datetime.now(UTC)
+    now = session.clock()
     before = options.until or end_of_life(now, options.days)
     found = await expiry.read_endings(session, options.quota, before)
     if options.output:
@@ -118,13 +118,13 @@ async def _extend(session: Session, options: Options) -> int:
     wish = options.days or options.until
     stored, until = await expiry.extend(session, options.name, wish, claim=options.claim)
     if not _printed(options, [stored]):
-        left = time_left(until, datetime.now(UTC))
+        left = time_left(until, session.clock())
         View().line(f"{full_name(stored)} now expires {left}: {time_words(until)}.")
     return 0
 
 
 async def _report(session: Session, options: Options) -> int:
-    month = options.month or f"{datetime.now(UTC):%Y-%m}"
+    month = options.month or f"{session.clock():%Y-%m}"
     rows = await report.read_spending(session, month, options.quota)
     if options.output == "csv":
         report.print_csv(month, rows)
@@ -178,7 +178,7 @@ async def _request(session: Session, options: Options) -> int:
 
 
 async def _requests(session: Session, options: Options) -> int:
-    quotas = await own_quotas(session, options.quota)
+    quotas = await chosen_quotas(session, options.quota)
     found = await requests.read_requests(session, quotas, here=not options.quota)
     if found is None:
         raise ConsoleError(f"You may not see requests in {place(session)}. {elsewhere(session)}")

@@ -23,8 +23,8 @@ from quotaapi.cli.kubectl_quota_flags import AMOUNT, COMMANDS, QUOTA, add_common
 from quotaapi.cli.parser import CommandParser
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.names import full_name, metric_word
-from quotaapi.console.plugin.own_quotas import own_quotas
 from quotaapi.console.plugin.requests import read_requests
+from quotaapi.console.plugin.scope import chosen_quotas
 from quotaapi.console.plugin.session import Session, connect
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
@@ -120,7 +120,7 @@ async def _names(session: Session, metavar: str) -> list[str]:
         return [each["metadata"]["name"] for each in found["items"]]
     if metavar == "CLUSTER":
         return _spellings(await session.list("shoots"), session.namespace)
-    quotas = await own_quotas(session)
+    quotas = await chosen_quotas(session)
     if metavar == "REQUEST":
         return _spellings(await read_requests(session, quotas, here=True) or (), session.namespace)
     applied = await if_allowed(session.list("appliedquotas")) or ()

@@ -1,1 +1,6 @@
-"""Clients for people: the web page (`quotaapi ui`), the plugin (`kubectl quota`), and the code that they share."""
+"""Clients for people: the web page (`quotaapi ui`) and the plugin (`kubectl quota`).
+
+Both show one model, which lives here and does no I/O: `limits` (a limit or budget with its usage), `allowances` (what a
+project has left), `fullness` (how full a quota is), `charged` (the objects), `usage_reports` (spending) and
+`grant_effects`. Both get it from `reader` and `object_reader`. `page` and `plugin` only present it, and write.
+"""

@@ -9,35 +9,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.secretbindings import quotas_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.display import UsedLimit, used_limits
+from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
 from quotaapi.console.names import canonical, quota_name_of
-
-
-@dataclass(frozen=True, slots=True)
-class AppliedLimit:
-    """A limit or a budget of an AppliedQuota."""
-
-    quota: Object
-    limit: UsedLimit
-
-    @property
-    def metric(self) -> str:
-        """The canonical name. Two quotas may call one metric by different names."""
-        return canonical(self.limit.metric)
-
-    @property
-    def quota_name(self) -> str:
-        return quota_name_of(self.quota)
-
-    @property
-    def shared(self) -> bool:
-        """Reports whether other projects use the limit too. No request can raise it then."""
-        return bool(self.quota["spec"]["scope"] != Scope.PROJECT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,9 +41,9 @@ class Allowance:
         return min(lifetimes, default=None)
 
     @property
-    def spent(self) -> list[AppliedLimit]:
+    def spent(self) -> list[AppliedBudget]:
         """The budgets that are spent. Their metrics cannot grow, whatever the limits have left."""
-        return [each for each in applied_budgets(self.quotas) if not each.limit.left_nanos]
+        return [each for each in applied_budgets(self.quotas) if each.use.is_exhausted]
 
     @property
     def machine_types(self) -> list[str] | None:
@@ -74,28 +51,6 @@ class Allowance:
         specs = (quota["spec"] for quota in self.quotas)
         allowed = [set(spec["machineTypes"]) for spec in specs if "machineTypes" in spec]
         return sorted(set.intersection(*allowed)) if allowed else None
-
-
-def applied_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
-    """Returns all limits of the AppliedQuotas."""
-    return [
-        AppliedLimit(quota, limit)
-        for quota in quotas
-        for limit in used_limits(quota["status"], quota["spec"])
-    ]
-
-
-def applied_budgets(quotas: Iterable[Object]) -> list[AppliedLimit]:
-    """Returns all budgets of the AppliedQuotas as limits, with what is spent as their usage."""
-    found = []
-    for quota in quotas:
-        entries = dict_at(quota, "status", "budget", "metrics").items()
-        status = {
-            "hard": {metric: entry["hard"] for metric, entry in entries},
-            "used": {metric: entry["spent"] for metric, entry in entries},
-        }
-        found += [AppliedLimit(quota, limit) for limit in used_limits(status, quota["spec"])]
-    return found
 
 
 def bindings_of(quota: Object) -> set[str]:
@@ -113,7 +68,7 @@ def allowance_of(
     quotas = [each for each in applied if binding in bindings_of(each) or not bindings_of(each)]
     tightest: dict[str, AppliedLimit] = {}
     # Of two limits with equal room the shared one is named, because raising the other would not help.
-    for each in sorted(applied_limits(quotas), key=lambda it: (it.limit.left_nanos, not it.shared)):
+    for each in sorted(applied_limits(quotas), key=lambda it: (it.left_nanos, not it.shared)):
         tightest.setdefault(each.metric, each)
     existing = {quota_of(each) for each in applied}
     closed = any(

@@ -1,17 +1,14 @@
-"""Formats limits, times and texts for people, in a terminal or in a browser."""
+"""Formats times and texts for people, in a terminal or in a browser."""
 
 import unicodedata
 from collections.abc import Iterable
-from dataclasses import dataclass
-from datetime import UTC, datetime, time
-from typing import Final, Literal
+from datetime import UTC, date, datetime, time
+from typing import Final
 
-from apis.garden.v1beta1.amounts import in_one_unit
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, ready_condition, selector_of
+from apis.garden.v1beta1.quota import ready_condition, selector_of
 from apis.garden.v1beta1.quotarequest import terms_text
 from apis.garden.v1beta1.secretbindings import quotas_of
-from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
@@ -23,57 +20,6 @@ _INVISIBLE: Final = ("Cc", "Cf", "Cs", "Zl", "Zp")
 _HARMLESS: Final = "\n\t\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
 """Persian, Indic scripts and emoji need the joiners."""
 _SPANS: Final = (("years", 365 * 86400), ("days", 86400), ("hours", 3600), ("minutes", 60))
-
-
-@dataclass(frozen=True, slots=True)
-class UsedLimit:
-    """A limit and its usage. `hard`, `used` and `left` are formatted in one unit."""
-
-    metric: str
-    limit: Quantity
-    used_nanos: int
-    warn_at: int
-
-    @property
-    def left_nanos(self) -> int:
-        return max(0, self.limit.nanos - self.used_nanos)
-
-    @property
-    def hard(self) -> str:
-        return self.texts()[0]
-
-    @property
-    def used(self) -> str:
-        return self.texts()[1]
-
-    @property
-    def left(self) -> str:
-        return self.texts()[2]
-
-    @property
-    def percent(self) -> int:
-        """The usage in per cent, rounded down. Any usage of a limit of 0 counts as 100."""
-        most = self.limit.nanos
-        return self.used_nanos * 100 // most if most else 100 * (self.used_nanos > 0)
-
-    @property
-    def level(self) -> Literal["ok", "near", "full", "over"]:
-        if self.used_nanos > self.limit.nanos:
-            return "over"
-        return "full" if self.percent == 100 else "near" if self.percent >= self.warn_at else "ok"
-
-    def texts(self, *more: int) -> list[str]:
-        """Formats the limit, the usage, what is left, and further nanos for the same line."""
-        return in_one_unit(self.metric, self.limit, self.used_nanos, self.left_nanos, *more)
-
-
-def used_limits(status: Object, spec: Object) -> list[UsedLimit]:
-    """Returns the limits in a status with `hard` and `used`, sorted by metric. The spec is the quota's."""
-    used, warn_at = dict_at(status, "used"), spec.get("warnAtPercent", DEFAULT_WARN_AT_PERCENT)
-    return [
-        UsedLimit(metric, Quantity.parse(hard), nanos_of(used.get(metric, "0")), warn_at)
-        for metric, hard in sorted(dict_at(status, "hard").items())
-    ]
 
 
 def why_not_ready(quota: Object) -> str:
@@ -138,3 +84,8 @@ def visible(text: str) -> str:
         else char
         for char in text
     )
+
+
+def day_text(day: date, today: date) -> str:
+    """Formats a day as "24 Dec", with its year if that is not the year of `today`."""
+    return f"{day.day} {day:%b}" + ("" if day.year == today.year else f" {day.year}")

@@ -3,17 +3,19 @@
 The page and the plugin show the same sentences before a sponsor decides.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from apis.garden.v1beta1.amounts import exact_text, in_one_unit, parsed_nanos, readable
+from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, format_of
 from apis.garden.v1beta1.quotarequest import is_granted
-from apis.meta.types.quantity import NANOS, Quantity
+from apis.meta.types.quantity import NANOS, Quantity, nanos_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.allowances import AppliedLimit, applied_budgets, applied_limits, bindings_of
+from quotaapi.console.allowances import bindings_of
+from quotaapi.console.limits import AppliedLimit, applied_limits
 from quotaapi.console.names import canonical, metric_word, quota_name_of
 
 
@@ -53,12 +55,12 @@ def increases(request: Object, terms: Object, applied: Sequence[Object]) -> list
     found = []
     for limits_of, path in (
         (applied_limits, ("metrics",)),
-        (applied_budgets, ("budget", "metrics")),
+        (_budgets_as_limits, ("budget", "metrics")),
     ):
         asked, replaced = _nanos(terms, path), _nanos(earlier, path)
         for own in limits_of([quota]):
             if more := asked.get(own.metric):
-                before = own.limit.limit.nanos - replaced.get(own.metric, 0)
+                before = own.limit.nanos - replaced.get(own.metric, 0)
                 same = [each for each in limits_of(others) if each.metric == own.metric]
                 found.append(_increase(own, before, more, same, is_budget="budget" in path))
     days, now = terms.get("additionalLifetimeDays"), quota["status"].get("clusterLifetimeDays")
@@ -110,6 +112,15 @@ def halved(terms: Object) -> Object:
     return half
 
 
+def _budgets_as_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
+    """Returns the budgets as limits, with what is spent as their usage."""
+    return [
+        AppliedLimit(quota, name, Quantity.parse(entry["hard"]), nanos_of(entry["spent"]))
+        for quota in quotas
+        for name, entry in sorted(budget_metrics(quota, "status").items())
+    ]
+
+
 def _half(text: str) -> str:
     amount = Quantity.parse(text)
     step = 1 if amount.nanos % NANOS else NANOS
@@ -119,21 +130,20 @@ def _half(text: str) -> str:
 def _increase(
     own: AppliedLimit, before: int, more: int, others: Sequence[AppliedLimit], *, is_budget: bool
 ) -> Increase:
-    limit = own.limit
-    after = Quantity(before + more, limit.limit.format if before else format_of(own.metric))
-    new, old, added, used = in_one_unit(limit.metric, after, before, more, limit.used_nanos)
-    growth = max(0, after.nanos - limit.used_nanos)
+    after = Quantity(before + more, own.limit.format if before else format_of(own.metric))
+    new, old, added, used = in_one_unit(own.name, after, before, more, own.used_nanos)
+    growth = max(0, after.nanos - own.used_nanos)
     unit = "" if own.metric == COST else " in hours"
-    subject = metric_word(limit.metric) + (f" budget{unit}" if is_budget else "")
+    subject = metric_word(own.name) + (f" budget{unit}" if is_budget else "")
     return Increase(
         subject, f"{added} more: {old} to {new}", used, [_room(it, growth) for it in others]
     )
 
 
 def _room(other: AppliedLimit, growth: int) -> Room:
-    hard, _, left, wanted = other.limit.texts(growth)
+    hard, _, left, wanted = other.texts(growth)
     name = f"{'the shared total' if other.shared else 'the quota'} {other.quota_name}"
-    if growth <= other.limit.left_nanos:
+    if growth <= other.left_nanos:
         return Room(f"There is room: {name} has {left} of {hard} left.", enough=True)
     text = f"Not enough room: the project could use {wanted} more, but {name} has {left} of {hard} left."
     return Room(text, enough=False)

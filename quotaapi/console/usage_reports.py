@@ -17,7 +17,7 @@ from apis.meta.types.times import month_around
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.calls import path_of
-from quotaapi.console.names import canonical, key_of, reported_quota
+from quotaapi.console.names import canonical, reported_quota
 
 Get = Callable[[str, Mapping[str, str]], Awaitable[Object]]
 """Sends a GET with a path and query parameters, and returns the body. Raises KubeError."""
@@ -44,13 +44,11 @@ async def read_report(get: Get, path: str, parameters: Mapping[str, str]) -> Obj
     return report
 
 
-def as_applied(quota: Object, projects: Iterable[Object]) -> list[Object]:
-    """Returns a Quota's AppliedQuota for each of the `projects` of its UsageReport to which it still applies."""
-    namespace, name = key_of(quota)
-    spec = quota["spec"] | {"quotaRef": {"namespace": namespace, "name": name}}
+def applied_in(report: Object) -> list[Object]:
+    """Returns the AppliedQuota of each of a report's projects to which the quota still applies."""
     return [
-        {"metadata": {"namespace": each["name"]}, "spec": spec, "status": each["applied"]}
-        for each in projects
+        {"metadata": {"namespace": each["name"]}, "spec": report["spec"], "status": each["applied"]}
+        for each in report["projects"]
         if "applied" in each
     ]
 

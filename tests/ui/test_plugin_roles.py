@@ -8,8 +8,9 @@ import pytest
 
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.encoding import codec
+from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from tests.builders import a_binding, a_claim, a_quota, a_request, a_shoot
+from tests.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot, a_worker
 from tests.ui.installation import SPONSOR, Installation
 
 pytestmark = pytest.mark.integration
@@ -57,6 +58,21 @@ def test_a_sponsor_needs_rights_only_in_the_namespace_of_the_quota(quota: Run, t
     assert f" {team} 2 " in shown("top --sort-by cpu")
     assert f"{team}/demo cluster in " in shown("expiring")
     assert f"{team}/more {team}-lab/share cpu: 8, gpu: 4 Pending" in shown("requests")
+
+
+def test_a_member_and_a_sponsor_read_the_same_exact_charge(site, quota: Run, team: str) -> None:
+    machine = {"cpu": "1", "memory": "7499153408", "pricePerHour": "1.234567891"}
+    shoot = a_shoot(namespace=team, name="odd", profile=team, workers=[a_worker(maximum=1)])
+    site.have(a_profile(name=team, machines={"small": machine}), shoot)
+
+    _, text = quota(f"view@{team}", f"top -n {team} -o json")
+
+    items = codec.decode_yaml(text.encode()).value["items"]
+    (charged,) = (it["charged"] for it in items if it["metadata"]["name"] == "odd")
+    report = site.api("GET", f"namespaces/{team}-lab/quotas/share/usage").json()
+    assert charged == report["objects"][1]["charged"]
+    assert nanos_of(charged["cost"]) == 1_234_567_891
+    assert nanos_of(charged["memory"]) == nanos_of("7499153408")
 
 
 def test_json_output_lets_no_reason_control_the_terminal(site, quota: Run, team: str) -> None:

@@ -25,6 +25,7 @@ from apis.meta.schema.structural import (
     String,
     Struct,
 )
+from apis.meta.values import Object
 
 KIND: Final = "UsageReport"
 SUBRESOURCE: Final = "usage"
@@ -165,6 +166,7 @@ USAGE_REPORT: Final = Struct(
         "quotaRef": quota_reference("The quota."),
         "scope": String(doc="The scope of the quota.", enum=SCOPES),
         "selectsNamespaces": Boolean(doc="Whether the quota has a namespaceSelector."),
+        "spec": _field(APPLIED_QUOTA, "spec"),
         "asOf": String(doc="The time until which spending is counted.", format=Format.DATE_TIME),
         "from": String(doc="The first day of `spent` and `history`, in UTC."),
         "to": String(doc="The last day of `spent` and `history`, in UTC."),
@@ -182,3 +184,9 @@ USAGE_REPORT: Final = Struct(
         ),
     },
 )
+
+
+def revealed(obj: Object, *fields: str) -> Object:
+    """Returns an object as a report shows it: part of its metadata, and the given fields."""
+    metadata = {name: obj["metadata"][name] for name in METADATA_FIELDS if name in obj["metadata"]}
+    return {"metadata": metadata} | {name: obj[name] for name in fields if name in obj}

@@ -4,8 +4,8 @@ A request passes `visitors`, which says who is asking. `application` hands it to
 reads and writes through the visit and names a template, which `rendering` fills in. Errors of the API
 reach a template through `console.faults`.
 
-Views share the `readers`, which fall back on UsageReports if the visitor may not list, and the `models`, which compute
-what is shown without calling the API.
+Views read usage through `console.reader`, as the plugin does. They share the `readers` of charts and choices, and the
+`models`, which compute what is shown without calling the API.
 
 An open page requests its own address again as server-sent events. `live` then runs the same view whenever something
 that it has read changes, and `static/page.js` puts the result in place. So views know nothing about updates.

@@ -9,6 +9,7 @@ from urllib.parse import parse_qsl
 from aiohttp import web
 
 from quotaapi.console.calls import ConsoleError
+from quotaapi.console.clock import Clock, utc_now
 from quotaapi.console.page.home import remember_home
 from quotaapi.console.page.live import EVENT_STREAM, StreamLimit, stream
 from quotaapi.console.page.models.tables import Table
@@ -73,7 +74,9 @@ _HEADERS: Final = {
 }
 
 
-def application(login: Login, reads: WatchedReads, notice: str = "") -> web.Application:
+def application(
+    login: Login, reads: WatchedReads, notice: str = "", clock: Clock = utc_now
+) -> web.Application:
     """Returns the page. `notice` is shown above every view."""
     streams = StreamLimit()
 
@@ -81,8 +84,10 @@ def application(login: Login, reads: WatchedReads, notice: str = "") -> web.Appl
         visitor = login.admit(request)
         if live and request.headers.get("Accept") == EVENT_STREAM:
             with streams.slot(visitor):
-                return await stream(view, Visit(request, visitor, reads=reads))
-        visit = Visit(request, visitor, await _form(request) if request.method == "POST" else {})
+                return await stream(view, Visit(request, visitor, clock=clock, reads=reads))
+        visit = Visit(
+            request, visitor, await _form(request) if request.method == "POST" else {}, clock
+        )
         if "export" in request.query and not visit.posted:
             view = partial(_export, view)
         try:

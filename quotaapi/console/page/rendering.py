@@ -18,9 +18,9 @@ from quotaapi.console.calls import ConsoleError, WriteUnconfirmed
 from quotaapi.console.display import relative_time, visible, why_not_ready
 from quotaapi.console.faults import faults
 from quotaapi.console.grant_effects import more_text
+from quotaapi.console.limits import applied_budgets, declared_budgets, first_to_run_out
 from quotaapi.console.names import full_name, metric_word, quota_name_of, worded
 from quotaapi.console.page.home import find_home
-from quotaapi.console.page.models.budgets import declared_budgets, most_urgent_budgets
 from quotaapi.console.page.models.fitting import machine_facts
 from quotaapi.console.page.models.form_fields import selector_text
 from quotaapi.console.page.models.selections import some_of
@@ -61,7 +61,7 @@ def screen_html(screen: Screen, visit: Visit, user: str, *, live: bool) -> str:
         user=user,
         live=live,
         site_notice=visit.request.app.get(NOTICE, ""),
-        now=datetime.now(UTC),
+        now=visit.clock(),
     )
 
 
@@ -100,7 +100,7 @@ _TEMPLATES: Final = Environment(
 )
 _TEMPLATES.filters.update(
     amounts=lambda amounts: amounts_text(worded(amounts)),
-    budgets=most_urgent_budgets,
+    budgets=lambda quotas, now: first_to_run_out(applied_budgets(quotas, now)),
     declared_budgets=declared_budgets,
     approver_command=approver_command,
     machine_facts=machine_facts,

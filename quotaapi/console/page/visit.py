@@ -16,10 +16,11 @@ from apis.meta.encoding import codec
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError, call, if_readable
+from quotaapi.console.clock import Clock, utc_now
 from quotaapi.console.csv_export import csv_text
-from quotaapi.console.page.reads import Listing, ListRead, Read
 from quotaapi.console.page.visitors import Visitor
 from quotaapi.console.page.watched_reads import KEEP_SECONDS, WatchedReads
+from quotaapi.console.reads import Listing, ListRead, Read
 from quotaapi.kube.errors import KubeError, KubeUnavailable, Unauthorized
 from quotaapi.kube.kube_api import KubeResponse
 
@@ -48,6 +49,7 @@ class Visit:
     request: web.Request
     visitor: Visitor
     form: dict[str, str] = field(default_factory=dict)
+    clock: Clock = utc_now
     reads: WatchedReads | None = None
     outdated: set[asyncio.Task[None]] = field(default_factory=set)
     error: KubeError | None = None
@@ -101,16 +103,9 @@ class Visit:
     ) -> KubeResponse:
         return await call(self.visitor.client, method, path, body, **options)
 
-    async def read(self, path: str, parameters: Mapping[str, str]) -> Object:
-        """Returns the body of a GET. Unlike `items`, it does not make a live page follow changes."""
-        body: Object = (await self.call("GET", path, query=parameters)).body
-        return body
-
-    async def items(
-        self, plural: str, namespace: str = "", selector: str = "", *, table: bool = False
-    ) -> list[Object]:
+    async def items(self, plural: str, namespace: str = "", selector: str = "") -> list[Object]:
         """Lists objects. The caller must not change the result, because other pages may share it."""
-        return (await self.fetch(ListRead(self.visitor, plural, namespace, selector, table))).items
+        return (await self.fetch(ListRead(self.visitor, plural, namespace, selector))).items
 
     async def fetch(self, read: Read) -> Listing:
         """Sends a read, or takes its result from the cache of live pages. The caller must not change it."""

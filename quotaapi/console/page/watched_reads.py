@@ -11,15 +11,15 @@ much for that, and are only read again periodically. Visitors never share a list
 import asyncio
 from collections.abc import Mapping
 from contextlib import aclosing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.register import BY_PLURAL
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.page.reads import CORE, Listing, ListRead, Read, ReportsRead
 from quotaapi.console.page.visitors import Visitor
+from quotaapi.console.reads import CORE, Listing, ListRead, Read, ReportsRead
 from quotaapi.kube.errors import Forbidden, KubeError
 from quotaapi.kube.kube_api import METADATA_ONLY
 
@@ -80,6 +80,7 @@ class WatchedReads:
 
 async def _watch(read: ListRead, version: str) -> bool:
     """Waits for an event or the end of the watch. Returns False if the list cannot be watched."""
+    read = replace(read, plural=read.follows or read.plural)
     if read.plural not in CORE and "watch" not in BY_PLURAL[read.plural].verbs:
         return False
     events = read.visitor.client.watch(

@@ -7,13 +7,13 @@ from rich.console import Console
 
 from apis.garden.v1beta1.quotadecision import granted_terms
 from apis.meta.values import Object
+from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.display import terms_words
 from quotaapi.console.grant_effects import increases
 from quotaapi.console.plugin.request_view import request_row
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View
-from quotaapi.console.project_quotas import quotas_for_decision
 
 
 async def confirm(session: Session, request: Object, decision: Object, *, ask: bool) -> None:
@@ -22,7 +22,7 @@ async def confirm(session: Session, request: Object, decision: Object, *, ask: b
     Raises KubeError if the sponsor is asked and does not agree.
     """
     terms = granted_terms(decision, request)
-    quotas = await quotas_for_decision(session.read, request)
+    quotas = await reader.quotas_for_decision(session, request)
     fields = [*request_row(request).items(), ("To grant", terms_words(terms))]
     for effect in increases(request, terms, quotas.applied):
         fields.append(("Effect", f"{effect.subject}: {effect.text}"))

@@ -2,24 +2,27 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Final
 
 from admission.shoots.lifetimes import end_of_life, expiration_of
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.register import QUOTA_CLAIM, SHOOT
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
+from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed
+from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject, once_each
 from quotaapi.console.display import time_words
 from quotaapi.console.extension import Bound, bounds_of
-from quotaapi.console.names import full_name
-from quotaapi.console.plugin.charges import CLAIM, CLUSTER, Charged, distinct, read_charged
+from quotaapi.console.names import full_name, key_of
+from quotaapi.console.object_reader import charged
 from quotaapi.console.plugin.overview import elsewhere, place
-from quotaapi.console.plugin.own_quotas import items_of, own_quotas
 from quotaapi.console.plugin.requests import read_requests
+from quotaapi.console.plugin.scope import ALL_OBJECTS, charged_here, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View
 from quotaapi.console.plugin.words import at_most, counted, time_left
@@ -47,25 +50,27 @@ async def read_endings(
     session: Session, only: tuple[str, str] | None, before: datetime
 ) -> list[Ending]:
     """Reads what ends in the session's namespace and under the quotas in it, or under `only` one quota."""
-    quotas = await own_quotas(session, only)
-    here = None if only else await read_charged(session)
+    quotas = await chosen_quotas(session, only)
+    here = None if only else await charged_here(session)
     if quotas is None and here is None:
         raise ConsoleError(f"You may not see clusters in {place(session)}. {elsewhere(session)}")
-    sponsored = await items_of(
-        session, quotas or (), "objects", expiresBefore=format_rfc3339(before)
+    sponsored = await charged(
+        session, ALL_OBJECTS, quotas=quotas or (), until=before.astimezone(UTC).date()
     )
-    objects = distinct([*(here or ()), *map(Charged, sponsored)])
+    objects = once_each([*(here or ()), *sponsored.objects])
+    readable = await reader.reports(session, map(key_of, quotas or ()), include="bindings")
+    warn_of_unread(quotas or (), set(map(quota_of, readable)))
     return endings(objects, await read_requests(session, quotas, here=not only) or (), before)
 
 
 def endings(
-    objects: Iterable[Charged], requests: Iterable[Object], before: datetime
+    objects: Iterable[ChargedObject], requests: Iterable[Object], before: datetime
 ) -> list[Ending]:
     """Returns the objects and grants that end before a time, the first to end first."""
     found = [
-        Ending(each.expires, each.name(""), each.kind, each.item.get("createdBy", ""))
+        Ending(parse_rfc3339(each.expires), each.name_from(""), each.kind, each.owner)
         for each in objects
-        if each.expires and not each.is_terminating
+        if each.expires and not each.terminating
     ]
     found += [
         Ending(parse_rfc3339(until), full_name(each), GRANT, text_at(each, "status", "requestedBy"))

@@ -6,13 +6,12 @@ from typing import Final
 
 from rich.text import Text
 
-from apis.garden.v1beta1.budget_use import BudgetUse, uses_at
-from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
-from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from apis.meta.unstructured import dict_at, text_at
+from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console.display import UsedLimit, time_words
-from quotaapi.console.names import metric_word, quota_name_of
+from quotaapi.console.display import time_words
+from quotaapi.console.limits import AppliedBudget, AppliedLimit
+from quotaapi.console.names import metric_word
 from quotaapi.console.plugin.view import Row, View
 
 _SHORTEST: Final = 5
@@ -23,7 +22,7 @@ _COLOURS: Final = {"ok": "green", "near": "yellow"}
 
 @dataclass(frozen=True, slots=True)
 class Gauge:
-    """A line with a bar. `level` is as in UsedLimit."""
+    """A line with a bar. `level` is as in AppliedLimit."""
 
     name: str
     percent: int
@@ -32,20 +31,19 @@ class Gauge:
     rest: str
 
 
-def limit_gauge(limit: UsedLimit, remark: str = "") -> Gauge:
+def limit_gauge(limit: AppliedLimit, remark: str = "") -> Gauge:
     hard, used, left, over = _texts(limit)
     rest = f"{over} over" if limit.level == "over" else f"{left} left"
     return Gauge(
-        metric_word(limit.metric), limit.percent, limit.level, f"{used} of {hard}", rest + remark
+        metric_word(limit.name), limit.percent, limit.level, f"{used} of {hard}", rest + remark
     )
 
 
-def limit_row(quota: Object, limit: UsedLimit) -> Row:
-    """Returns the row of a limit of an AppliedQuota."""
+def limit_row(limit: AppliedLimit) -> Row:
     hard, used, left, over = _texts(limit)
     return {
-        "Quota": quota_name_of(quota),
-        "Metric": metric_word(limit.metric),
+        "Quota": limit.quota_name,
+        "Metric": metric_word(limit.name),
         "Used": used,
         "Limit": hard,
         "Percent": f"{limit.percent}%",
@@ -54,36 +52,30 @@ def limit_row(quota: Object, limit: UsedLimit) -> Row:
     }
 
 
-def budgets_of(quota: Object) -> Sequence[BudgetUse]:
-    """Returns the budgets of an AppliedQuota."""
-    budget = dict_at(quota, "status", "budget")
-    return uses_at(budget, parse_rfc3339(budget["asOf"])) if budget else ()
-
-
-def budget_gauge(quota: Object, use: BudgetUse, remark: str = "") -> Gauge:
-    warn_at = quota["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT)
-    level = "full" if use.is_exhausted else "near" if use.percent >= warn_at else "ok"
-    if use.is_exhausted:
-        outlook = "overdrawn" if use.spent > use.hard else "nothing left"
-    else:
-        outlook = f"runs out {time_words(use.runs_out)}" if use.runs_out else "enough at this rate"
-    return Gauge(metric_word(use.name), use.percent, level, use.amounts(" of "), outlook + remark)
-
-
 def budget_heading(quota: Object) -> str:
     renews = text_at(quota, "status", "budget", "renewsAt").partition("T")[0]
     return f"  spent of the budget, which {f'renews on {renews}' if renews else 'never renews'}"
 
 
-def budget_row(quota: Object, use: BudgetUse) -> Row:
+def budget_gauge(budget: AppliedBudget, remark: str = "") -> Gauge:
+    use, level = budget.use, budget.level
+    if use.is_exhausted:
+        outlook, level = "overdrawn" if level == "over" else "nothing left", "full"
+    else:
+        outlook = f"runs out {time_words(use.runs_out)}" if use.runs_out else "enough at this rate"
+    return Gauge(metric_word(use.name), use.percent, level, use.amounts(" of "), outlook + remark)
+
+
+def budget_row(budget: AppliedBudget) -> Row:
+    use = budget.use
     runs_out = format_rfc3339(use.runs_out) if use.runs_out else "<none>"
     return {
-        "Quota": quota_name_of(quota),
+        "Quota": budget.quota_name,
         "Budget": metric_word(use.name),
         "Spent": use.amounts("/"),
         "Percent": f"{use.percent}%",
         "Runs out": "<spent>" if use.is_exhausted else runs_out,
-        "Renews": text_at(quota, "status", "budget", "renewsAt") or "<never>",
+        "Renews": text_at(budget.quota, "status", "budget", "renewsAt") or "<never>",
     }
 
 
@@ -129,5 +121,5 @@ def print_rows(view: View, tables: Sequence[Sequence[Mapping[str, str]]]) -> Non
         view.columns(rows)
 
 
-def _texts(limit: UsedLimit) -> list[str]:
+def _texts(limit: AppliedLimit) -> list[str]:
     return limit.texts(max(0, limit.used_nanos - limit.limit.nanos))

@@ -7,8 +7,9 @@ from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quota import Scope
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
-from quotaapi.console.allowances import Allowance, AppliedLimit, allowances, grants_of
+from quotaapi.console.allowances import Allowance, allowances, grants_of
 from quotaapi.console.display import missing_quotas, terms_words
+from quotaapi.console.limits import AppliedLimit, applied_budgets
 from quotaapi.console.names import full_name, quota_name_of
 from quotaapi.console.plugin import gauges
 from quotaapi.console.plugin.gauges import Gauge
@@ -81,14 +82,14 @@ def print_each_limit(view: View, limits: Sequence[AppliedLimit], quotas: Sequenc
 def _print_rows(view: View, answers: Sequence[Allowance], applied: Sequence[Object]) -> None:
     limits = [
         {
-            **gauges.limit_row(each.quota, each.limit),
+            **gauges.limit_row(each),
             **({"Left": "0"} if answer.closed or _is_spent(answer, each) else {}),
             **({"Bindings": ",".join(answer.bindings) or "<any>"} if len(answers) > 1 else {}),
         }
         for answer in answers
         for each in answer.limits
     ]
-    budgets = [gauges.budget_row(it, use) for it in applied for use in gauges.budgets_of(it)]
+    budgets = list(map(gauges.budget_row, applied_budgets(applied)))
     gauges.print_rows(view, [limits, budgets])
 
 
@@ -110,18 +111,18 @@ def _print_quotas(view: View, answer: Allowance, budgeted: set[tuple[str, str]])
     everything = [_gauge(answer, each) for each in answer.limits]
     for quota in answer.quotas:
         limits = [_gauge(answer, each) for each in answer.limits if each.quota is quota]
-        budgets = () if quota_of(quota) in budgeted else gauges.budgets_of(quota)
+        budgets = [] if quota_of(quota) in budgeted else applied_budgets([quota])
         budgeted.add(quota_of(quota))
         if limits or budgets:
             gauges.print_title(view, quota_name_of(quota), _SHARED_BY[quota["spec"]["scope"]])
         gauges.print_gauges(view, limits, among=everything)
         if budgets:
             view.line(gauges.budget_heading(quota), style="dim")
-            gauges.print_gauges(view, [gauges.budget_gauge(quota, use) for use in budgets])
+            gauges.print_gauges(view, list(map(gauges.budget_gauge, budgets)))
 
 
 def _gauge(answer: Allowance, each: AppliedLimit) -> Gauge:
-    gauge = gauges.limit_gauge(each.limit)
+    gauge = gauges.limit_gauge(each)
     if _is_spent(answer, each) and gauge.level != "over":
         return Gauge(gauge.name, gauge.percent, "full", gauge.amounts, "budget spent")
     return gauge

@@ -2,14 +2,15 @@
 
 from collections.abc import Iterable, Sequence
 
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.common import quota_of
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
+from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.display import why_not_ready
-from quotaapi.console.names import full_name, quota_name_of
+from quotaapi.console.names import full_name, key_of, quota_name_of
 from quotaapi.console.plugin.member_view import binding_warnings, print_left
-from quotaapi.console.plugin.own_quotas import own_quotas, usage_of
+from quotaapi.console.plugin.scope import chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.sponsor_view import Sponsored, print_quotas
 from quotaapi.console.plugin.view import View, note
@@ -20,11 +21,12 @@ async def show(session: Session, view: View, only: tuple[str, str] | None) -> No
 
     For all namespaces, or for `only` one quota, it prints just the sponsor's view.
     """
-    quotas = await own_quotas(session, only)
+    quotas = await chosen_quotas(session, only)
     applied = None if only else await if_allowed(session.list("appliedquotas"))
     if quotas is None and applied is None:
         raise ConsoleError(f"You may not see quotas in {place(session)}. {elsewhere(session)}")
-    bindings = await _bindings(session) if applied is not None else []
+    listed = await if_allowed(reader.listed_bindings(session, session.namespace))
+    bindings = listed if listed and applied is not None else []
     for warning in binding_warnings(applied or (), bindings):
         note(f"Warning: {warning}")
     warn_of_unready(quotas or ())
@@ -34,11 +36,10 @@ async def show(session: Session, view: View, only: tuple[str, str] | None) -> No
         await _print_projects(session, view, applied, bindings)
     # A project's quota for itself has been shown already.
     shown = {quota_name_of(each) for each in applied or ()}
+    sponsored = await _sponsored(session, quotas or ())
     sponsored = [
-        Sponsored(quota, await usage_of(session, quota, "projects,requests"))
-        for quota in quotas or ()
+        it for it in sponsored if full_name(it.quota) not in shown or (it.projects or ())[1:]
     ]
-    sponsored = [it for it in sponsored if full_name(it.quota) not in shown or it.projects()[1:]]
     if applied and sponsored:
         view.line(f"\nThe quotas that {session.namespace} sponsors:")
     print_quotas(view, sponsored)
@@ -65,9 +66,14 @@ def warn_of_unready(quotas: Iterable[Object]) -> None:
             note(f"Warning: the quota {full_name(quota)} is not ready: {reason}.")
 
 
-async def _bindings(session: Session) -> list[Object]:
-    lists = [await if_allowed(session.list(plural)) for plural in BINDING_PLURALS.values()]
-    return [binding for each in lists for binding in each or ()]
+async def _sponsored(session: Session, quotas: Sequence[Object]) -> list[Sponsored]:
+    projects = await reader.projects_of(session, quotas)
+    requests = await reader.requests_for(session, quotas) or ()
+    warn_of_unread(quotas, projects)
+    return [
+        Sponsored(quota, projects.get(key), [it for it in requests if quota_of(it) == key])
+        for key, quota in zip(map(key_of, quotas), quotas, strict=True)
+    ]
 
 
 async def _print_projects(

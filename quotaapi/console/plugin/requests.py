@@ -14,10 +14,11 @@ from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
+from quotaapi.console import reader
 from quotaapi.console.calls import NAME_RULE, ConsoleError, if_allowed, new_object
 from quotaapi.console.names import canonical, full_name, metric_word, quota_name_of
 from quotaapi.console.plugin.confirmation import confirm
-from quotaapi.console.plugin.own_quotas import items_of
+from quotaapi.console.plugin.scope import warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import note
 from quotaapi.console.plugin.words import at_most, suggestion
@@ -116,10 +117,11 @@ async def read_requests(
     own = await if_allowed(session.list("quotarequests")) if here else None
     if own is None and quotas is None:
         return None
-    is_complete = own is not None and not session.namespace
-    sponsored = [] if is_complete else await items_of(session, quotas or (), "requests")
+    sponsored = await reader.requests_for(session, quotas or ())
+    if sponsored is None:
+        warn_of_unread(quotas or (), ())
     kind = new_object("QuotaRequest")
-    found = {full_name(each): kind | each for each in (*sponsored, *(own or ()))}
+    found = {full_name(each): kind | each for each in (*(sponsored or ()), *(own or ()))}
     return sorted(found.values(), key=lambda it: (it["status"]["phase"] != PENDING, full_name(it)))
 
 

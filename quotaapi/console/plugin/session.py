@@ -3,29 +3,57 @@
 import time
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from typing import Any
 
+from apis.garden.v1beta1.register import BY_PLURAL
 from apis.meta.values import Object
-from quotaapi.console.calls import TABLE, call, if_readable, path_of
+from quotaapi.console.calls import call, if_readable, path_of
+from quotaapi.console.clock import Clock, utc_now
 from quotaapi.console.plugin.view import note
+from quotaapi.console.reads import Listing, ListRead, Read, ReportsRead
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import NotFound
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.kube.kubeconfig import Kubeconfig, Overrides
 
+Items = list[Object]
+
 
 class Session:
-    """A connection to the API for one namespace, or for all if the namespace is empty."""
+    """A connection to the API for one namespace, or for all if the namespace is empty. It is a `reader.Asker`."""
 
-    def __init__(self, client: KubeClient, namespace: str) -> None:
-        self._client = client
+    def __init__(self, client: KubeClient, namespace: str, clock: Clock = utc_now) -> None:
+        self.client = client
         self.namespace = namespace
+        self.clock = clock
 
-    async def list(self, plural: str) -> list[Object]:
-        found = await self._request("GET", self._path(plural))
+    @property
+    def visitor(self) -> "Session":
+        return self
+
+    @property
+    def home(self) -> str:
+        return self.namespace
+
+    @property
+    def everywhere(self) -> bool:
+        return not self.namespace
+
+    async def fetch(self, read: Read) -> Listing:
+        """Sends a read. Unlike the page, the plugin reads any number of reports."""
+        return await (replace(read, most=None) if isinstance(read, ReportsRead) else read).send()
+
+    async def items(self, plural: str, namespace: str = "", selector: str = "") -> Items:
+        resource = BY_PLURAL[plural]
         # The items of a list have no apiVersion and kind of their own.
-        kind = {"apiVersion": found["apiVersion"], "kind": found["kind"].removesuffix("List")}
-        return [kind | item for item in found["items"]]
+        kind = {"apiVersion": resource.api_version, "kind": resource.kind}
+        return [
+            kind | it for it in (await ListRead(self, plural, namespace, selector).send()).items
+        ]
+
+    async def list(self, plural: str) -> Items:
+        return await self.items(plural, self.namespace)
 
     async def get(self, plural: str, name: str) -> Object:
         return await self._request("GET", path_of(plural, self.namespace, name))
@@ -44,10 +72,6 @@ class Session:
         path = path_of(plural, self.namespace, name)
         return await self._request(method, path, obj, query={"dryRun": "All"})
 
-    async def table(self, plural: str) -> Object:
-        """Returns the columns and rows that `kubectl get` shows."""
-        return await self._request("GET", self._path(plural), accept=TABLE)
-
     async def create(self, plural: str, obj: Object) -> Object:
         return await self._request("POST", self._path(plural), obj)
 
@@ -64,15 +88,15 @@ class Session:
 
     def within(self, namespace: str) -> "Session":
         """Returns a session for another namespace, over the same connection."""
-        return Session(self._client, namespace)
+        return Session(self.client, namespace, self.clock)
 
     @property
     def server(self) -> str:
-        return self._client.server
+        return self.client.server
 
     async def call(self, method: str, path: str, body: object, **options: Any) -> KubeResponse:
         """Sends a request to any path of the server, and leaves its warnings to the caller."""
-        return await call(self._client, method, path, body, **options)
+        return await call(self.client, method, path, body, **options)
 
     async def read_if_possible(self, path: str) -> Object | None:
         """Returns what is at any path of the server, or None if it does not exist or may not be read."""
@@ -85,7 +109,7 @@ class Session:
         return path_of(plural, self.namespace)
 
     async def _request(self, method: str, path: str, body: object = None, **options: Any) -> Object:
-        response = await call(self._client, method, path, body, **options)
+        response = await call(self.client, method, path, body, **options)
         for warning in response.warnings:
             note(f"Warning: {warning}")
         found: Object = response.body
@@ -94,11 +118,14 @@ class Session:
 
 @asynccontextmanager
 async def connect(
-    kubeconfig: Kubeconfig | None, overrides: Overrides, namespace: str | None
+    kubeconfig: Kubeconfig | None,
+    overrides: Overrides,
+    namespace: str | None,
+    clock: Clock = utc_now,
 ) -> AsyncIterator[Session]:
     """Opens a session. If the namespace is None, that of the context is used. Raises ClusterAccessError."""
     client = await KubeClient.connect(kubeconfig, time.monotonic, overrides=overrides)
     try:
-        yield Session(client, client.namespace if namespace is None else namespace)
+        yield Session(client, client.namespace if namespace is None else namespace, clock)
     finally:
         await client.close()

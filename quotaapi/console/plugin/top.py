@@ -1,23 +1,32 @@
 """Ranks the objects of a project, and the projects of a sponsor's quotas, for `kubectl quota top`."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
 from apis.garden.v1beta1.amounts import in_one_unit
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, SUPPORTED, canonical_metric, is_fixed_name
 from apis.meta.types.quantity import Quantity, nanos_of
-from apis.meta.unstructured import dict_at
+from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
+from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError
-from quotaapi.console.display import used_limits
-from quotaapi.console.names import canonical, full_name, metric_named, metric_word
-from quotaapi.console.plugin.charges import CLAIM, CLUSTER, Charged, read_charged
+from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject
+from quotaapi.console.limits import applied_limits
+from quotaapi.console.names import (
+    canonical,
+    key_of,
+    metric_named,
+    metric_word,
+    quota_name_of,
+)
 from quotaapi.console.plugin.overview import elsewhere, place, warn_of_unready
-from quotaapi.console.plugin.own_quotas import items_of, own_quotas
+from quotaapi.console.plugin.scope import charged_here, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import Row, View, note
 from quotaapi.console.plugin.words import nearest, suggestion
+from quotaapi.console.usage_reports import applied_in
 
 NAME: Final = "name"
 """The value of `--sort-by` that is not a metric."""
@@ -52,20 +61,21 @@ class Ranking:
 
 async def read_rankings(session: Session, only: tuple[str, str] | None) -> list[Ranking]:
     """Reads the objects in the session's namespace, and the projects of the quotas in it, or of `only` one quota."""
-    quotas = await own_quotas(session, only)
+    quotas = await chosen_quotas(session, only)
     objects = None
     if not only and (session.namespace or quotas is None):
-        objects = await read_charged(session)
+        objects = await charged_here(session)
     if quotas is None and objects is None:
         raise ConsoleError(f"You may not see usage in {place(session)}. {elsewhere(session)}")
     warn_of_unready(quotas or ())
     rankings = of_objects(objects or (), session.namespace)
-    for quota in quotas or ():
-        rankings.append(of_projects(quota, await items_of(session, [quota], "projects")))
+    reports = await reader.reports(session, map(key_of, quotas or ()), include="projects")
+    warn_of_unread(quotas or (), set(map(quota_of, reports)))
+    rankings += map(of_projects, reports)
     return [each for each in rankings if each.consumers]
 
 
-def of_objects(objects: Sequence[Charged], here: str) -> list[Ranking]:
+def of_objects(objects: Sequence[ChargedObject], here: str) -> list[Ranking]:
     """Returns a table for each kind, since kinds have different metrics."""
     rankings = []
     for kind in sorted({each.kind for each in objects}, key=lambda it: (it != CLUSTER, it)):
@@ -73,8 +83,10 @@ def of_objects(objects: Sequence[Charged], here: str) -> list[Ranking]:
         several = len({each.in_cluster for each in group}) > 1
         consumers = [
             Consumer(
-                each.name(here) if kind in (CLUSTER, CLAIM) else f"{kind}/{each.name(here)}",
-                each.amounts,
+                each.name_from(here)
+                if kind in (CLUSTER, CLAIM)
+                else f"{kind}/{each.name_from(here)}",
+                each.item["charged"],
                 each.item,
                 {"In cluster": each.in_cluster} if several else {},
             )
@@ -84,19 +96,18 @@ def of_objects(objects: Sequence[Charged], here: str) -> list[Ranking]:
     return rankings
 
 
-def of_projects(quota: Object, projects: Iterable[Object]) -> Ranking:
-    """Returns the table of a Quota, given the `projects` of its UsageReport."""
-    name, consumers = full_name(quota), []
-    for project in filter(lambda it: "applied" in it, projects):
-        limits = used_limits(project["applied"], quota["spec"])
+def of_projects(report: Object) -> Ranking:
+    """Returns the table of the `projects` of a UsageReport."""
+    name, consumers = quota_name_of(report), []
+    charges = {each["name"]: each["charged"] for each in report["projects"]}
+    for applied in applied_in(report):
+        project = own_namespace(applied)
         # Beyond a shared limit, only those who use the metric are part of the excess.
-        over = [it.metric for it in limits if it.level == "over"]
-        over = [metric_word(it) for it in over if canonical(it) in project["charged"]]
-        value = {"quota": name, "project": project["name"], "charged": project["charged"]}
-        cells = {"Over": ",".join(over)}
-        consumers.append(Consumer(project["name"], project["charged"], value, cells))
-    limited = frozenset(map(canonical, dict_at(quota, "spec", "metrics")))
-    return Ranking("project", consumers, name, limited)
+        limits = (it for it in applied_limits([applied]) if it.metric in charges[project])
+        cells = {"Over": ",".join(metric_word(it.name) for it in limits if it.level == "over")}
+        value = {"quota": name, "project": project, "charged": charges[project]}
+        consumers.append(Consumer(project, charges[project], value, cells))
+    return Ranking("project", consumers, name, frozenset(map(canonical, report["spec"]["metrics"])))
 
 
 def sort_metric(word: str, rankings: Sequence[Ranking]) -> str:

@@ -7,15 +7,11 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from datetime import date
 
-from admission.plugins.created_by import CREATED_BY
+from admission.charged_items import charged_item
 from admission.quota.spending import HOUR, Span, Spent
-from admission.shoots.lifetimes import expiration_of
 from apis.garden.v1beta1.amounts import decimal_text
-from apis.garden.v1beta1.register import SHOOT
-from apis.garden.v1beta1.usagereport import METADATA_FIELDS
+from apis.garden.v1beta1.usagereport import revealed
 from apis.meta.storage.record import Record
-from apis.meta.types.times import format_rfc3339
-from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
 
 
@@ -51,37 +47,15 @@ def history_of(spans: list[Span]) -> list[Object]:
 
 
 def request_item(record: Record) -> Object:
-    return _revealed(record.object(), "spec", "status")
+    return revealed(record.object(), "spec", "status")
 
 
 def binding_item(record: Record) -> Object:
-    return _revealed(record.object(), "kind", "secretRef", "quotas")
+    return revealed(record.object(), "kind", "secretRef", "quotas")
 
 
 def object_item(record: Record) -> Object:
-    """Returns the item of a Shoot or a claim."""
-    obj = record.object()
-    if obj["kind"] == SHOOT.kind:
-        expires = expiration_of(obj)
-        fields = {
-            "createdBy": text_at(obj, "metadata", "annotations", CREATED_BY),
-            "binding": text_at(obj, "spec", "cloud", "secretBindingRef", "name"),
-            "expires": expires and format_rfc3339(expires),
-        }
-    else:
-        fields = {
-            "binding": text_at(obj, "spec", "secretBindingRef", "name"),
-            "expires": text_at(obj, "spec", "expirationTime"),
-            "objectRef": at(obj, "spec", "objectRef"),
-            "shootRef": at(obj, "spec", "shootRef"),
-        }
-    present = {name: value for name, value in fields.items() if value}
-    return _revealed(obj, "kind") | present | {"charged": dict(record.header.charge or {})}
-
-
-def _revealed(obj: Object, *fields: str) -> Object:
-    metadata = {name: obj["metadata"][name] for name in METADATA_FIELDS if name in obj["metadata"]}
-    return {"metadata": metadata} | {name: obj[name] for name in fields if name in obj}
+    return charged_item(record.object(), record.header.charge or {})
 
 
 def _length(span: Span) -> int:

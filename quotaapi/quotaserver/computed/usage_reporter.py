@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import Final
 
 from admission.charged_kinds import CHARGED_KINDS
-from admission.quota.applied_quotas import AppliedQuotas
+from admission.quota.applied_quotas import AppliedQuotas, applied_spec
 from admission.quota.charge_targets import usage_name
 from admission.quota.dependencies import Dependencies
 from admission.quota.spending import Span, millis_of
@@ -148,7 +148,7 @@ class UsageReporter:
             "objects": self._objects,
         }
         lists: dict[str, list[Object]] = {name: [] for name in LISTS if name in query.include}
-        report, count, amounts, token = _heading(users.quota, query) | lists, 0, 0, ""
+        report, count, amounts, token = _heading(users, query) | lists, 0, 0, ""
         for name in filter(lists.__contains__, LISTS[LISTS.index(query.start) :]):
             after = query.after if name == query.start else ()
             async with aclosing(sources[name](users, query, after)) as items:
@@ -244,13 +244,15 @@ def _is_wanted(item: Object, query: UsageQuery) -> bool:
     )
 
 
-def _heading(quota: QuotaView, query: UsageQuery) -> Object:
+def _heading(users: _Users, query: UsageQuery) -> Object:
+    quota = users.quota
     return {
         "apiVersion": QUOTA.api_version,
         "kind": KIND,
         "quotaRef": {"namespace": quota.namespace, "name": quota.name},
         "scope": quota.scope.value,
         "selectsNamespaces": quota.selects,
+        "spec": applied_spec(users.record.object()),
         "asOf": format_rfc3339(query.now),
         "from": query.first.isoformat(),
         "to": query.last.isoformat(),

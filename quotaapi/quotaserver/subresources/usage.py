@@ -57,12 +57,12 @@ async def quota_usage(
 async def own_usage(
     reporter: UsageReporter, _api: Api, _rest: Rest, exchange: Exchange
 ) -> web.StreamResponse:
-    """Reports on the request's namespace. Its objects are left out: they have rights of their own."""
+    """Reports on the request's namespace. Its requests and bindings are left out: they have rights of their own."""
     info, representation = exchange.info, accepted(exchange.header("Accept"))
     asked = usage_query(query.parse(info.query), reporter.now())
     if asked.project not in ("", info.namespace):
         raise _invalid("project", asked.project, "the namespace of the request, or absent")
-    include = {"projects", HISTORY}.intersection(asked.include)
+    include = {"projects", HISTORY, "objects"}.intersection(asked.include)
     own = replace(asked, project=info.namespace, include=include)
     return _respond(exchange, representation, own, await reporter.of_applied_quota(info.name, own))
 

@@ -10,10 +10,10 @@ from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
 from apis.meta.types.quantity import NANOS
+from quotaapi.console.charged import CLUSTER, ChargedObject
 from quotaapi.console.names import metric_word
-from quotaapi.console.page.models.charged import CLUSTER, Charged
 from quotaapi.console.page.models.project_totals import ProjectTotal
-from quotaapi.console.page.models.tables import Cell, Column, amount_cell
+from quotaapi.console.page.models.tables import Cell, TableColumn, amount_cell
 
 T = TypeVar("T")
 
@@ -46,13 +46,15 @@ _MEASURES: Final = (
 )
 
 
-def charged_columns(rows: Sequence[Charged], *, project: bool = True) -> list[Column[Charged]]:
+def charged_columns(
+    rows: Sequence[ChargedObject], *, project: bool = True
+) -> list[TableColumn[ChargedObject]]:
     """Returns the columns for these objects, without those that would be empty."""
     amounts = _amount_columns(rows, lambda row: row.amounts)
     shown = {column.key for column in amounts if column.shown}
     typed = any(row.type != CLUSTER for row in rows)
 
-    def name(row: Charged) -> Cell:
+    def name(row: ChargedObject) -> Cell:
         about = [f"{row.type} in {row.place}" if row.place else row.type] if typed else []
         about += ["being deleted"] if row.terminating else []
         if row.type != CLUSTER and not any(_is_shown(it, shown) for it in row.amounts):
@@ -60,20 +62,22 @@ def charged_columns(rows: Sequence[Charged], *, project: bool = True) -> list[Co
         return Cell(row.name, link=row.link, note=" · ".join(about))
 
     return [
-        Column("name", "Name", name),
-        Column("type", "Type", lambda row: Cell(row.type), shown=False),
-        Column("project", "Project", lambda row: project_cell(row.project), shown=project),
-        Column("owner", "Owner", lambda it: Cell(it.owner), shown=any(it.owner for it in rows)),
-        Column("place", "In", lambda row: Cell(row.place), shown=False),
-        Column("binding", "Binding", lambda row: Cell(row.binding), shown=False),
+        TableColumn("name", "Name", name),
+        TableColumn("type", "Type", lambda row: Cell(row.type), shown=False),
+        TableColumn("project", "Project", lambda row: project_cell(row.project), shown=project),
+        TableColumn(
+            "owner", "Owner", lambda it: Cell(it.owner), shown=any(it.owner for it in rows)
+        ),
+        TableColumn("place", "In", lambda row: Cell(row.place), shown=False),
+        TableColumn("binding", "Binding", lambda row: Cell(row.binding), shown=False),
         *amounts,
-        Column("expires", "Expires", lambda row: Cell(row.expires), "expiry"),
+        TableColumn("expires", "Expires", lambda row: Cell(row.expires), "expiry"),
     ]
 
 
 def project_columns(
     rows: Sequence[ProjectTotal], next_expiry: Mapping[str, str]
-) -> list[Column[ProjectTotal]]:
+) -> list[TableColumn[ProjectTotal]]:
     """Returns the columns for these projects, whose `spent` must be that of this month."""
 
     def amount(metric: str, read: Callable[[ProjectTotal], int]) -> Callable[[ProjectTotal], Cell]:
@@ -87,23 +91,25 @@ def project_columns(
     cost = amount(COST, lambda row: row.spent.get(COST, 0))
     gpu_hours = amount("gpu", lambda row: _GPUS.of(row.spent))
     numbers = [
-        Column("clusters", "Clusters", clusters, "number"),
+        TableColumn("clusters", "Clusters", clusters, "number"),
         *_amount_columns(rows, lambda row: row.charged),
-        Column("spent", "Spent", cost, "number", "this month"),
-        Column("gpu-hours", "GPU hours", gpu_hours, "number", "this month"),
+        TableColumn("spent", "Spent", cost, "number", "this month"),
+        TableColumn("gpu-hours", "GPU hours", gpu_hours, "number", "this month"),
     ]
     return [
-        Column("name", "Project", name),
-        Column("quotas", "Quotas", lambda row: Cell(" ".join(row.quotas)), shown=False),
-        Column("fullest", "Fullest", _fullest, "number", "limit or budget"),
+        TableColumn("name", "Project", name),
+        TableColumn("quotas", "Quotas", lambda row: Cell(" ".join(row.quotas)), shown=False),
+        TableColumn("fullest", "Fullest", _fullest, "number", "limit or budget"),
         *(column for column in numbers if any(column.cell(row).text for row in rows)),
-        Column("expires", "Next expiry", lambda row: Cell(next_expiry.get(row.name, "")), "expiry"),
+        TableColumn(
+            "expires", "Next expiry", lambda row: Cell(next_expiry.get(row.name, "")), "expiry"
+        ),
     ]
 
 
 def _amount_columns(
     rows: Sequence[T], amounts: Callable[[T], Mapping[str, int]]
-) -> list[Column[T]]:
+) -> list[TableColumn[T]]:
     """Returns columns for the usual measures, and then for the most common other metrics. Only the first are shown."""
     metrics = Counter(metric for row in rows for metric in _own_metrics(amounts(row)))
     usual = [measure for measure in _MEASURES if any(map(measure.covers, metrics))]
@@ -113,7 +119,7 @@ def _amount_columns(
         if not any(measure.covers(metric) for measure in usual)
     ]
 
-    def column(number: int, measure: _Measure) -> Column[T]:
+    def column(number: int, measure: _Measure) -> TableColumn[T]:
         unit = _unit_of(measure.key, (measure.of(amounts(row)) for row in rows))
 
         def cell(row: T) -> Cell:
@@ -121,7 +127,7 @@ def _amount_columns(
 
         heading = "per hour" if unit.is_money else unit.name
         shown = number < _MAX_SHOWN_AMOUNTS and not measure.key.startswith("limits.")
-        return Column(measure.key, measure.title, cell, "number", heading, shown)
+        return TableColumn(measure.key, measure.title, cell, "number", heading, shown)
 
     others.sort(key=lambda measure: measure.key.startswith("limits."))
     return [column(number, measure) for number, measure in enumerate((*usual, *others))]

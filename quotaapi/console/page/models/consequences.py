@@ -1,21 +1,20 @@
 """Says whom a change of a quota would restrict, so that a sponsor can confirm it."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
+from typing import Final
 
-from apis.garden.v1beta1.amounts import in_one_unit
 from apis.garden.v1beta1.budget import Period, WhenSpent
 from apis.garden.v1beta1.metric_names import format_of
-from apis.garden.v1beta1.quota import Scope
 from apis.meta.types.quantity import Quantity, nanos_of
-from apis.meta.unstructured import dict_at, own_namespace
+from apis.meta.unstructured import dict_at, own_namespace, text_at
 from apis.meta.values import Object
+from quotaapi.console.limits import applied_budgets, applied_limits, as_whole, is_shared
 from quotaapi.console.names import canonical, metric_word
-from quotaapi.console.page.models.budgets import (
-    spent_budgets,
-)
 from quotaapi.console.page.models.form_fields import selector_text
+
+_ALL: Final = "All projects together"
 
 
 def limit_consequences(
@@ -23,7 +22,7 @@ def limit_consequences(
 ) -> Iterator[str]:
     """Yields a sentence for each way in which a new, valid spec would restrict the quota's users.
 
-    `usages` is None if the visitor may not read them.
+    `usages` are the AppliedQuotas in use, or None if they may not be read.
     """
     old = quota["spec"]
     if selector_text(spec) != selector_text(old):
@@ -51,16 +50,17 @@ def limit_consequences(
 def _left_over(
     quota: Object, usages: Sequence[Object] | None, metric: str, reduction: int
 ) -> Iterator[str]:
-    if (ledgers := _ledgers(quota, usages)) is None:
+    if (ledgers := [as_whole(quota)] if is_shared(quota) else usages) is None:
         yield f"Projects may use more {metric_word(metric)} than that. You may not see their usage."
         return
-    for who, ledger in ledgers.items():
-        used = _nanos(ledger, "status", "used").get(metric, 0)
-        # `hard` includes grants, which stay on top of the new limit.
-        hard = _nanos(ledger, "status", "hard").get(metric, 0) - reduction
-        if used > hard:
-            limit, usage = in_one_unit(metric, Quantity(hard, format_of(metric)), used)
-            amounts = f"{metric_word(metric)} {usage} of {limit}"
+    for each in applied_limits(ledgers):
+        # The limit includes grants, which stay on top of the new one.
+        lower = replace(each, limit=Quantity(each.limit.nanos - reduction, format_of(metric)))
+        if each.metric == metric and lower.level == "over":
+            who, amounts = (
+                each.project or _ALL,
+                f"{metric_word(metric)} {lower.used} of {lower.hard}",
+            )
             yield f"{who} would be over the limit: {amounts}. What exists stays, but cannot grow."
 
 
@@ -69,7 +69,7 @@ def budget_consequences(
 ) -> Iterator[str]:
     """Yields a sentence for each change of the budget that a sponsor should confirm.
 
-    `spec` is the new, valid spec. `usages` is None if the visitor may not read them.
+    `spec` is the new, valid spec. `usages` are the AppliedQuotas in use, or None if they may not be read.
     """
     old, new = _nanos(quota["spec"], "budget", "metrics"), _nanos(spec, "budget", "metrics")
     for metric in sorted(old.keys() - new.keys()):
@@ -93,24 +93,17 @@ def budget_consequences(
 def _left_spent(
     quota: Object, usages: Sequence[Object] | None, metric: str, reduction: int, now: datetime
 ) -> Iterator[str]:
-    if (ledgers := _ledgers(quota, usages)) is None:
+    if (ledgers := [as_whole(quota)] if is_shared(quota) else usages) is None:
         yield f"Projects may have spent more {metric_word(metric)} than that. You may not see their usage."
         return
-    for who, ledger in ledgers.items():
-        for each in spent_budgets(quota, ledger["status"], now):
-            # `hard` includes grants, which stay on top of the new budget.
-            lower = replace(each, use=replace(each.use, hard=each.use.hard - reduction))
-            if each.metric == metric and lower.use.is_exhausted:
-                amounts = f"{metric_word(metric)} {lower.spent} of {lower.hard}{lower.unit}"
-                fate = "be deleted" if each.deletes_clusters else "stay, but cannot grow"
-                yield f"{who} would have spent the budget: {amounts}. Clusters will {fate}."
-
-
-def _ledgers(quota: Object, usages: Sequence[Object] | None) -> Mapping[str, Object] | None:
-    """Returns the objects whose status has usage, by the name of their user, or None if they may not be read."""
-    if quota["spec"]["scope"] != Scope.PROJECT:
-        return {"All projects together": quota}
-    return None if usages is None else {own_namespace(usage): usage for usage in usages}
+    for each in applied_budgets(ledgers, now):
+        # `hard` includes grants, which stay on top of the new budget.
+        lower = replace(each, use=replace(each.use, hard=each.use.hard - reduction))
+        if each.metric == metric and lower.use.is_exhausted:
+            amounts = f"{metric_word(metric)} {lower.spent} of {lower.hard}{lower.unit}"
+            deletes = text_at(quota, "spec", "budget", "whenSpent") == WhenSpent.EXPIRE
+            fate = "be deleted" if deletes else "stay, but cannot grow"
+            yield f"{each.project or _ALL} would have spent the budget: {amounts}. Clusters will {fate}."
 
 
 def _nanos(obj: Object, *path: str) -> dict[str, int]:

@@ -8,10 +8,11 @@ from apis.garden.v1beta1.amounts import exact_text, in_one_unit
 from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, format_of
+from apis.garden.v1beta1.refusal_causes import shortages_of
 from apis.meta.types.quantity import NANOS, Quantity, coerce, nanos_of
 from apis.meta.values import Object
-from quotaapi.console.allowances import Allowance, AppliedLimit, applied_limits
-from quotaapi.console.display import used_limits
+from quotaapi.console.allowances import Allowance
+from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_limits
 
 _MACHINE_FIELDS: Final = {"gpu": "gpu", "cpu": "cpu", "memory": "memory", COST: MACHINE_PRICE}
 """The metrics that depend on the machine type, and its fields for them."""
@@ -27,20 +28,18 @@ class Need:
     @property
     def missing(self) -> int:
         """The nanos by which the limit would have to be raised."""
-        limit = self.of.limit
+        limit = self.of
         return max(0, limit.used_nanos + self.nanos - limit.limit.nanos) if self.nanos > 0 else 0
 
     def texts(self) -> dict[str, str]:
         """Returns `hard`, `left`, `needs` and `missing` in one unit."""
-        hard, _, left, needs, missing = self.of.limit.texts(self.nanos, self.missing)
+        hard, _, left, needs, missing = self.of.texts(self.nanos, self.missing)
         return {"hard": hard, "left": left, "needs": needs, "missing": missing}
 
     def to_ask(self) -> str:
         """Returns the missing amount as an exact quantity, for a request."""
         text = self.texts()["missing"]
-        return (
-            exact_text(Quantity(self.missing, self.of.limit.limit.format)) if "~" in text else text
-        )
+        return exact_text(Quantity(self.missing, self.of.limit.format)) if "~" in text else text
 
 
 def needs_of_review(review: Object, applied: Sequence[Object]) -> list[Need]:
@@ -53,8 +52,8 @@ def needs_of_review(review: Object, applied: Sequence[Object]) -> list[Need]:
         metrics = each["metrics"]
         status = {key: {name: metrics[name][key] for name in metrics} for key in ("hard", "used")}
         found += [
-            Need(AppliedLimit(quota, limit), nanos_of(metrics[limit.metric]["requested"]))
-            for limit in used_limits(status, spec)
+            Need(limit, nanos_of(metrics[limit.name]["requested"]))
+            for limit in applied_limits([quota | {"status": status}])
         ]
     return found
 
@@ -65,10 +64,10 @@ def allowance_of_review(review: Object, applied: Sequence[Object]) -> Allowance:
     return Allowance((), [each for each in applied if quota_of(each) in charged], ())
 
 
-def refusing_budgets(review: Object, allowance: Allowance) -> list[AppliedLimit]:
+def refusing_budgets(review: Object, allowance: Allowance) -> list[AppliedBudget]:
     """Returns the spent budgets among the causes of a QuotaReview."""
-    named = {cause.get("field") for cause in review.get("causes", ())}
-    return [it for it in allowance.spent if f"{it.quota_name}[{it.limit.metric}]" in named]
+    named = {(it.quota, it.metric) for it in shortages_of(review.get("causes", ()))}
+    return [it for it in allowance.spent if (quota_of(it.quota), it.metric) in named]
 
 
 def allowed_types(types: Iterable[Object], allowance: Allowance) -> list[Object]:
@@ -89,7 +88,7 @@ def needs_of_amounts(amounts: Mapping[str, int], quotas: Iterable[Object]) -> li
 def deciding(needs: Iterable[Need]) -> list[Need]:
     """Returns one need for each metric that changes: that in the quota with the least room. Shortages come first."""
     found: dict[str, Need] = {}
-    for need in sorted(needs, key=lambda it: (-it.missing, it.of.limit.left_nanos)):
+    for need in sorted(needs, key=lambda it: (-it.missing, it.of.left_nanos)):
         if need.nanos:
             found.setdefault(need.of.metric, need)
     return sorted(found.values(), key=lambda it: (not it.missing, it.of.metric))

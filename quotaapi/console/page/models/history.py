@@ -15,8 +15,8 @@ from apis.garden.v1beta1.usagereport import HISTORY
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
+from quotaapi.console.display import day_text
 from quotaapi.console.names import metric_word
-from quotaapi.console.page.models.budgets import day_text
 from quotaapi.console.page.models.drawing import Drawing, draw, sparkline
 from quotaapi.console.usage_reports import size_metrics
 
@@ -74,7 +74,7 @@ class History:
 
 
 @dataclass(frozen=True, slots=True)
-class Level:
+class ChartLine:
     """A horizontal line at a usage of `nanos`, such as a limit."""
 
     name: str
@@ -142,7 +142,7 @@ class Chart:
         return unit.text(round(value * unit.nanos))
 
 
-def chart(history: History, metric: str, levels: Iterable[Level], *, shared: bool) -> Chart:
+def chart(history: History, metric: str, levels: Iterable[ChartLine], *, shared: bool) -> Chart:
     """Returns a series for each of the projects that have spent most. If they share their limit, they are stacked."""
     totals, unit = history.totals(metric), history.unit(metric)
     names = list(totals)

@@ -9,14 +9,13 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from apis.garden.v1beta1.budget_use import uses_at
 from apis.garden.v1beta1.quota import SCOPES, Scope
-from apis.meta.types.times import parse_rfc3339
-from apis.meta.unstructured import dict_at, list_at
+from apis.meta.unstructured import list_at
 from apis.meta.values import Object
-from quotaapi.console.display import used_limits
+from quotaapi.console.charged import nanos_by_metric
+from quotaapi.console.limits import applied_budgets, applied_limits
 from quotaapi.console.names import reported_quota
-from quotaapi.console.page.models.charged import nanos_by_metric
+from quotaapi.console.usage_reports import applied_in
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,12 +50,10 @@ class _Share:
         return set(list_at(self.entry, "applied", "bindings"))
 
     def percents(self) -> Iterator[tuple[int, str]]:
-        status = self.entry.get("applied", {})
+        applied = applied_in(self.report | {"projects": [self.entry]})
         shared = "" if self.report["scope"] == Scope.PROJECT else ", shared"
-        for limit in used_limits(status, {}):
-            yield limit.percent, limit.metric + shared
-        for use in uses_at(dict_at(status, "budget"), parse_rfc3339(self.report["asOf"])):
-            yield use.percent, f"{use.name} budget{shared}"
+        yield from ((it.percent, it.name + shared) for it in applied_limits(applied))
+        yield from ((it.percent, f"{it.name} budget{shared}") for it in applied_budgets(applied))
 
     def overlaps(self, other: "_Share") -> bool:
         if self.bindings and other.bindings:

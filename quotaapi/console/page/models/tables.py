@@ -35,7 +35,7 @@ class Cell:
 
 
 @dataclass(frozen=True)
-class Column(Generic[T]):
+class TableColumn(Generic[T]):
     """A column. The filter looks at those of kind `text` and `prose`; long prose is cut on the page.
 
     The cells of a `time` and of an `expiry` have RFC 3339 times in UTC.
@@ -54,18 +54,18 @@ class Column(Generic[T]):
 class Table(Generic[T]):
     """The `rows` that match the filter, sorted by `order`. `part` has those of the requested page."""
 
-    columns: Sequence[Column[T]]
+    columns: Sequence[TableColumn[T]]
     rows: Sequence[T]
     part: Excerpt[T]
     order: str
     cut_off: str = ""
     """A sentence that says which rows were not read, or "" if the table is complete."""
 
-    def direction(self, column: Column[T]) -> str:
+    def direction(self, column: TableColumn[T]) -> str:
         """Returns the column's `aria-sort`, or "" if the table is not sorted by it."""
         return {column.key: "ascending", f"-{column.key}": "descending"}.get(self.order, "")
 
-    def next_order(self, column: Column[T]) -> str:
+    def next_order(self, column: TableColumn[T]) -> str:
         """Returns the order after a click on the column's heading. Numbers begin with the largest, times with the latest."""
         first, second = column.key, f"-{column.key}"
         if column.kind in ("number", "time"):
@@ -82,7 +82,7 @@ class Table(Generic[T]):
 
 def table(
     key: str,
-    columns: Sequence[Column[T]],
+    columns: Sequence[TableColumn[T]],
     rows: Sequence[T],
     query: Mapping[str, str],
     *,
@@ -104,7 +104,7 @@ def table(
     return Table(columns, found, part, order, cut_off)
 
 
-def matching_rows(columns: Sequence[Column[T]], rows: Sequence[T], words: str) -> Sequence[T]:
+def matching_rows(columns: Sequence[TableColumn[T]], rows: Sequence[T], words: str) -> Sequence[T]:
     """Returns the rows whose text columns contain all the words."""
 
     def text(row: T) -> str:
@@ -114,7 +114,7 @@ def matching_rows(columns: Sequence[Column[T]], rows: Sequence[T], words: str) -
     return matching(rows, words, text)
 
 
-def _sorted(rows: Sequence[T], column: Column[T], *, descending: bool) -> list[T]:
+def _sorted(rows: Sequence[T], column: TableColumn[T], *, descending: bool) -> list[T]:
     cells = [(column.cell(row), row) for row in rows]
     filled = [pair for pair in cells if pair[0].text]
     filled.sort(key=lambda it: (it[0].number or 0, it[0].text.casefold()), reverse=descending)

@@ -1,1 +1,1 @@
-"""Reads what several views need, by whichever way the visitor's rights allow."""
+"""Reads what several views need, and the plugin does not."""

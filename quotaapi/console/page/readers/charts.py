@@ -20,9 +20,16 @@ from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.names import canonical, key_of, quota_name_of
-from quotaapi.console.page.models.history import MAX_SERIES, RANGES, Chart, History, Level, chart
-from quotaapi.console.page.reads import ReportsRead
+from quotaapi.console.page.models.history import (
+    MAX_SERIES,
+    RANGES,
+    Chart,
+    ChartLine,
+    History,
+    chart,
+)
 from quotaapi.console.page.visit import Visit, download
+from quotaapi.console.reads import ReportsRead
 from quotaapi.console.usage_reports import daily_spending, months_around, size_metrics, usage_path
 
 MAX_PROJECT_DAYS: Final = 40_000
@@ -93,7 +100,7 @@ async def of_project(
         return None
     metrics, metric = _metrics(visit, [quotas[name]["spec"] for name in recent], recent.values())
 
-    def levels(name: str) -> list[Level]:
+    def levels(name: str) -> list[ChartLine]:
         spec, status = quotas[name]["spec"], quotas[name]["status"]
         budgets = {metric: each["hard"] for metric, each in budget_metrics(status).items()}
         whose = "" if spec["scope"] == Scope.PROJECT else " of all projects"
@@ -162,13 +169,13 @@ def _metrics(
 
 def _levels(
     metric: str, spec: Object, limits: Mapping[str, str], budgets: Mapping[str, str], whose: str
-) -> list[Level]:
+) -> list[ChartLine]:
     """Returns the present limit, and the usage at which a monthly budget lasts for an average month."""
     lines = [(f"Limit{whose}", limits, 1)]
     if text_at(spec, "budget", "period") == Period.MONTH:
         lines.append((f"Monthly budget{whose}, spread evenly", budgets, _HOURS_OF_A_MONTH))
     return [
-        Level(label, nanos_of(amount) // hours)
+        ChartLine(label, nanos_of(amount) // hours)
         for label, amounts, hours in lines
         for name, amount in amounts.items()
         if canonical(name) == metric

@@ -11,6 +11,7 @@ from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of, secre
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
+from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
 from quotaapi.console.names import full_name, key_of
 from quotaapi.console.page.models.form_fields import name_in, name_suffix
@@ -20,7 +21,7 @@ from quotaapi.kube.api_client import MERGE_PATCH
 
 
 @dataclass(frozen=True, slots=True)
-class Accounts:
+class SponsorAccounts:
     """The accounts in a sponsor's namespace.
 
     `secrets` is empty if they cannot be listed. `bindings` are those of all projects to one of the accounts, and
@@ -48,11 +49,12 @@ class Accounts:
         return self.totals[named.most_common(1)[0][0]] if named else None
 
     def totals_in(self, binding: Object) -> list[str]:
-        return [name for _, name in quotas_of(binding) if name in self.totals]
+        own = set(map(key_of, self.totals.values()))
+        return [key[1] for key in quotas_of(binding) if key in own]
 
 
-async def accounts(visit: Visit, namespace: str) -> Accounts:
-    bindings = await if_allowed(listings.bindings(visit)) or ()
+async def accounts(visit: Visit, namespace: str) -> SponsorAccounts:
+    bindings = await if_allowed(reader.listed_bindings(visit)) or ()
     bindings = [each for each in bindings if secret_of(each)[0] == namespace]
     quotas: list[Object] = []
     if namespace and not dns1123_subdomain(namespace):
@@ -60,7 +62,7 @@ async def accounts(visit: Visit, namespace: str) -> Accounts:
             await if_allowed(visit.items("quotas", namespace, f"spec.scope={Scope.SECRET}")) or []
         )
     totals = {it["metadata"]["name"]: it for it in quotas if not _is_terminating(it)}
-    return Accounts(await pickers.secrets(visit, namespace), bindings, totals)
+    return SponsorAccounts(await pickers.secrets(visit, namespace), bindings, totals)
 
 
 async def bind(visit: Visit, created: Object | None = None) -> Screen:
@@ -90,7 +92,7 @@ async def bind(visit: Visit, created: Object | None = None) -> Screen:
     )
 
 
-async def _bind(visit: Visit, quota: Object, known: Accounts) -> list[str]:
+async def _bind(visit: Visit, quota: Object, known: SponsorAccounts) -> list[str]:
     """Binds the quota and redirects, or returns the effects that must be confirmed first.
 
     The quota is added to the project's existing bindings for the account, because an additional binding would
@@ -107,7 +109,7 @@ async def _bind(visit: Visit, quota: Object, known: Accounts) -> list[str]:
         wanted = [quota, total] if total and not known.totals_in(binding) else [quota]
         return [each for each in wanted if key_of(each) not in quotas_of(binding)]
 
-    found = await listings.bindings(visit, project)
+    found = await reader.listed_bindings(visit, project)
     existing = [
         it for it in found if secret_of(it) == (namespace, secret) and not _is_terminating(it)
     ]
@@ -148,7 +150,9 @@ async def end_access(visit: Visit) -> Screen:
     """Deletes all of a project's bindings to an account. Those in use stay until their last user is gone."""
     project, account = visit.namespace, visit.query.get("account", "")
     found = [
-        it for it in await listings.bindings(visit, project) if "/".join(secret_of(it)) == account
+        it
+        for it in await reader.listed_bindings(visit, project)
+        if "/".join(secret_of(it)) == account
     ]
     if not (bindings := [each for each in found if not _is_terminating(each)]):
         raise ConsoleError(f"The project {project} has no access to the account {account}.", 404)
@@ -172,21 +176,22 @@ async def end_access(visit: Visit) -> Screen:
         "end_access",
         account=account,
         names=sorted(names),
-        users=await if_allowed(listings.users_of_bindings(visit, project, names)),
+        users=await listings.users_of_bindings(visit, project, names),
         confirmation=confirmation,
     )
 
 
 async def unbind(visit: Visit) -> Screen:
     project, kind, name = (visit.query.get(each, "") for each in ("project", "kind", "binding"))
-    found = await listings.bindings_of_quota(visit, project)
+    quota = visit.namespace, visit.name
+    found = [it for it in await reader.listed_bindings(visit, project) if quota in quotas_of(it)]
     by_name = {
         (own_namespace(each), each["kind"], each["metadata"]["name"]): each for each in found
     }
     if (binding := by_name.get((project, kind, name))) is None:
         raise ConsoleError(f"No binding {project}/{name} names this quota.", 404)
     await visit.require("patch", BINDING_PLURALS[kind], project, name)
-    rest = [each for each in quotas_of(binding) if each != (visit.namespace, visit.name)]
+    rest = [each for each in quotas_of(binding) if each != quota]
     if visit.form.get("confirm") == fingerprint(rest):
         with visit.attempt():
             await _set_quotas(visit, binding, rest)
@@ -195,7 +200,7 @@ async def unbind(visit: Visit) -> Screen:
         "unbind",
         binding=binding,
         rest=rest,
-        users=await if_allowed(listings.users_of_bindings(visit, project, {name})),
+        users=await listings.users_of_bindings(visit, project, {name}),
         confirmation=fingerprint(rest),
     )
 

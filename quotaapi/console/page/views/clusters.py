@@ -17,14 +17,14 @@ from apis.garden.v1beta1.workers import workers_of
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
+from quotaapi.console import object_reader, reader
 from quotaapi.console.allowances import allowance_of
 from quotaapi.console.calls import ConsoleError, if_allowed, path_of
+from quotaapi.console.charged import NODE, SERVICE, VOLUME, ChargedObject
 from quotaapi.console.extension import Bound, bounds_of, expiration_on
-from quotaapi.console.page.models.charged import NODE, SERVICE, VOLUME, Charged
 from quotaapi.console.page.models.columns import charged_columns
 from quotaapi.console.page.models.form_fields import day_in
 from quotaapi.console.page.models.tables import table
-from quotaapi.console.page.readers import reach
 from quotaapi.console.page.visit import Screen, Visit
 from quotaapi.kube.api_client import MERGE_PATCH
 
@@ -54,12 +54,12 @@ class Comparison:
 
 async def detail(visit: Visit) -> Screen:
     project, name = visit.namespace, visit.name
-    applied, _ = await reach.applied_quotas(visit, project)
+    applied = (await reader.quotas_of_project(visit, project)).applied
     selections = (
-        reach.CLUSTERS.having("metadata.name", name),
-        *(each.having("shootRef.name", name) for each in reach.CLAIMS),
+        object_reader.CLUSTERS.having("metadata.name", name),
+        *(each.having("shootRef.name", name) for each in object_reader.CLAIMS),
     )
-    found = await reach.charged(visit, selections, project=project)
+    found = await object_reader.charged(visit, selections, project=project)
     if (cluster := next((each for each in found.objects if not each.shoot), None)) is None:
         raise ConsoleError(f"There is no cluster {project}/{name}.", 404)
     inside = [each for each in found.objects if each.shoot]
@@ -81,13 +81,13 @@ async def detail(visit: Visit) -> Screen:
     )
 
 
-def _seen_from_inside(obj: Charged) -> Charged:
+def _seen_from_inside(obj: ChargedObject) -> ChargedObject:
     """Drops what the cluster's page says already, and puts the size of a node in the usual columns."""
     amounts = {metric.removeprefix("nodes."): nanos for metric, nanos in obj.amounts.items()}
     return replace(obj, amounts=amounts, owner="", shoot="", place=obj.place.partition("/")[2])
 
 
-def compared(cluster: Charged, inside: Sequence[Charged]) -> list[Comparison]:
+def compared(cluster: ChargedObject, inside: Sequence[ChargedObject]) -> list[Comparison]:
     """Compares a cluster's charge with the objects that a meter reports in it."""
     types, real = Counter(each.type for each in inside), Counter[str]()
     for each in inside:

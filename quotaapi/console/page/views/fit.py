@@ -10,19 +10,14 @@ from apis.meta.encoding import codec
 from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console.allowances import (
-    Allowance,
-    AppliedLimit,
-    allowance_of,
-    applied_budgets,
-    applied_limits,
-    bindings_of,
-)
+from quotaapi.console import reader
+from quotaapi.console.allowances import Allowance, allowance_of, bindings_of
 from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
 from quotaapi.console.faults import objections
+from quotaapi.console.limits import AppliedBudget, applied_budgets, applied_limits
 from quotaapi.console.page.models import fitting
 from quotaapi.console.page.models.form_fields import Form, amounts, integer, name_suffix
-from quotaapi.console.page.readers import listings, pickers
+from quotaapi.console.page.readers import pickers
 from quotaapi.console.page.visit import Screen, Visit
 
 _DEFAULTS: Final = {
@@ -46,7 +41,7 @@ async def cluster(visit: Visit) -> Screen:
     if visit.posted:
         with visit.attempt():
             answer = await _answer(visit, await _described(visit.form), offers)
-    bindings = await if_allowed(listings.bindings(visit, visit.namespace))
+    bindings = await if_allowed(reader.listed_bindings(visit, visit.namespace))
     return Screen("fit", bindings=bindings, offers=offers, **answer)
 
 
@@ -75,7 +70,7 @@ async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dic
 async def plain_amounts(visit: Visit) -> Screen:
     """Compares amounts with the AppliedQuotas, because members may not write a claim, even as a dry run."""
     applied = await visit.items("appliedquotas", visit.namespace)
-    bindings = await if_allowed(listings.bindings(visit, visit.namespace)) or ()
+    bindings = await if_allowed(reader.listed_bindings(visit, visit.namespace)) or ()
     names = sorted(set[str]().union(*map(bindings_of, applied)))
     binding = visit.form.setdefault("binding", next(iter(names), ""))
     allowance, needs, spent = allowance_of(applied, binding, bindings), None, []
@@ -103,7 +98,7 @@ async def plain_amounts(visit: Visit) -> Screen:
 
 
 async def _verdict(
-    visit: Visit, needs: Sequence[fitting.Need], spent: Sequence[AppliedLimit]
+    visit: Visit, needs: Sequence[fitting.Need], spent: Sequence[AppliedBudget]
 ) -> dict[str, object]:
     """Returns the variables of `verdict.html`."""
     return {

@@ -2,7 +2,6 @@
 
 from collections import Counter
 from collections.abc import Sequence
-from datetime import UTC, datetime
 from decimal import Decimal
 from typing import TypeVar
 from urllib.parse import urlencode
@@ -11,18 +10,19 @@ from apis.garden.v1beta1.quota import Scope
 from apis.meta.types.names import dns1123_label
 from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object
+from quotaapi.console import object_reader, reader
 from quotaapi.console.calls import ConsoleError, if_allowed
+from quotaapi.console.charged import CLUSTER, ChargedObject
 from quotaapi.console.page.models.attention import WEEK
-from quotaapi.console.page.models.charged import CLUSTER, Charged
 from quotaapi.console.page.models.columns import charged_columns, project_columns
 from quotaapi.console.page.models.object_columns import REQUEST_COLUMNS
 from quotaapi.console.page.models.paging import matching
 from quotaapi.console.page.models.project_totals import ProjectTotal, project_totals
-from quotaapi.console.page.models.tables import Cell, Column, Table, matching_rows, table
-from quotaapi.console.page.readers import listings, reach
-from quotaapi.console.page.reads import MAX_REPORTS
+from quotaapi.console.page.models.tables import Cell, Table, TableColumn, matching_rows, table
+from quotaapi.console.page.readers import listings
 from quotaapi.console.page.views import start
 from quotaapi.console.page.visit import Screen, Visit
+from quotaapi.console.reads import MAX_REPORTS, ReportsRead
 
 T = TypeVar("T")
 
@@ -30,8 +30,10 @@ T = TypeVar("T")
 async def projects(visit: Visit) -> Screen:
     if not (visit.everywhere or visit.home):
         return await start.choose(visit)
-    found = await reach.charged(visit, (reach.CLUSTERS, reach.PLAIN_CLAIMS))
-    quotas = await reach.own_quotas(visit) if await visit.may("create", "secretbindings") else []
+    found = await object_reader.charged(
+        visit, (object_reader.CLUSTERS, object_reader.PLAIN_CLAIMS), amounts=False
+    )
+    quotas = await reader.own_quotas(visit) if await visit.may("create", "secretbindings") else []
     return Screen(
         "projects",
         projects=await _projects(visit, found.objects),
@@ -52,11 +54,11 @@ async def charged(visit: Visit) -> Screen:
     project, kind = visit.query.get("project", ""), visit.query.get("type", "")
     if project and dns1123_label(project):
         raise ConsoleError(f'There is no project "{project}".', 404)
-    found = await reach.findable(visit, visit.query.get("objects", ""), project=project)
+    found = await object_reader.findable(visit, visit.query.get("objects", ""), project=project)
     if project and not found.objects:
         # A project that the visitor may not see must not look empty.
-        await reach.applied_quotas(visit, project)
-    rows, end = found.objects, datetime.now(UTC) + WEEK
+        await reader.quotas_of_project(visit, project)
+    rows, end = found.objects, visit.clock() + WEEK
     types, expiring = Counter(it.type for it in rows), [it for it in rows if it.expires_before(end)]
     rows = expiring if visit.query.get("expires") else rows
     rows = [each for each in rows if kind in ("", each.type)]
@@ -76,12 +78,12 @@ async def search(visit: Visit) -> Screen:
         return await start.choose(visit)
     if not (words := visit.query.get("q", "").strip()):
         return Screen("search", words="")
-    found = await reach.findable(visit, words)
+    found = await object_reader.findable(visit, words)
     objects = matching_rows(charged_columns(()), found.objects, words)
     clusters = [each for each in objects if each.type == CLUSTER]
     others = [each for each in objects if each.type != CLUSTER]
     owners = Counter(each.owner for each in found.objects if each.type == CLUSTER and each.owner)
-    requests = matching_rows(REQUEST_COLUMNS, await reach.requests(visit), words)
+    requests = matching_rows(REQUEST_COLUMNS, await reader.requests(visit), words)
     return Screen(
         "search",
         words=words,
@@ -103,11 +105,12 @@ async def search(visit: Visit) -> Screen:
 
 
 async def _projects(
-    visit: Visit, objects: Sequence[Charged], words: str = ""
+    visit: Visit, objects: Sequence[ChargedObject], words: str = ""
 ) -> Table[ProjectTotal]:
-    reports = await reach.project_reports(visit, f"{datetime.now(UTC):%Y-%m}")
+    asked = ("include", "projects"), ("month", f"{visit.clock():%Y-%m}")
+    reports = await visit.fetch(ReportsRead(visit.visitor, await reader.report_paths(visit), asked))
     rows = project_totals(reports.items)
-    unlimited = set(map(own_namespace, await reach.bindings(visit))) - {row.name for row in rows}
+    unlimited = set(map(own_namespace, await reader.bindings(visit))) - {row.name for row in rows}
     rows += [ProjectTotal(name, (), {}, {}) for name in unlimited if reports.complete]
     latest_first = sorted((it for it in objects if it.expires), key=lambda it: it.expires)[::-1]
     columns = project_columns(rows, {each.project: each.expires for each in latest_first})
@@ -120,7 +123,7 @@ async def _quotas(visit: Visit) -> list[Cell]:
     """Returns a cell for each quota of the visitor, and for each that applies to their project."""
     applied = await if_allowed(visit.items("appliedquotas", visit.home)) if visit.home else None
     cells = {}
-    for each in (*(applied or ()), *await reach.own_quotas(visit)):
+    for each in (*(applied or ()), *await reader.own_quotas(visit)):
         reference: Object = each["spec"].get("quotaRef")
         name = "{namespace}/{name}".format_map(reference or each["metadata"])
         link = f"/projects/{visit.home}" if reference else f"/quotas/{name}"
@@ -129,20 +132,20 @@ async def _quotas(visit: Visit) -> list[Cell]:
 
 
 def _found(
-    key: str, columns: Sequence[Column[T]], rows: Sequence[T], visit: Visit, words: str
+    key: str, columns: Sequence[TableColumn[T]], rows: Sequence[T], visit: Visit, words: str
 ) -> Table[T]:
     return table(key, columns, matching_rows(columns, rows, words), visit.query, order="name")
 
 
 _QUOTA_COLUMNS = (
-    Column[Cell]("name", "Quota", lambda it: Cell(it.text, link=it.link)),
-    Column[Cell]("contact", "Whom to ask", lambda it: Cell(it.note)),
+    TableColumn[Cell]("name", "Quota", lambda it: Cell(it.text, link=it.link)),
+    TableColumn[Cell]("contact", "Whom to ask", lambda it: Cell(it.note)),
 )
 _OWNER_COLUMNS = (
-    Column[tuple[str, int]](
+    TableColumn[tuple[str, int]](
         "name", "Owner", lambda it: Cell(it[0], link=f"/inventory?{urlencode({'objects': it[0]})}")
     ),
-    Column[tuple[str, int]](
+    TableColumn[tuple[str, int]](
         "count", "Clusters", lambda it: Cell(str(it[1]), Decimal(it[1])), "number"
     ),
 )

@@ -6,19 +6,19 @@ It has the rows of `kubectl quota report`, and its CSV is the same.
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, date, datetime, timedelta
+from datetime import date, timedelta
 from itertools import groupby
 
 from admission.quota.history import KEPT_DAYS
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quota import Scope
+from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.names import key_of, metric_word, reported_quota
-from quotaapi.console.page.models.tables import Cell, Column, Table, table
-from quotaapi.console.page.readers import reach
-from quotaapi.console.page.reads import ReportsRead
+from quotaapi.console.page.models.tables import Cell, Table, TableColumn, table
 from quotaapi.console.page.visit import Screen, Visit, download
+from quotaapi.console.reads import ReportsRead
 from quotaapi.console.usage_reports import (
     ProjectSpending,
     main_metrics,
@@ -36,13 +36,13 @@ class Bill:
 
     quota: str
     table: Table[ProjectSpending]
-    totals: Sequence[tuple[Column[ProjectSpending], Cell]]
+    totals: Sequence[tuple[TableColumn[ProjectSpending], Cell]]
     overlaps: Sequence[str]
 
 
 async def of_all(visit: Visit) -> Screen:
     """Reports on the visitor's quotas, and on their own project under those of others."""
-    return await _screen(visit, "", await reach.report_paths(visit))
+    return await _screen(visit, "", await reader.report_paths(visit))
 
 
 async def of_quota(visit: Visit) -> Screen:
@@ -53,8 +53,9 @@ async def of_quota(visit: Visit) -> Screen:
 
 async def of_project(visit: Visit) -> Screen:
     project = visit.namespace
-    applied, as_member = await reach.applied_quotas(visit, project)
-    paths = (usage_path(*quota_of(it), member_of=project if as_member else "") for it in applied)
+    found = await reader.quotas_of_project(visit, project)
+    member_of = project if found.complete else ""
+    paths = (usage_path(*quota_of(it), member_of=member_of) for it in found.applied)
     return await _screen(visit, project, (*paths,), project)
 
 
@@ -89,7 +90,7 @@ async def _today(visit: Visit, paths: tuple[str, ...]) -> date:
     """Returns the day on the server's clock, which decides when a month ends."""
     least = ("include", "requests"), ("limit", "1")
     found = (await visit.fetch(ReportsRead(visit.visitor, paths[:1], least, past=True))).items
-    return date.fromisoformat(found[0]["to"]) if found else datetime.now(UTC).date()
+    return date.fromisoformat(found[0]["to"]) if found else visit.clock().date()
 
 
 def _month(query: Mapping[str, str], today: date) -> date:
@@ -103,7 +104,7 @@ def _month(query: Mapping[str, str], today: date) -> date:
 
 def _bill(quota: str, rows: Sequence[ProjectSpending], query: Mapping[str, str]) -> Bill:
     amounts = [_column(*each) for each in main_metrics(rows).items()]
-    project = Column[ProjectSpending]("project", "Project", _project_cell)
+    project = TableColumn[ProjectSpending]("project", "Project", _project_cell)
     total = ProjectSpending(quota, "", total_spending(rows))
     return Bill(
         quota,
@@ -118,7 +119,7 @@ def _project_cell(row: ProjectSpending) -> Cell:
     return Cell(row.project, link=f"/projects/{row.project}" if row.restricted else "")
 
 
-def _column(metric: str, unit: PlainUnit) -> Column[ProjectSpending]:
+def _column(metric: str, unit: PlainUnit) -> TableColumn[ProjectSpending]:
     """Returns a column of money, or of hours."""
 
     def cell(row: ProjectSpending) -> Cell:
@@ -126,4 +127,4 @@ def _column(metric: str, unit: PlainUnit) -> Column[ProjectSpending]:
         number = unit.number(unit.rounded(nanos))
         return Cell(f"{number:,.2f}" if nanos else "", number)
 
-    return Column(metric, metric_word(metric), cell, "number", unit.name_over_time)
+    return TableColumn(metric, metric_word(metric), cell, "number", unit.name_over_time)

@@ -3,7 +3,6 @@
 A change must be confirmed if it selects other namespaces, restricts a project, or causes a warning.
 """
 
-from datetime import UTC, datetime
 from functools import partial
 from typing import Final
 
@@ -11,7 +10,10 @@ from aiohttp import web
 
 from apis.garden.v1beta1.quota import selector_of
 from apis.meta.values import Object
+from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
+from quotaapi.console.fullness import in_use
+from quotaapi.console.names import key_of
 from quotaapi.console.page.models import selections
 from quotaapi.console.page.models.budget_fields import OTHER_BUDGET, budget_hints
 from quotaapi.console.page.models.consequences import budget_consequences, limit_consequences
@@ -23,7 +25,7 @@ from quotaapi.console.page.models.form_fields import (
     quota_form,
     quota_spec,
 )
-from quotaapi.console.page.readers import listings, pickers
+from quotaapi.console.page.readers import pickers
 from quotaapi.console.page.views import binding_forms
 from quotaapi.console.page.visit import Screen, Visit, fingerprint
 
@@ -92,11 +94,12 @@ async def _change(visit: Visit, quota: Object) -> list[str]:
     path = path_of("quotas", visit.namespace, visit.name)
     write = partial(visit.call, "PATCH", path, patch, content_type=_JSON_PATCH)
     trial = await write(query=_DRY_RUN)
-    usages = await if_allowed(visit.items("quotausages", "", listings.quota_selector(visit)))
+    projects = (await reader.projects_of(visit, [quota])).get(key_of(quota))
+    usages = projects and in_use(projects)
     effects = [
         *await _selection(visit, quota, trial.body),
         *limit_consequences(quota, trial.body["spec"], usages),
-        *budget_consequences(quota, trial.body["spec"], usages, datetime.now(UTC)),
+        *budget_consequences(quota, trial.body["spec"], usages, visit.clock()),
         *trial.warnings,
     ]
     if _goes_ahead(visit, effects):
@@ -169,5 +172,5 @@ async def delete(visit: Visit) -> Screen:
             stays = (await visit.call("DELETE", path, options)).body["kind"] != "Status"
             done = "deleting" if stays else "deleted"
             raise web.HTTPSeeOther(f"/?namespace={visit.namespace}&done={done}")
-    bindings = await if_allowed(listings.bindings_of_quota(visit))
+    bindings = await reader.bindings_for(visit, quota)
     return Screen("quota_delete", quota=quota, bindings=bindings)

@@ -12,15 +12,15 @@ from apis.garden.v1beta1.quotadecision import GRANT
 from apis.garden.v1beta1.quotarequest import is_granted, terms_text
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.allowances import applied_limits
+from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, new_object, path_of
 from quotaapi.console.grant_effects import companions, halved, increases, more_text
+from quotaapi.console.limits import applied_limits
 from quotaapi.console.names import metric_word, quota_name_of
 from quotaapi.console.page.models.form_fields import Form, name_suffix, terms, terms_form
-from quotaapi.console.page.readers import listings, reach
+from quotaapi.console.page.readers import listings
 from quotaapi.console.page.views import start
 from quotaapi.console.page.visit import Screen, Visit, fingerprint
-from quotaapi.console.project_quotas import quotas_for_decision
 from quotaapi.kube.errors import Forbidden
 
 _HALF: Final = "Half"
@@ -31,7 +31,7 @@ async def index(visit: Visit) -> Screen:
     if not (visit.home or await visit.may("list", "quotarequests")):
         return await start.choose(visit)
     return Screen(
-        "requests", requests=listings.table_of_requests(visit, await reach.requests(visit))
+        "requests", requests=listings.table_of_requests(visit, await reader.requests(visit))
     )
 
 
@@ -77,7 +77,7 @@ async def decide(visit: Visit) -> Screen:
             effects = await _decide(visit, request, decision, version)
     else:
         visit.form = terms_form(_offered(request))
-    quotas = await quotas_for_decision(visit.read, request)
+    quotas = await reader.quotas_for_decision(visit, request)
     is_sponsor = await visit.may("approve", "quotas", *quota_of(request))
     asked, half = request["spec"], halved(request["spec"])
     return Screen(
@@ -116,7 +116,7 @@ async def _readable_request(visit: Visit) -> Object:
     try:
         return await visit.named("quotarequests")
     except Forbidden:
-        for each in await reach.requests(visit, visit.namespace):
+        for each in await reader.requests(visit, visit.namespace):
             if each["metadata"]["name"] == visit.name:
                 return each
         raise

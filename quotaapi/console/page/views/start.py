@@ -1,6 +1,5 @@
 """The start page, which shows what needs attention, and the form that asks for the visitor's namespace."""
 
-from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -12,14 +11,16 @@ from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
+from quotaapi.console import object_reader, reader
 from quotaapi.console.calls import if_allowed
+from quotaapi.console.charged import ChargedObject
+from quotaapi.console.fullness import Fullness, of_quota
+from quotaapi.console.limits import as_whole, is_shared
 from quotaapi.console.names import key_of
 from quotaapi.console.page.home import has_rights
 from quotaapi.console.page.models import attention
-from quotaapi.console.page.models.charged import Charged
-from quotaapi.console.page.models.fullness import Fullness, of_quota
 from quotaapi.console.page.models.paging import excerpt
-from quotaapi.console.page.readers import charts, pickers, reach
+from quotaapi.console.page.readers import charts, pickers
 from quotaapi.console.page.views import usage
 from quotaapi.console.page.visit import Screen, Visit
 
@@ -32,8 +33,8 @@ class Attention:
     """The lists of the start page, each with the most urgent first. `cut_off` is about `expiring`."""
 
     requests: Sequence[Object]
-    shortages: Sequence[attention.Shortage]
-    expiring: Sequence[Charged]
+    shortages: Sequence[attention.RunningOut]
+    expiring: Sequence[ChargedObject]
     ending: Sequence[Object]
     cut_off: str
     missing_totals: Sequence[attention.MissingTotal] = ()
@@ -49,18 +50,21 @@ async def start(visit: Visit) -> Screen:
         if not visit.home or chosen not in ("", visit.home):
             return await choose(visit)
     namespace = visit.home or chosen
-    quotas = await reach.own_quotas(visit, namespace)
+    quotas = await reader.own_quotas(visit, namespace)
     may_create = await visit.may("create", "quotas", namespace)
     if not visit.everywhere and not may_create:
         applied = await if_allowed(visit.items("appliedquotas", namespace))
         if applied or (applied is not None and not quotas):
             return await _for_member(visit, applied)
-    usages = await reach.usages(visit, quotas)
-    cards = excerpt(_cards(quotas, usages), visit.query, "quotas", lambda card: card.name)
+    projects = await reader.projects_of(visit, [it for it in quotas if not is_shared(it)])
+    every = (of_quota(it, projects.get(key_of(it)), visit.clock()) for it in quotas)
+    cards = excerpt(sorted(every, key=Fullness.urgency), visit.query, "quotas", lambda it: it.name)
+    ledgers = [as_whole(it) for it in quotas if is_shared(it)]
+    ledgers += (it for each in projects.values() for it in each)
     return Screen(
         "overview",
         namespace=namespace,
-        attention=await _for_sponsor(visit, quotas, usages or (), everything=not namespace),
+        attention=await _for_sponsor(visit, quotas, ledgers, everything=not namespace),
         quotas=cards,
         trends=await charts.trends(visit, (card.source for card in cards.rows)),
         may_create=may_create,
@@ -84,36 +88,27 @@ async def _own_namespaces(visit: Visit) -> list[str]:
     return sorted([name for name in tried if await has_rights(visit, name)])
 
 
-def _cards(quotas: Sequence[Object], usages: Sequence[Object] | None) -> list[Fullness]:
-    by_quota: defaultdict[tuple[str, str], list[Object]] = defaultdict(list)
-    for each in usages or ():
-        by_quota[quota_of(each)].append(each)
-    cards = (of_quota(it, None if usages is None else by_quota[key_of(it)]) for it in quotas)
-    return sorted(cards, key=Fullness.urgency)
-
-
 async def _for_sponsor(
-    visit: Visit, quotas: Sequence[Object], usages: Sequence[Object], *, everything: bool
+    visit: Visit, quotas: Sequence[Object], ledgers: Sequence[Object], *, everything: bool
 ) -> Attention:
-    now, own = datetime.now(UTC), set(map(key_of, quotas))
-    requests = [each for each in await reach.requests(visit) if quota_of(each) in own]
+    now, requests = visit.clock(), await reader.requests_for(visit, quotas) or []
     expiring, cut_off = await _expiring(visit, now, None if everything else quotas)
     meters = await if_allowed(visit.items("meters")) or ()
     return Attention(
         _pending(requests),
-        attention.of_quotas(quotas, usages, now),
+        attention.running_out(ledgers, now),
         expiring,
         _ending(requests, now),
         cut_off,
-        attention.missing_totals(await reach.bindings(visit), quotas),
+        attention.missing_totals(await reader.bindings(visit), quotas),
         list(attention.not_ready(quotas, meters)),
     )
 
 
 async def _for_member(visit: Visit, applied: Sequence[Object]) -> Screen:
-    now, requests = datetime.now(UTC), await reach.requests(visit, visit.home)
+    now, requests = visit.clock(), await reader.requests(visit, visit.home)
     expiring, cut_off = await _expiring(visit, now, project=visit.home)
-    shortages = attention.of_applied(applied, now)
+    shortages = attention.running_out(applied, now)
     found = Attention(_pending(requests), shortages, expiring, _ending(requests, now), cut_off)
     project = await usage.project_detail(visit, visit.home)
     return Screen("project_start", attention=found, **project.variables)
@@ -121,10 +116,12 @@ async def _for_member(visit: Visit, applied: Sequence[Object]) -> Screen:
 
 async def _expiring(
     visit: Visit, now: datetime, quotas: Sequence[Object] | None = None, project: str = ""
-) -> tuple[list[Charged], str]:
+) -> tuple[list[ChargedObject], str]:
     """Returns what expires within a week, and what was cut off. Metered objects never expire."""
-    end, selections = now + attention.WEEK, (reach.CLUSTERS, reach.PLAIN_CLAIMS)
-    found = await reach.charged(visit, selections, project=project, quotas=quotas, until=end.date())
+    end, selections = now + attention.WEEK, (object_reader.CLUSTERS, object_reader.PLAIN_CLAIMS)
+    found = await object_reader.charged(
+        visit, selections, project=project, quotas=quotas, until=end.date(), amounts=False
+    )
     soon = [each for each in found.objects if each.expires_before(end)]
     return sorted(soon, key=lambda each: each.expires), found.cut_off
 

@@ -7,35 +7,35 @@ from apis.garden.v1beta1.quota import selector_of
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
+from quotaapi.console import object_reader, reader
 from quotaapi.console.allowances import allowances, grants_of
-from quotaapi.console.calls import if_allowed
+from quotaapi.console.charged import ChargedObject
 from quotaapi.console.display import missing_quotas
-from quotaapi.console.page.models.charged import Charged
+from quotaapi.console.fullness import Fullness, in_use, of_project, of_quota
+from quotaapi.console.names import key_of
+from quotaapi.console.object_reader import ChargedObjects
 from quotaapi.console.page.models.columns import charged_columns
-from quotaapi.console.page.models.fullness import Fullness, of_project, of_quota
 from quotaapi.console.page.models.object_columns import BINDING_COLUMNS
 from quotaapi.console.page.models.paging import excerpt
 from quotaapi.console.page.models.selections import selected, unknown_labels
 from quotaapi.console.page.models.tables import Table, table
-from quotaapi.console.page.readers import charts, listings, pickers, reach
+from quotaapi.console.page.readers import charts, listings, pickers
 from quotaapi.console.page.visit import Screen, Visit
 
 
 async def quota_detail(visit: Visit) -> Screen:
-    quota, selector = await visit.named("quotas"), listings.quota_selector(visit)
-    usages = await reach.usages(visit, [quota], selector)
+    quota, now = await visit.named("quotas"), visit.clock()
+    usages = (await reader.projects_of(visit, [quota])).get(key_of(quota))
     selects = selector_of(quota) is not None
-    bindings = None if selects else await if_allowed(listings.bindings_of_quota(visit))
-    requests = await if_allowed(visit.items("quotarequests", "", selector))
-    if reportable := await visit.may("get", "quotas/usage", visit.namespace, visit.name):
-        if bindings is None and not selects:
-            bindings = await reach.reported(visit, [quota], "bindings")
-        if requests is None:
-            requests = await reach.reported(visit, [quota], "requests")
-    users = sorted((of_project(quota, usage) for usage in usages or ()), key=Fullness.urgency)
+    bindings = None if selects else await reader.bindings_for(visit, quota)
+    requests = await reader.requests_for(visit, [quota])
+    reportable = await visit.may("get", "quotas/usage", visit.namespace, visit.name)
+    users = sorted((of_project(it, now) for it in in_use(usages or ())), key=Fullness.urgency)
     shown = excerpt(users, visit.query, "projects", lambda user: user.name)
     project = next((it.name for it in users if it.name == visit.query.get("project")), "")
-    charged = await reach.charged(visit, project=project, quotas=[quota] if reportable else [])
+    charged = await object_reader.charged(
+        visit, project=project, quotas=[quota] if reportable else []
+    )
     namespaces, labels = (
         await pickers.namespaces(visit) if selects else None,
         selector_of(quota) or {},
@@ -44,7 +44,7 @@ async def quota_detail(visit: Visit) -> Screen:
         "quota",
         selected=None if namespaces is None else selected(labels, namespaces),
         unknown_labels=list(unknown_labels(labels, namespaces)) if namespaces else [],
-        quota=of_quota(quota, usages),
+        quota=of_quota(quota, usages, now),
         history=await charts.of_quota(visit, quota),
         projects=None if usages is None else shown,
         project=project,
@@ -61,12 +61,13 @@ async def quota_detail(visit: Visit) -> Screen:
 
 async def project_detail(visit: Visit, namespace: str = "") -> Screen:
     namespace = namespace or visit.namespace
-    applied, complete = await reach.applied_quotas(visit, namespace)
-    bindings = await reach.bindings(visit, namespace)
-    requests = await reach.requests(visit, namespace)
-    clusters = await reach.charged(visit, [reach.CLUSTERS], project=namespace)
+    seen = await reader.quotas_of_project(visit, namespace)
+    applied, complete = seen.applied, seen.complete
+    bindings = await reader.bindings(visit, namespace)
+    requests = await reader.requests(visit, namespace)
+    clusters = await object_reader.charged(visit, [object_reader.CLUSTERS], project=namespace)
     words = visit.query.get("claims", "")
-    claims = await reach.findable(visit, words, reach.CLAIMS, project=namespace)
+    claims = await object_reader.findable(visit, words, object_reader.CLAIMS, project=namespace)
     sponsors = {quota_of(quota)[0] for quota in applied}
     return Screen(
         "project",
@@ -92,8 +93,8 @@ async def project_detail(visit: Visit, namespace: str = "") -> Screen:
 
 
 def _table(
-    visit: Visit, key: str, found: reach.Inventory, *, project: bool = False
-) -> Table[Charged]:
+    visit: Visit, key: str, found: ChargedObjects, *, project: bool = False
+) -> Table[ChargedObject]:
     columns = charged_columns(found.objects, project=project)
     return table(key, columns, found.objects, visit.query, order="expires", cut_off=found.cut_off)
 

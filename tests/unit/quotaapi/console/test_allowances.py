@@ -11,7 +11,7 @@ TEAM = applied("team", (), scope="shared", gpu="7/10", pods="1/10")
 
 def left(allowance: Allowance) -> dict[str, tuple[str, str]]:
     return {
-        each.metric: (each.limit.left, each.quota["spec"]["quotaRef"]["name"])
+        each.metric: (each.left, each.quota["spec"]["quotaRef"]["name"])
         for each in allowance.limits
     }
 

@@ -6,7 +6,7 @@ from xml.etree.ElementTree import fromstring
 import pytest
 
 from apis.meta.values import Object
-from quotaapi.console.page.models.budgets import spent_budgets
+from quotaapi.console.limits import applied_budgets
 from quotaapi.console.page.models.drawing import draw
 from quotaapi.console.page.models.history import History, chart
 
@@ -64,6 +64,6 @@ def test_a_forecast_says_when_a_budget_ends_and_renews(period, spent, runs_out, 
     entry |= {"runsOutAt": runs_out} if runs_out else {}
     status = {"budget": {"asOf": "2026-12-20T06:00:00Z", "metrics": {"gpu": entry}}}
 
-    (budget,) = spent_budgets({"spec": {"budget": {"period": period}}}, status, NOW)
+    (budget,) = applied_budgets([{"spec": {"budget": {"period": period}}, "status": status}], NOW)
 
     assert budget.forecast == forecast

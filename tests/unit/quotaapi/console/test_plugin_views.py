@@ -8,11 +8,11 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from rich.console import Console
 
+from admission.charged_items import charged_item
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError
-from quotaapi.console.charged_items import claim_item
+from quotaapi.console.charged import ChargedObject, of_report_item
 from quotaapi.console.plugin import top
-from quotaapi.console.plugin.charges import Charged
 from quotaapi.console.plugin.expiry import endings, print_endings
 from quotaapi.console.plugin.member_view import binding_warnings, print_left
 from quotaapi.console.plugin.sponsor_view import Sponsored, print_quotas
@@ -33,9 +33,11 @@ def shown(draw: Callable[[View], object], width: int = 80) -> list[str]:
     return [" ".join(re.sub("[█░]", "", line).split()) for line in lines]
 
 
-def cluster(name: str, expires: str = "", **charged: str) -> Charged:
-    metadata = {"namespace": "blue", "name": name}
-    return Charged({"kind": "Shoot", "metadata": metadata, "charged": charged, "expires": expires})
+def cluster(name: str, expires: str = "", **charged: str) -> ChargedObject:
+    metadata = {"namespace": "blue", "name": name, "creationTimestamp": ""}
+    return of_report_item(
+        {"kind": "Shoot", "metadata": metadata, "charged": charged, "expires": expires}
+    )
 
 
 def test_a_pipe_is_told_to_which_binding_a_lifetime_and_machine_types_belong() -> None:
@@ -113,12 +115,12 @@ def test_a_sponsor_reads_a_quota_once_with_the_fullest_project_of_each_metric() 
     quota = a_quota(name="share", scope="project", metrics={"cpu": "20", "gpu": "2"})
     usage = {"blue": ("24/20", "0/2"), "green": ("21/20", "0/2"), "red": ("30/40", "1/2")}
     projects = [
-        {"name": name, "applied": applied("share", cpu=cpu, gpu=gpu)["status"]}
+        applied("share", cpu=cpu, gpu=gpu) | {"metadata": {"namespace": name}}
         for name, (cpu, gpu) in usage.items()
     ]
-    report = {"projects": projects, "requests": [decided(a_request(name="more"))]}
+    requests = [decided(a_request(name="more"))]
 
-    assert shown(lambda view: print_quotas(view, [Sponsored(quota, report)])) == [
+    assert shown(lambda view: print_quotas(view, [Sponsored(quota, projects, requests)])) == [
         "garden-trial/share fullest of 3 projects",
         "cpu 24 of 20 4 over (blue)",
         "gpu 1 of 2 1 left (red)",
@@ -152,9 +154,11 @@ def test_a_metered_object_is_shown_under_its_own_name_and_with_its_cluster_if_th
 ):
     def pod(where: str, namespace: str) -> Object:
         ref = {"cluster": where, "resource": "pods", "namespace": namespace, "name": "web-0"}
-        return a_claim(f"pods-{where}", objectRef=ref) | {"status": {"charged": {"pods": "1"}}}
+        claim = a_claim(f"pods-{where}", objectRef=ref)
+        claim["metadata"]["creationTimestamp"] = ""
+        return charged_item(claim, {"pods": "1"})
 
-    pods = [Charged(claim_item(pod(*it))) for it in (("east", "garden-dev"), ("west", "shop"))]
+    pods = [of_report_item(pod(*it)) for it in (("east", "garden-dev"), ("west", "shop"))]
 
     assert shown(lambda view: top.print_rankings(view, top.of_objects(pods, "garden-dev"))) == [
         "OBJECT IN CLUSTER PODS",

@@ -12,6 +12,7 @@ def report(name: str, scope: str, bindings: str, **charged: str) -> Object:
     return {
         "quotaRef": {"namespace": "lab", "name": name},
         "scope": scope,
+        "spec": {"scope": scope},
         "selectsNamespaces": not bindings,
         "asOf": "2026-11-02T00:00:00Z",
         "projects": [entry | {"applied": {"bindings": list(bindings)}}],

@@ -10,11 +10,12 @@ from apis.meta.types.quantity import canonical, nanos_of
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError, path_of
 from quotaapi.console.display import relative_time
+from quotaapi.console.fullness import Fullness, of_quota
 from quotaapi.console.page.models.consequences import limit_consequences
 from quotaapi.console.page.models.form_fields import metric_hints, quota_form, quota_spec
-from quotaapi.console.page.models.fullness import Fullness, of_quota
 from quotaapi.console.page.models.paging import excerpt
-from tests.builders import a_quota
+from quotaapi.console.page.views.binding_forms import SponsorAccounts
+from tests.builders import a_binding, a_quota
 
 SHARE = a_quota(scope="project", metrics={"cpu": "20"}, days=14)
 AMOUNTS = st.from_regex(r"[0-9]{1,7}(\.[0-9])?(k|G|Mi|Gi)?", fullmatch=True).map(canonical)
@@ -22,7 +23,7 @@ AMOUNTS = st.from_regex(r"[0-9]{1,7}(\.[0-9])?(k|G|Mi|Gi)?", fullmatch=True).map
 
 def usage(project: str, used: int, hard: int = 20) -> Object:
     status = {"used": {"cpu": str(used)}, "hard": {"cpu": str(hard)}}
-    return {"metadata": {"namespace": project}, "status": status}
+    return {"metadata": {"namespace": project}, "spec": SHARE["spec"], "status": status}
 
 
 @given(
@@ -147,3 +148,14 @@ def test_a_dot_in_a_metric_does_not_make_it_a_volume_class() -> None:
     named = {"requests.cpu", "example.com/licenses", "storage.example.com/disks"}
 
     assert set(metric_hints(named, ["standard"])) == named | set(metric_hints([], ["standard"]))
+
+
+def test_a_quota_of_another_namespace_is_not_taken_for_the_total_of_that_name() -> None:
+    total = a_quota(name="total", namespace="sponsor")
+    foreign, own = (
+        a_binding(quotas=["total"], quota_namespace=namespace)
+        for namespace in ("finance", "sponsor")
+    )
+
+    assert SponsorAccounts((), [foreign], {"total": total}).total_of("account") is None
+    assert SponsorAccounts((), [own], {"total": total}).total_of("account") == total

@@ -5,12 +5,12 @@ import pytest
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.meta.types.quantity import nanos_of
 from quotaapi.console.page.models.paging import PAGE_SIZE
-from quotaapi.console.page.models.tables import Cell, Column, Table, amount_cell, table
+from quotaapi.console.page.models.tables import Cell, Table, TableColumn, amount_cell, table
 
 Row = tuple[str, str]
 COLUMNS = (
-    Column[Row]("name", "Name", lambda row: Cell(row[0])),
-    Column[Row](
+    TableColumn[Row]("name", "Name", lambda row: Cell(row[0])),
+    TableColumn[Row](
         "memory",
         "Memory",
         lambda row: amount_cell(PlainUnit.of("memory"), nanos_of(row[1])),

@@ -7,7 +7,8 @@ import pytest
 from aiohttp.test_utils import make_mocked_request
 
 from apis.meta.values import Object
-from quotaapi.console.page.readers import listings, reach
+from quotaapi.console import object_reader
+from quotaapi.console.page.readers import listings
 from quotaapi.console.page.visit import Visit
 from quotaapi.console.page.visitors import Visitor
 from quotaapi.kube.api_client import KubeClient
@@ -22,6 +23,8 @@ class ManyPods:
         self._may_list = may_list
 
     async def request(self, _method, path: str, _body, *, query, **_options) -> KubeResponse:
+        if path.endswith("/appliedquotas"):
+            raise error_of(KubeResponse(403, {}))
         if path.endswith("/quotas"):
             quotas = [{"metadata": {"namespace": "lab", "name": name}} for name in "ab"]
             return KubeResponse(200, {"metadata": {"resourceVersion": "1"}, "items": quotas})
@@ -47,28 +50,27 @@ async def test_pods_beyond_the_limit_are_reported_missing_and_found_by_name(may_
     visitor = Visitor("token", cast("KubeClient", ManyPods(may_list=may_list)))
     visit = Visit(make_mocked_request("GET", "/"), visitor, home="lab")
 
-    few = await reach.findable(visit, "pod-7", [replace(reach.PODS, limit=2)])
-    everything = await reach.findable(visit, "", [reach.PODS])
+    few = await object_reader.findable(visit, "pod-7", [replace(object_reader.PODS, limit=2)])
+    everything = await object_reader.findable(visit, "", [object_reader.PODS])
 
     assert [each.name for each in few.objects] == ["pod-0", "pod-1", "pod-7"]
     assert "too many pods" in few.cut_off
     assert (len(everything.objects), everything.cut_off) == (10, "")
 
 
-class EndlessTables:
+class EndlessLists:
     """An API whose lists never end."""
 
     async def request(self, _method, _path, _body, *, query, **_options) -> KubeResponse:
-        rows = [{"cells": ["aws"], "object": {"metadata": {}}}] * int(query["limit"])
-        metadata = {"resourceVersion": "1", "continue": "more"}
+        items = [pod("web")] * int(query["limit"])
         return KubeResponse(
-            200, {"metadata": metadata, "columnDefinitions": [{"name": "Binding"}], "rows": rows}
+            200, {"metadata": {"resourceVersion": "1", "continue": "more"}, "items": items}
         )
 
 
 async def test_the_users_of_a_binding_are_not_counted_if_there_are_too_many() -> None:
     visit = Visit(
-        make_mocked_request("GET", "/"), Visitor("token", cast("KubeClient", EndlessTables()))
+        make_mocked_request("GET", "/"), Visitor("token", cast("KubeClient", EndlessLists()))
     )
 
     assert await listings.users_of_bindings(visit, "ci", {"aws"}) is None

@@ -1,15 +1,14 @@
-"""The reads that open pages can share: lists, and UsageReports. Each is a value, so it can be a key of the cache."""
+"""The two kinds of reads: lists, and UsageReports. Each is a value, so the page can use it as a key of its cache."""
 
 import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, Protocol
 
 from apis.meta.values import Object
-from quotaapi.console.calls import GROUP_PATH, TABLE, call, if_readable, path_of
-from quotaapi.console.charged_items import table_rows
-from quotaapi.console.page.visitors import Visitor
+from quotaapi.console.calls import GROUP_PATH, call, if_readable, path_of
 from quotaapi.console.usage_reports import read_report
+from quotaapi.kube.api_client import KubeClient
 
 CORE: Final = ("namespaces", "secrets")
 """The resources of Kubernetes itself that the page lists. It asks only for their metadata."""
@@ -19,6 +18,13 @@ _METADATA_LIST: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8
 _CONCURRENT_REPORTS: Final = 4
 _REPETITIONS: Final = 3
 """How many quotas usually report one object: a share, a total, and one with a selector."""
+
+
+class Caller(Protocol):
+    """Whoever sends a read."""
+
+    @property
+    def client(self) -> KubeClient: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,18 +38,19 @@ class Listing:
 
 @dataclass(frozen=True, slots=True)
 class ListRead:
-    """A list request. If `table` is set, its items are the rows of `kubectl get` by column name, with `metadata`.
+    """A list request. A `limit` of 0 reads all.
 
-    A `limit` of 0 reads all. A list that is not `watched` is read again periodically.
+    An open page reads it again periodically if it is not `watched`. `follows` names another resource to watch in its
+    place, whose events show the changes of a computed list.
     """
 
-    visitor: Visitor
+    visitor: Caller
     plural: str
     namespace: str = ""
     field_selector: str = ""
-    table: bool = False
     limit: int = 0
     watched: bool = True
+    follows: str = ""
 
     @property
     def path(self) -> str:
@@ -55,13 +62,8 @@ class ListRead:
         query = {"fieldSelector": self.field_selector}
         query |= {"limit": str(self.limit)} if self.limit else {}
         accept = _METADATA_LIST if self.plural in CORE else "application/json"
-        if self.table:
-            query["includeObject"], accept = "Metadata", TABLE
         found = (await call(self.visitor.client, "GET", self.path, query=query, accept=accept)).body
-        items, metadata = (
-            table_rows(found) if self.table else found["items"] or [],
-            found["metadata"],
-        )
+        items, metadata = found["items"] or [], found["metadata"]
         return Listing(items, not metadata.get("continue"), metadata["resourceVersion"])
 
 
@@ -70,18 +72,21 @@ class ReportsRead:
     """Requests for the UsageReports at `paths`. Those that are gone or forbidden are left out.
 
     With the parameter `limit`, only the first page of each is read, and only until all have enough objects together.
-    Reports about the `past` change little and cost much, so they are kept for as long as possible.
+    Reports about the `past` change little and cost much, so they are kept for as long as possible. With another
+    value of `after`, such as the version of a list, they are read anew. Only the first `most` are read, unless it is None.
     """
 
-    visitor: Visitor
+    visitor: Caller
     paths: tuple[str, ...]
     parameters: tuple[tuple[str, str], ...]
     past: bool = False
+    after: str = ""
+    most: int | None = MAX_REPORTS
 
     async def send(self) -> Listing:
         """Raises KubeError."""
         reports: list[Object] = []
-        paths, limit = self.paths[:MAX_REPORTS], int(dict(self.parameters).get("limit", 0))
+        paths, limit = self.paths[: self.most], int(dict(self.parameters).get("limit", 0))
         for start in range(0, len(paths), _CONCURRENT_REPORTS):
             if limit and sum(len(each["objects"]) for each in reports) >= limit * _REPETITIONS:
                 return Listing(reports, complete=False)

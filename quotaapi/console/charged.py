@@ -1,4 +1,4 @@
-"""Describes clusters, claims and metered objects for the page's tables."""
+"""Describes what is charged: clusters, claims, and the metered objects that claims stand for."""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos
-from apis.garden.v1beta1.claim_owners import meter_name
+from apis.garden.v1beta1.claim_owners import meter_name, resource_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
@@ -24,14 +24,15 @@ _TYPES: Final = {"": CLAIM, "persistentvolumeclaims": VOLUME, "clusters": "claim
 
 
 @dataclass(frozen=True, slots=True)
-class Charged:
+class ChargedObject:
     """A cluster, a claim, or the object that a claim stands for. `amounts` are nanos by metric.
 
+    `item` is its entry in the `objects` of a UsageReport.
     `type` is a word for people, such as "pod". `place` says where a metered object is, and `shoot` names the cluster
     of the project that it goes with. `expires` is in UTC, so that it sorts as text; it is empty for never.
     """
 
-    uid: str
+    item: Object
     project: str
     name: str
     type: str
@@ -50,17 +51,35 @@ class Charged:
         cluster = self.name if self.type == CLUSTER else self.shoot
         return f"/clusters/{self.project}/{cluster}" if cluster else ""
 
+    @property
+    def kind(self) -> str:
+        """CLUSTER, CLAIM, or the resource of a metered object as kubectl names it, such as `pods`."""
+        if self.in_cluster and text_at(self.item, "objectRef", "name"):
+            return resource_of({"spec": self.item})
+        return CLUSTER if self.type == CLUSTER else CLAIM
+
+    @property
+    def in_cluster(self) -> str:
+        """The cluster that has a metered object."""
+        return text_at(self.item, "objectRef", "cluster")
+
+    def name_from(self, here: str) -> str:
+        """Returns the name by which kubectl finds the object, after its namespace if that is not `here`."""
+        metadata = self.item["metadata" if self.kind in (CLUSTER, CLAIM) else "objectRef"]
+        namespace = metadata.get("namespace", here)
+        return str(metadata["name"]) if namespace == here else f"{namespace}/{metadata['name']}"
+
     def expires_before(self, time: datetime) -> bool:
         return bool(self.expires) and not self.terminating and parse_rfc3339(self.expires) < time
 
 
-def of_report_item(item: Object) -> Charged:
+def of_report_item(item: Object) -> ChargedObject:
     """Converts an item of a UsageReport's `objects`."""
     metadata, ref = item["metadata"], dict_at(item, "objectRef")
     shoot = text_at(item, "shootRef", "name")
     namespace = ref.get("namespace") if ref.get("namespace") != metadata["namespace"] else ""
-    return Charged(
-        uid=metadata["uid"],
+    return ChargedObject(
+        item=item,
         project=metadata["namespace"],
         name=ref.get("name") or metadata["name"],
         type=CLUSTER if item["kind"] == "Shoot" else _type_of(ref),
@@ -75,9 +94,9 @@ def of_report_item(item: Object) -> Charged:
     )
 
 
-def once_each(objects: Iterable[Charged]) -> list[Charged]:
+def once_each(objects: Iterable[ChargedObject]) -> list[ChargedObject]:
     """Drops repetitions, since several quotas report one object. What is in a cluster gets the cluster's owner."""
-    unique = {each.uid: each for each in objects}.values()
+    unique = {each.item["metadata"]["uid"]: each for each in objects}.values()
     owners = {each.link: each.owner for each in unique if each.type == CLUSTER}
     return [replace(it, owner=owners.get(it.link, "")) if it.shoot else it for it in unique]
 

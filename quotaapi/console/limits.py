@@ -1,0 +1,234 @@
+"""The limits and budgets of AppliedQuotas, with their usage. Page and plugin show nothing else about quotas.
+
+Whatever else has usage is first given the form of an AppliedQuota: a Quota by `as_whole`, and a project in a
+UsageReport by `usage_reports.applied_in`.
+"""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Final, Literal
+
+from admission.quota.applied_quotas import applied_spec
+from apis.garden.v1beta1.amounts import in_one_unit
+from apis.garden.v1beta1.budget import Period, WhenSpent, budget_metrics
+from apis.garden.v1beta1.budget_use import BudgetUse, uses_at
+from apis.garden.v1beta1.metric_names import COST, format_of_limit
+from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
+from apis.meta.types.quantity import Quantity, nanos_of
+from apis.meta.types.times import next_month, parse_rfc3339
+from apis.meta.unstructured import dict_at, text_at
+from apis.meta.values import Object
+from quotaapi.console.display import day_text
+from quotaapi.console.names import canonical, quota_name_of
+
+Severity = Literal["ok", "near", "full", "over"]
+
+_NEVER: Final = datetime.max.replace(tzinfo=UTC)
+
+
+@dataclass(frozen=True, slots=True)
+class _Restriction:
+    """What the AppliedQuota `quota` says about one metric, which it calls `name`."""
+
+    quota: Object
+    name: str
+
+    @property
+    def metric(self) -> str:
+        """The canonical name. Two quotas may call one metric by different names."""
+        return canonical(self.name)
+
+    @property
+    def quota_name(self) -> str:
+        return quota_name_of(self.quota)
+
+    @property
+    def shared(self) -> bool:
+        """Reports whether other projects use it too. No request can raise it then."""
+        return is_shared(self.quota)
+
+    @property
+    def project(self) -> str:
+        """The project whose usage this is, or "" if it is that of all projects."""
+        return "" if self.shared else text_at(self.quota, "metadata", "namespace")
+
+    @property
+    def warn_at(self) -> int:
+        return int(self.quota["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT))
+
+
+@dataclass(frozen=True, slots=True)
+class AppliedLimit(_Restriction):
+    """A limit and its usage. `hard`, `used` and `left` are formatted in one unit."""
+
+    limit: Quantity
+    used_nanos: int
+
+    @property
+    def left_nanos(self) -> int:
+        return max(0, self.limit.nanos - self.used_nanos)
+
+    @property
+    def hard(self) -> str:
+        return self.texts()[0]
+
+    @property
+    def used(self) -> str:
+        return self.texts()[1]
+
+    @property
+    def left(self) -> str:
+        return self.texts()[2]
+
+    @property
+    def percent(self) -> int:
+        """The usage in per cent, rounded down. Any usage of a limit of 0 counts as 100."""
+        most = self.limit.nanos
+        return self.used_nanos * 100 // most if most else 100 * (self.used_nanos > 0)
+
+    @property
+    def level(self) -> Severity:
+        if self.used_nanos > self.limit.nanos:
+            return "over"
+        return "full" if self.percent == 100 else "near" if self.percent >= self.warn_at else "ok"
+
+    def texts(self, *more: int) -> list[str]:
+        """Formats the limit, the usage, what is left, and further nanos for the same line."""
+        return in_one_unit(self.name, self.limit, self.used_nanos, self.left_nanos, *more)
+
+
+@dataclass(frozen=True, slots=True)
+class AppliedBudget(_Restriction):
+    """A budget at the time `now`. `hard`, `spent` and `balance` are formatted in one unit."""
+
+    use: BudgetUse
+    now: datetime
+
+    @property
+    def percent(self) -> int:
+        return self.use.percent
+
+    @property
+    def renews(self) -> datetime | None:
+        once = text_at(self.quota, "spec", "budget", "period") == Period.ONCE
+        return None if once else next_month(self.now)
+
+    @property
+    def level(self) -> Severity:
+        if self.use.is_exhausted:
+            return "over" if self.use.spent > self.use.hard else "full"
+        return "near" if self.use.percent >= self.warn_at else "ok"
+
+    @property
+    def unit(self) -> str:
+        """The words that follow an amount. Money has none."""
+        return f" {self.use.unit.name_over_time}".rstrip()
+
+    @property
+    def hard(self) -> str:
+        return self._text(self.use.hard)
+
+    @property
+    def spent(self) -> str:
+        return self._text(self.use.spent)
+
+    @property
+    def balance(self) -> str:
+        """The amount that is left, or by which the budget is overdrawn."""
+        return self._text(
+            abs(self.use.hard - self._floor(self.use.spent)) or self.use.spent - self.use.hard
+        )
+
+    @property
+    def falls_short(self) -> bool:
+        """Reports whether the budget is spent, or will be before it renews. One that never renews must be low."""
+        ends_soon = self.use.runs_out and (self.renews or self.level == "near")
+        return self.use.is_exhausted or bool(ends_soon)
+
+    @property
+    def forecast(self) -> str:
+        """Returns text such as "Runs out on 24 Dec, renews on 1 Jan"."""
+        renewal = f"renews on {day_text(self.renews, self.renews)}" if self.renews else ""
+        if self.level == "over":
+            outlook = f"Overdrawn by {self.balance}{self.unit}"
+        elif self.level == "full":
+            outlook = "Used up"
+        elif (end := self.use.runs_out) is None:
+            return f"Lasts until it {renewal}" if renewal else "Never renews"
+        elif end.date() <= self.now.date():
+            outlook = f"Runs out today at {end:%H:%M} UTC"
+        else:
+            outlook = f"Runs out on {day_text(end, self.now)}"
+        return f"{outlook}, {renewal or 'never renews'}"
+
+    @property
+    def deletes_clusters(self) -> bool:
+        return text_at(self.quota, "spec", "budget", "whenSpent") == WhenSpent.EXPIRE
+
+    def urgency(self) -> tuple[datetime, int, int]:
+        """Returns the sort key that puts the first to run out first."""
+        end = self.now if self.use.is_exhausted else self.use.runs_out or _NEVER
+        return end, -self.use.percent, self.use.hard - self.use.spent
+
+    def _floor(self, nanos: int) -> int:
+        """Rounds down, so that a budget never looks spent before it is. Large budgets of hours lose their decimals."""
+        unit = self.use.unit.nanos
+        whole = self.metric != COST and self.use.hard >= 100 * unit and self.use.hard % unit == 0
+        return nanos - nanos % (unit if whole and nanos >= unit else unit // 100)
+
+    def _text(self, nanos: int) -> str:
+        return self.use.unit.text(self._floor(nanos))
+
+
+def is_shared(quota: Object) -> bool:
+    """Reports whether all projects of a Quota or AppliedQuota count against the same limits."""
+    return bool(quota["spec"]["scope"] != Scope.PROJECT)
+
+
+def as_whole(quota: Object) -> Object:
+    """Returns a Quota as an AppliedQuota of no namespace. It has usage only if it is shared."""
+    status = {**dict_at(quota, "status"), "hard": dict_at(quota, "spec", "metrics")}
+    return {"spec": applied_spec(quota), "status": status}
+
+
+def applied_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
+    """Returns all limits of the AppliedQuotas, those of each quota sorted by name."""
+    return [
+        AppliedLimit(
+            quota,
+            name,
+            Quantity.parse(hard),
+            nanos_of(text_at(quota, "status", "used", name) or "0"),
+        )
+        for quota in quotas
+        for name, hard in sorted(dict_at(quota, "status", "hard").items())
+    ]
+
+
+def applied_budgets(quotas: Iterable[Object], now: datetime | None = None) -> list[AppliedBudget]:
+    """Returns all budgets of the AppliedQuotas: as the server has counted them, or carried forward to `now`."""
+    found = []
+    for quota in quotas:
+        if budget := dict_at(quota, "status", "budget"):
+            counted = parse_rfc3339(budget["asOf"])
+            time = max(now or counted, counted)
+            found += [AppliedBudget(quota, use.name, use, time) for use in uses_at(budget, time)]
+    return found
+
+
+def declared_budgets(quota: Object, now: datetime) -> list[AppliedBudget]:
+    """Returns the budgets in the spec of a Quota or AppliedQuota, with nothing spent."""
+    uses = (
+        BudgetUse(name, format_of_limit(name, hard) == "BinarySI", nanos_of(hard), 0, 0, None)
+        for name, hard in budget_metrics(quota, "spec").items()
+    )
+    return first_to_run_out(AppliedBudget(quota, use.name, use, now) for use in uses)
+
+
+def first_to_run_out(budgets: Iterable[AppliedBudget]) -> list[AppliedBudget]:
+    """Returns the most urgent budget of each metric, with `cost` first."""
+    found: dict[str, AppliedBudget] = {}
+    for each in sorted(budgets, key=AppliedBudget.urgency):
+        found.setdefault(each.metric, each)
+    return sorted(found.values(), key=lambda each: (each.metric != COST, each.metric))

@@ -1,0 +1,52 @@
+"""Reads what a command is about, and tells the user what their rights leave out."""
+
+from collections.abc import Container, Iterable, Sequence
+from typing import Final
+
+from apis.meta.values import Object
+from quotaapi.console.calls import ConsoleError, if_allowed
+from quotaapi.console.charged import ChargedObject
+from quotaapi.console.names import full_name, key_of
+from quotaapi.console.object_reader import ObjectQuery, charged
+from quotaapi.console.plugin.session import Session
+from quotaapi.console.plugin.view import note
+from quotaapi.console.plugin.words import suggestion
+from quotaapi.console.reader import QuotaKey
+
+ALL_OBJECTS: Final = (
+    ObjectQuery("clusters", "shoots", limit=0),
+    ObjectQuery("claims", "quotaclaims", limit=0),
+)
+
+
+async def chosen_quotas(
+    session: Session, only: tuple[str, str] | None = None
+) -> list[Object] | None:
+    """Returns the Quotas in the session's namespace, or `only` the one with that namespace and name.
+
+    Returns None if the user may not list them. Raises KubeError if the one cannot be read.
+    """
+    if only is None:
+        return await if_allowed(session.list("quotas"))
+    home = session.within(only[0])
+    if found := await home.find("quotas", only[1]):
+        return [found]
+    name, others = "/".join(only), await if_allowed(home.list("quotas")) or ()
+    raise ConsoleError(f"There is no quota {name}.{suggestion(name, map(full_name, others))}")
+
+
+def warn_of_unread(quotas: Iterable[Object], read: Container[QuotaKey]) -> None:
+    """Names the quotas whose usage is not among what was `read`."""
+    for quota in quotas:
+        if key_of(quota) not in read:
+            note(f"Warning: you may not see who uses {full_name(quota)}; that needs quotas/usage.")
+
+
+async def charged_here(session: Session) -> Sequence[ChargedObject] | None:
+    """Returns the clusters and claims in the session's namespace, or None if the user may see neither."""
+    found = await charged(session, ALL_OBJECTS, project=session.namespace)
+    if len(found.unlisted) == len(ALL_OBJECTS) and not found.objects:
+        return None
+    for noun in found.unlisted:
+        note(f"Warning: some {noun} may be left out, because you may not list them.")
+    return found.objects

@@ -1,0 +1,194 @@
+"""Reads quotas and their usage for page and plugin, by whichever way a person's rights allow.
+
+Usage comes from two things only: AppliedQuotas, and UsageReports. Members and operators list what is in a project. A
+sponsor without rights there gets the same from the reports of their quotas, and this module is the only place that falls
+back from the one to the other. An empty `project` stands for all projects. All functions raise KubeError.
+"""
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+from typing import Protocol
+
+from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.register import QUOTA_USAGE
+from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of
+from apis.meta.unstructured import own_namespace
+from apis.meta.values import Object
+from quotaapi.console.calls import if_allowed
+from quotaapi.console.names import key_of
+from quotaapi.console.reads import Caller, Listing, ListRead, Read, ReportsRead
+from quotaapi.console.usage_reports import applied_in, usage_path
+from quotaapi.kube.errors import Forbidden
+
+QuotaKey = tuple[str, str]
+"""The namespace and the name of a quota."""
+
+
+class Asker(Protocol):
+    """A person with access to the API: a Visit of the page, or a Session of the plugin.
+
+    `everywhere` is set if they look at all namespaces. Otherwise `home` is their namespace, if that is known.
+    """
+
+    @property
+    def visitor(self) -> Caller: ...
+
+    @property
+    def home(self) -> str: ...
+
+    @property
+    def everywhere(self) -> bool: ...
+
+    async def fetch(self, read: Read) -> Listing:
+        """Sends a read. The caller must not change the result."""
+
+    async def items(self, plural: str, namespace: str = "", selector: str = "") -> list[Object]: ...
+
+
+@dataclass(frozen=True, slots=True)
+class ProjectQuotas:
+    """AppliedQuotas of one namespace. Unless they are `complete`, other sponsors' quotas may apply too."""
+
+    applied: Sequence[Object]
+    complete: bool
+
+    @property
+    def caveat(self) -> str:
+        """A sentence about what a sponsor could not see before a decision, or ""."""
+        if self.complete:
+            return ""
+        if self.applied:
+            return "The project may have further quotas that you may not see."
+        return "You may not see the project's quotas, so check yourself whether the shared total has room."
+
+
+async def own_quotas(asker: Asker, namespace: str = "") -> list[Object]:
+    """Returns the Quotas of a namespace; by default, all that the person is known to see."""
+    if not (namespace or asker.everywhere or asker.home):
+        return []
+    return await if_allowed(asker.items("quotas", namespace or asker.home)) or []
+
+
+async def reports(asker: Asker, quotas: Iterable[QuotaKey], **parameters: str) -> list[Object]:
+    """Returns the quotas' UsageReports with today's spending. Those that may not be read are left out."""
+    paths, asked = tuple(usage_path(*key) for key in quotas), {"days": "1", **parameters}
+    return (
+        (await asker.fetch(ReportsRead(asker.visitor, paths, (*asked.items(),)))).items
+        if paths
+        else []
+    )
+
+
+async def report_paths(asker: Asker, project: str = "") -> tuple[str, ...]:
+    """Returns one report for each quota that applies to a project.
+
+    Without a project, that is the person's own, and their own quotas are added.
+    """
+    place = project or asker.home
+    applied = await if_allowed(asker.items("appliedquotas", place)) if place else None
+    paths = {quota_of(it): usage_path(*quota_of(it), member_of=place) for it in applied or ()}
+    if applied is None or not project:
+        paths |= {key_of(it): usage_path(*key_of(it)) for it in await own_quotas(asker)}
+    return tuple(paths.values())
+
+
+async def quotas_of_project(asker: Asker, project: str) -> ProjectQuotas:
+    """Returns a project's AppliedQuotas. Raises Forbidden if the person may see none."""
+    try:
+        return ProjectQuotas(await asker.items("appliedquotas", project), complete=True)
+    except Forbidden:
+        own = map(key_of, await own_quotas(asker))
+        found = await reports(asker, own, include="projects", project=project)
+        if not any(report["projects"] for report in found):
+            raise
+    return ProjectQuotas([it for report in found for it in applied_in(report)], complete=False)
+
+
+async def quotas_for_decision(asker: Asker, request: Object) -> ProjectQuotas:
+    """Returns the AppliedQuotas of a request's project, or at least those that share a binding with its quota."""
+    project, asked = own_namespace(request), quota_of(request)
+    if (listed := await if_allowed(asker.items("appliedquotas", project))) is not None:
+        return ProjectQuotas(listed, complete=True)
+    named = await reports(asker, [asked], include="bindings", project=project)
+    others = {key for report in named for it in report["bindings"] for key in quotas_of(it)}
+    found = await reports(asker, sorted({asked, *others}), include="projects", project=project)
+    return ProjectQuotas([it for report in found for it in applied_in(report)], complete=False)
+
+
+async def projects_of(asker: Asker, quotas: Sequence[Object]) -> dict[QuotaKey, list[Object]]:
+    """Returns the AppliedQuotas of each Quota in all projects. A Quota whose usage may not be read is left out."""
+    found: dict[QuotaKey, list[Object]] = {key_of(quota): [] for quota in quotas}
+    read = ListRead(
+        asker.visitor, "appliedquotas", "", _referring_to(found), follows=QUOTA_USAGE.plural
+    )
+    if not quotas:
+        return found
+    if (listed := await if_allowed(asker.fetch(read))) is None:
+        reported = await reports(asker, found, include="projects")
+        return {quota_of(report): applied_in(report) for report in reported}
+    for each in listed.items:
+        found.get(quota_of(each), []).append(each)
+    return found
+
+
+async def requests_for(asker: Asker, quotas: Sequence[Object]) -> list[Object] | None:
+    """Returns the QuotaRequests for more of the Quotas, or None if the person may see none."""
+    if not (keys := set(map(key_of, quotas))):
+        return []
+    listed = await if_allowed(asker.items("quotarequests", "", _referring_to(keys)))
+    if listed is None:
+        return await _reported(asker, quotas, "requests")
+    return [each for each in listed if quota_of(each) in keys]
+
+
+async def requests(asker: Asker, project: str = "") -> list[Object]:
+    """Returns the QuotaRequests that the person may see."""
+    if (listed := await if_allowed(asker.items("quotarequests", project))) is not None:
+        return listed
+    found = await _reported(asker, await own_quotas(asker), "requests", project) or []
+    if asker.home and not project:
+        found += await if_allowed(asker.items("quotarequests", asker.home)) or ()
+    return _unique(found)
+
+
+async def listed_bindings(asker: Asker, project: str = "") -> list[Object]:
+    """Lists the bindings of all three kinds. Raises Forbidden."""
+    return [
+        binding | {"kind": kind}
+        for kind, plural in BINDING_PLURALS.items()
+        for binding in await asker.items(plural, project)
+    ]
+
+
+async def bindings(asker: Asker, project: str = "") -> list[Object]:
+    """Returns the bindings that the person may see. Reports lack those that name none of their quotas."""
+    if (listed := await if_allowed(listed_bindings(asker, project))) is not None:
+        return listed
+    return await _reported(asker, await own_quotas(asker), "bindings", project) or []
+
+
+async def bindings_for(asker: Asker, quota: Object) -> list[Object] | None:
+    """Returns the bindings that name a Quota, or None if the person may not see them."""
+    if (listed := await if_allowed(listed_bindings(asker))) is None:
+        return await _reported(asker, [quota], "bindings")
+    return sorted((it for it in listed if key_of(quota) in quotas_of(it)), key=own_namespace)
+
+
+async def _reported(
+    asker: Asker, quotas: Sequence[Object], part: str, project: str = ""
+) -> list[Object] | None:
+    """Returns the `requests` or `bindings` of the quotas' reports, each once, or None if none may be read."""
+    found = await reports(asker, map(key_of, quotas), include=part, project=project)
+    return _unique([item for report in found for item in report[part]]) if found else None
+
+
+def _referring_to(quotas: Collection[QuotaKey]) -> str:
+    """Returns the narrowest field selector that all objects match which refer to one of the quotas."""
+    values = {"namespace": {key[0] for key in quotas}, "name": {key[1] for key in quotas}}
+    return ",".join(
+        f"spec.quotaRef.{name}={min(it)}" for name, it in values.items() if len(it) == 1
+    )
+
+
+def _unique(objects: Sequence[Object]) -> list[Object]:
+    return list({each["metadata"]["uid"]: each for each in objects}.values())
