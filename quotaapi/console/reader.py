@@ -1,8 +1,8 @@
 """Reads quotas and their usage for page and plugin, by whichever way a person's rights allow.
 
 Usage comes from two things only: AppliedQuotas, and UsageReports. Members and operators list what is in a project. A
-sponsor without rights there gets the same from the reports of their quotas, and this module is the only place that falls
-back from the one to the other. An empty `project` stands for all projects. All functions raise KubeError.
+sponsor without rights there gets the same from the reports of their quotas.
+An empty `project` stands for all projects. All functions raise KubeError.
 """
 
 from collections.abc import Collection, Iterable, Sequence

@@ -220,7 +220,9 @@ async def test_the_password_of_a_proxy_that_refuses_is_not_printed(api, capsys) 
     config = api.kubeconfig({}, {"proxy-url": api.proxy.replace("secret", "wrong")})
 
     assert await asyncio.to_thread(kubectl_quota.main, [config]) == 1
-    assert capsys.readouterr().err.endswith(f"{api.port}: the proxy responded with 407 Who\n")
+    assert capsys.readouterr().err.endswith(
+        f"{api.port} cannot answer now: the proxy responded with 407 Who\n"
+    )
 
 
 @pytest.mark.parametrize("run", [kubectl_quota.main, registration])

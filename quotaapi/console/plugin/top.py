@@ -33,7 +33,7 @@ NAME: Final = "name"
 
 _LEADING: Final = (COST, "cpu", "gpu", "memory", "requests.cpu", "requests.memory")
 """The metrics that come first, and so stay on a narrow terminal."""
-_ONE_EACH: Final = ("shoots", "quotaclaims", "pods")
+_ONE_EACH: Final = ("quotaclaims", "pods")
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +86,8 @@ def of_objects(objects: Sequence[ChargedObject], here: str) -> list[Ranking]:
                 each.name_from(here)
                 if kind in (CLUSTER, CLAIM)
                 else f"{kind}/{each.name_from(here)}",
-                each.item["charged"],
+                # A column that says 1 for every cluster would only take room.
+                {name: text for name, text in each.item["charged"].items() if name != "shoots"},
                 each.item,
                 {"In cluster": each.in_cluster} if several else {},
             )

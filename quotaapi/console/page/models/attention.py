@@ -80,13 +80,13 @@ def not_ready(quotas: Iterable[Object], meters: Iterable[Object]) -> Iterator[tu
     for meter in meters:
         name = meter["metadata"]["name"]
         if not clusters_of(meter):
-            yield "Meter", name, "no meter runs yet, so nothing is counted"
+            yield "Meter", name, "No meter runs yet, so nothing is counted."
         for cluster in clusters_of(meter):
             if (condition := ready_condition(cluster)).get("status") != "True":
                 yield (
                     "Meter",
                     f"{name} in {cluster['name']}",
-                    condition.get("message") or "no report yet",
+                    condition.get("message") or "No report yet.",
                 )
 
 
