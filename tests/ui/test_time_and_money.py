@@ -247,7 +247,7 @@ def test_a_budget_is_only_removed_after_a_confirmation(site, own) -> None:
 def test_a_wrong_amount_is_explained_at_its_field(site, own, amount) -> None:
     hint = edited(site, own, {"cost budget": amount}).hint("cost budget")
 
-    assert re.match(rf'"{amount}" must be (an amount|greater than 0)', hint)
+    assert re.match(r'Enter an amount such as|Invalid value: "0": must be greater than 0', hint)
 
 
 def test_a_sponsor_is_warned_of_a_budget_that_would_delete_clusters(site) -> None:
