@@ -143,18 +143,24 @@ class Webhook:
             return await self._reserve(inventory, key, write, dry_run=False)
 
     async def _wait_for_backlogs(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
-        """Returns when the usage of the object's quotas can be trusted, or raises StatusError."""
-        give_up_at = time.monotonic() + PATIENCE_SECONDS
+        """Returns when the usage of the object's quotas can be trusted, or raises StatusError.
+
+        It also returns if a list is merely slow, since a large cluster must not stop all writes for that long.
+        """
+        began, claims = time.monotonic(), inventory.claims
         while True:
             behind = self._meter_with_backlog(key.namespace, amounts)
-            if (not behind and inventory.knows_backlog(key)) or time.monotonic() > give_up_at:
+            # A server that was away may be back with a restored store. If it has only moved, as in an
+            # upgrade, the informer needs the time for two more attempts.
+            is_cut_off = claims.synced.is_set() and claims.error is not None
+            is_late = time.monotonic() > began + PATIENCE_SECONDS * (2 if is_cut_off else 1)
+            if is_late or (not behind and inventory.knows_backlog(key)):
                 break
             await asyncio.sleep(_BUSY_SECONDS)
         if behind:
             raise refusals.backlog(inventory, key, behind)
-        # The server may be back with a restored store. But a long first list must not stop all writes.
-        if inventory.claims.synced.is_set() and inventory.claims.fault:
-            raise refusals.unavailable(inventory.claims.fault)
+        if is_cut_off:
+            raise refusals.unavailable(claims.fault)
 
     def _meter_with_backlog(self, namespace: str, amounts: Usage) -> str:
         """Returns a Meter whose backlog may belong on a quota of the namespace, or an empty string."""

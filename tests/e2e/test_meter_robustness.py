@@ -82,7 +82,11 @@ async def test_a_deployment_of_200_replicas_that_fit_starts_without_a_refusal(
 
     cluster.apply(a_deployment("web", here, replicas=200))
 
-    await team.until_used(api, {"pods": "200"}, 300)
+    async def is_complete() -> bool:
+        deployment = await api.request("GET", f"/apis/apps/v1/namespaces/{here}/deployments/web")
+        return bool(deployment.body["status"].get("replicas") == 200)
+
+    await until(is_complete, seconds=300)
     assert await failures(api, here) == []
     for replica in replicas:
         assert 'result="refused"' not in replica.request("GET", "/metrics")[1]
