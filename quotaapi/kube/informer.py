@@ -10,15 +10,17 @@ import logging
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
-from typing import Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Final, Generic, TypeVar
 
 from apis.meta.backoff import Backoff
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Forbidden, KubeError, NotFound
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.listing import list_all
+
+if TYPE_CHECKING:  # A stand-alone server does not load the `kubernetes` library.
+    from quotaapi.kube.api_client import KubeClient
 
 _log = logging.getLogger(__name__)
 
@@ -76,7 +78,7 @@ class Informer(Generic[T]):
 
     def __init__(
         self,
-        client: KubeClient,
+        client: "KubeClient",
         path: str,
         convert: Callable[[Object], T],
         changed: Callable[[Key, T | None], None] = lambda _key, _before: None,

@@ -6,13 +6,15 @@ abandoned, and the list goes on from the same place with a single object.
 """
 
 from collections.abc import Callable, Mapping
-from typing import Final, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.kube_api import KubeResponse
+
+if TYPE_CHECKING:  # A stand-alone server does not load the `kubernetes` library.
+    from quotaapi.kube.api_client import KubeClient
 
 T = TypeVar("T")
 
@@ -27,7 +29,7 @@ _GROWTH: Final = 4
 
 
 async def list_all(
-    client: KubeClient, path: str, selection: Mapping[str, str], reduce: Callable[[Object], T]
+    client: "KubeClient", path: str, selection: Mapping[str, str], reduce: Callable[[Object], T]
 ) -> tuple[list[T], str]:
     """Returns what `reduce` makes of each object, and the list's resourceVersion. Raises KubeError."""
     items: list[T] = []

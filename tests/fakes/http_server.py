@@ -13,12 +13,7 @@ from random import Random
 import aiohttp
 from prometheus_client import CollectorRegistry
 
-from apis.garden.v1beta1.register import (
-    API_GROUP,
-    CLOUD_PROFILE,
-    QUOTA,
-    QUOTA_USAGE,
-)
+from apis.garden.v1beta1.register import API_GROUP, CLOUD_PROFILE, QUOTA, QUOTA_USAGE
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.auth.interface import Authorizer, authenticated
 from quotaapi.apiserver.auth.peer_certificates import ClientCertificateAuthenticator, PeerVerifier
@@ -38,9 +33,9 @@ from quotaapi.apiserver.filters.handler_chain import Filters, build_handler_chai
 from quotaapi.apiserver.filters.max_in_flight import InFlightLimit
 from quotaapi.apiserver.filters.request_metrics import RequestMetrics
 from quotaapi.apiserver.offload import ThreadOffload
-from quotaapi.apiserver.serving.dynamic_certificates import server_context
 from quotaapi.https.connection import mark_authenticated
 from quotaapi.https.listener import Listener
+from quotaapi.https.serving_context import server_context
 from quotaapi.https.unauthenticated import UnauthenticatedConnections
 from tests.fakes.registry_rig import Rig
 

@@ -5,7 +5,7 @@ is not in the cache, or if one that recently terminated seems to be active again
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from cachetools import TTLCache
 
@@ -14,11 +14,13 @@ from admission.policy.registration.configuration_source import Namespaces
 from apis.meta.types.names import dns1123_label
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, valueclass
-from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
 from quotaapi.kube.kube_api import KubeApi
 from quotaapi.kube.review_cache import ReviewCache
+
+if TYPE_CHECKING:  # A stand-alone server does not load the `kubernetes` library.
+    from quotaapi.kube.api_client import KubeClient
 
 PATH: Final = "/api/v1/namespaces"
 
@@ -53,7 +55,7 @@ class ClusterNamespaces:
 
     def __init__(
         self,
-        client: KubeClient,
+        client: "KubeClient",
         api: KubeApi,
         *,
         monotonic: Callable[[], float],

@@ -7,10 +7,10 @@ from prometheus_client import Metric
 
 import quotaapi
 from apis.meta import metrics
+from quotaapi.apiserver.certificates.dynamic_certificates import DynamicEtcdCertificate
 from quotaapi.apiserver.composition.secure_serving import SecureServing
 from quotaapi.apiserver.composition.storage_backend import Storage
 from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
-from quotaapi.apiserver.serving.dynamic_certificates import DynamicEtcdCertificate
 
 _BUILD_INFO = metrics.sampled(
     "quotaapi_build_info", "1, with the release of the server.", ("version",), stability="BETA"

@@ -19,6 +19,7 @@ from contextlib import AsyncExitStack
 from datetime import datetime
 
 from apis.meta.api_group import ApiGroup
+from quotaapi.apiserver.certificates.dynamic_certificates import keep_reloading
 from quotaapi.apiserver.composition.registry import utc_now
 from quotaapi.apiserver.composition.secure_serving import (
     ClusterTasks,
@@ -28,7 +29,6 @@ from quotaapi.apiserver.composition.secure_serving import (
 from quotaapi.apiserver.composition.server import Implementation, Server, build, build_handler
 from quotaapi.apiserver.composition.storage_backend import Storage, build_storage
 from quotaapi.apiserver.options.config import Config
-from quotaapi.apiserver.serving.dynamic_certificates import keep_reloading
 from quotaapi.https.listener import Listener
 from storage.etcd.embedded import EmbeddedEtcd
 from storage.etcd.releases import check_external_release

@@ -16,11 +16,11 @@ from quotaapi.apiserver.auth.stand_alone import stand_alone
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.apiserver.certificates.authorities import Authorities
 from quotaapi.apiserver.certificates.data_dir import ensure_certificates
-from quotaapi.apiserver.options.config import Config
-from quotaapi.apiserver.serving.dynamic_certificates import (
+from quotaapi.apiserver.certificates.dynamic_certificates import (
     DynamicClientCA,
     DynamicServingCertificate,
 )
+from quotaapi.apiserver.options.config import Config
 
 if TYPE_CHECKING:
     from quotaapi.apiserver.auth.delegated import DelegatedAuth

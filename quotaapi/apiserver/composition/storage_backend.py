@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from apis.meta.resource import Resource
+from quotaapi.apiserver.certificates.dynamic_certificates import DynamicEtcdCertificate
 from quotaapi.apiserver.options.config import Config
 from quotaapi.apiserver.registry.selection import extracts
-from quotaapi.apiserver.serving.dynamic_certificates import DynamicEtcdCertificate
 from storage import stack
 from storage.etcd.client import Client
 from storage.etcd.compaction import Compaction

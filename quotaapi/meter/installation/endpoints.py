@@ -5,6 +5,7 @@ import ssl
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, nullcontext
+from pathlib import Path
 from typing import Final
 
 from aiohttp import web
@@ -16,6 +17,7 @@ from apis.meta.values import Object
 from quotaapi.https.connection import mark_authenticated
 from quotaapi.https.listener import Listener
 from quotaapi.https.service_certificate import ServiceCertificate
+from quotaapi.https.serving_context import ServingContext, server_context
 from quotaapi.kube.api_client import MAX_OBJECT_BYTES
 from quotaapi.meter.installation.configuration import TIMEOUT_SECONDS
 
@@ -36,31 +38,24 @@ _UNAUTHORIZED = metrics.counter(
 )
 
 
-class ServingCertificate:
-    """The TLS settings of the port. The listener keeps `context`, which always serves the newest certificate."""
+class ServingCertificate(ServingContext):
+    """The TLS settings of the port, for the certificate `served`."""
 
     def __init__(self, first: ServiceCertificate) -> None:
+        super().__init__(_context(first))
         self.served = first
-        self.context = self._current = _context(first)
-        self.context.sni_callback = self._switch
 
     def serve(self, certificate: ServiceCertificate) -> None:
         """Uses the certificate for new connections."""
         if certificate != self.served:
-            self._current, self.served = _context(certificate), certificate
-
-    def _switch(self, connection: ssl.SSLObject, _name: str | None, _old: ssl.SSLContext) -> None:
-        connection.context = self._current
+            self.current, self.served = _context(certificate), certificate
 
 
 def _context(certificate: ServiceCertificate) -> ssl.SSLContext:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.minimum_version = ssl.TLSVersion.TLSv1_2
     with tempfile.NamedTemporaryFile() as file:  # `ssl` reads keys only from files
         file.write(certificate.cert + certificate.key)
         file.flush()
-        context.load_cert_chain(file.name)
-    return context
+        return server_context(Path(file.name), Path(file.name), client_cas=None)
 
 
 class Endpoints:

@@ -21,7 +21,7 @@ from quotaapi.https import pki
 pki.LEAF = pki.Validity(timedelta(seconds=12), timedelta(seconds=11))
 pki.AUTHORITY = pki.Validity(timedelta(seconds=30), timedelta(seconds=25))
 from quotaapi.apiserver.composition import secure_serving
-from quotaapi.apiserver.serving import dynamic_certificates
+from quotaapi.apiserver.certificates import dynamic_certificates
 secure_serving.RENEWAL_CHECK_SECONDS = dynamic_certificates.RELOAD_SECONDS = 0.2
 from quotaapi.__main__ import main
 sys.exit(main(sys.argv[1:]))

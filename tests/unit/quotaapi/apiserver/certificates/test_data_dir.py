@@ -12,11 +12,11 @@ from apis.meta.encoding import codec
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.apiserver.certificates.authorities import Authorities, ServerCertificate
 from quotaapi.apiserver.certificates.data_dir import CertificateFiles, ensure_certificates
-from quotaapi.apiserver.serving.dynamic_certificates import (
+from quotaapi.apiserver.certificates.dynamic_certificates import (
     DynamicClientCA,
     DynamicServingCertificate,
-    server_context,
 )
+from quotaapi.https.serving_context import server_context
 
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
 

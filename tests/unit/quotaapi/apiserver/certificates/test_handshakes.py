@@ -12,7 +12,7 @@ from aiohttp.test_utils import make_mocked_request
 from quotaapi.apiserver.auth.interface import PeerIdentity
 from quotaapi.apiserver.auth.peer_certificates import PeerVerifier
 from quotaapi.apiserver.certificates.authorities import Authorities
-from quotaapi.apiserver.serving.dynamic_certificates import DynamicServingCertificate
+from quotaapi.apiserver.certificates.dynamic_certificates import DynamicServingCertificate
 from tests.frontproxy.pki import Authority, Pair
 
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from quotaapi.apiserver.certificates.dynamic_certificates import DynamicEtcdCertificate
 from quotaapi.apiserver.options.config import Config
-from quotaapi.apiserver.serving.dynamic_certificates import DynamicEtcdCertificate
 from tests.frontproxy.pki import Authority, Pair
 
 

@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 from quotaapi.apiserver.certificates.authorities import Authorities
-from quotaapi.apiserver.composition.secure_serving import SecureServing
-from quotaapi.apiserver.serving.dynamic_certificates import (
+from quotaapi.apiserver.certificates.dynamic_certificates import (
     DynamicClientCA,
     DynamicServingCertificate,
 )
+from quotaapi.apiserver.composition.secure_serving import SecureServing
 from tests.frontproxy.pki import Authority, Pair
-from tests.unit.quotaapi.apiserver.serving.test_handshakes import connect
+from tests.unit.quotaapi.apiserver.certificates.test_handshakes import connect
 
 
 class Files:

@@ -1,7 +1,7 @@
 """Certificates, keys and CAs that are reloaded when their files change.
 
 The files are polled, because Kubernetes updates a mounted volume by swapping symbolic links, which a watch on the file
-does not see. Open connections keep the certificate that they started with.
+does not see.
 """
 
 import asyncio
@@ -14,6 +14,7 @@ from typing import Final
 
 from quotaapi.apiserver.certificates.authorities import Authorities, first_expiry
 from quotaapi.apiserver.options.config import Config
+from quotaapi.https.serving_context import ServingContext, server_context
 from storage.etcd.client import tls_context
 
 _log = logging.getLogger(__name__)
@@ -65,61 +66,29 @@ async def keep_reloading(reload: Callable[[], object]) -> None:
         reload()
 
 
-class DynamicServingCertificate:
-    """The TLS settings of the port. The listener keeps `context`, which hands each handshake to the newest one."""
-
-    _current: ssl.SSLContext
+class DynamicServingCertificate(ServingContext):
+    """The TLS settings of the port, which follow the files of its certificate."""
 
     def __init__(self, cert: Path, key: Path, client_cas: bytes = b"") -> None:
         """Raises OSError if the files cannot be used."""
         self._cert, self._key, self._client_cas = cert, key, client_cas
         self.reload = FileReloader("serving certificate", (cert, key), self._load).reload
-        self.context = self._current
-        self.context.sni_callback = self._switch
+        super().__init__(self.current)
 
     def trust(self, client_cas: bytes) -> None:
         """Sets the CAs (DER) whose client certificates pass the handshake. Raises OSError if they are invalid."""
         try:
-            self._current = server_context(self._cert, self._key, client_cas)
+            self.current = server_context(self._cert, self._key, client_cas)
         except OSError:
             # No context can be built while certificate or key is unusable, and Python cannot remove a CA from one.
             # Until the next reload, clients of a removed CA pass the handshake, and `PeerVerifier` rejects them.
             if client_cas:
-                self._current.load_verify_locations(cadata=client_cas)
+                self.current.load_verify_locations(cadata=client_cas)
         self._client_cas = client_cas
 
     def _load(self, contents: Contents) -> None:
-        self._current = server_context(self._cert, self._key, self._client_cas)
+        self.current = server_context(self._cert, self._key, self._client_cas)
         self.expires = first_expiry(contents[self._cert])
-
-    def _switch(
-        self, connection: ssl.SSLObject, _name: str | None, _context: ssl.SSLContext
-    ) -> None:
-        """OpenSSL calls this in every handshake, with or without a server name, before it chooses a certificate."""
-        connection.context = self._current
-
-
-def server_context(cert: Path, key: Path, client_cas: bytes) -> ssl.SSLContext:
-    """Returns a context in which a client certificate is optional, but must be signed by one of `client_cas` (DER).
-
-    Raises OSError if a certificate or the key is unusable.
-    """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.minimum_version = ssl.TLSVersion.TLSv1_2
-    try:
-        context.load_cert_chain(cert, key)
-    except OSError as error:  # its message names neither file
-        raise OSError(f"{cert} and {key}: {error}") from error
-    if client_cas:
-        context.load_verify_locations(cadata=client_cas)
-    context.verify_mode = ssl.CERT_OPTIONAL
-    # As in Go, an intermediate CA in the bundle is trusted without its own issuer.
-    context.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN
-    # A session ticket lacks the client's intermediate certificates, and a renegotiation could replace its certificate.
-    context.num_tickets = 0
-    context.options |= ssl.OP_NO_TICKET | ssl.OP_NO_RENEGOTIATION
-    context.set_alpn_protocols(["http/1.1"])
-    return context
 
 
 class DynamicClientCA:
