@@ -1,11 +1,17 @@
 """One compiled expression of a Meter, and the error of an object that cannot be priced."""
 
-import re
 from dataclasses import dataclass
 from typing import Any, Final
 
 from admission.meter_pricing.keys import ObjectKey
-from admission.policy.cel.datatypes import ABSENT, NO_OVERLOAD, EvaluationError, OptionalValue
+from admission.policy.cel.datatypes import (
+    ABSENT,
+    NO_OVERLOAD,
+    EvaluationError,
+    NoSuchField,
+    NoSuchKey,
+    OptionalValue,
+)
 from admission.policy.cel.evaluation import CostLimitExceeded, Evaluate, Frame
 
 TOO_EXPENSIVE: Final = (
@@ -15,22 +21,21 @@ TOO_EXPENSIVE: Final = (
 _SHOWN: Final = 300
 """The most characters of an expression that a message shows."""
 
-_HINTS: Final = (
-    (
-        re.compile(r"no such key: (object|item|references|variables)\."),
-        "set the field, or let the Meter read it as `a.?b.orValue(DEFAULT)`",
-    ),
-    (
-        re.compile("no such key: "),
-        "the map or table lacks this entry: add it, use another value, or let the Meter read it as "
-        "`a[?key].orValue(DEFAULT)`",
-    ),
-    (
-        re.compile(f"{NO_OVERLOAD}$"),
-        "an operand has the wrong type: use quantity() for a string such as '10Gi', and "
-        "`.orValue(DEFAULT)` after `.?`",
-    ),
-)
+
+def _with_hint(error: EvaluationError) -> str:
+    if isinstance(error, NoSuchField):
+        return f"{error}: set the field, or let the Meter read it as `a.?b.orValue(DEFAULT)`"
+    if isinstance(error, NoSuchKey):
+        return (
+            f"{error}: the map or table lacks this entry: add it, use another value, or let the "
+            "Meter read it as `a[?key].orValue(DEFAULT)`"
+        )
+    if error.args == (NO_OVERLOAD,):
+        return (
+            f"{error}: an operand has the wrong type: use quantity() for a string such as '10Gi', "
+            "and `.orValue(DEFAULT)` after `.?`"
+        )
+    return str(error)
 
 
 class Unpriceable(Exception):
@@ -77,8 +82,7 @@ class FieldExpression:
         except InnerFailure as error:
             raise error.cause from None
         except EvaluationError as error:
-            hints = [hint for pattern, hint in _HINTS if pattern.match(str(error))]
-            raise self.error(": ".join([str(error), *hints[:1]])) from None
+            raise self.error(_with_hint(error)) from None
         except RecursionError:
             raise self.error("values or variables are nested too deeply") from None
         except CostLimitExceeded:

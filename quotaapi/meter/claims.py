@@ -176,8 +176,7 @@ class ClaimStore:
                 "status": {"observed": _replacing(before.observed, holding.observed)},
             }
             await self._patch(key, patch, subresource="/status")
-        # Warnings about the fields of a claim mean nothing to the author of its object.
-        return tuple(text for text in warnings if not text.startswith("spec."))
+        return warnings
 
     async def release(self, key: Key, claim: Claim) -> None:
         """Deletes a claim. The finalizer is removed first, so that a concurrent admission can still keep the claim."""

@@ -28,6 +28,10 @@ class Disconnected(Unanswered):
     """The connection ended before the answer."""
 
 
+class TooManyOperations(TooLarge):
+    """A transaction has more operations than etcd's --max-txn-ops."""
+
+
 class FutureRevision(StorageError):
     """The requested revision does not exist yet."""
 
@@ -53,7 +57,7 @@ _MEANINGS: Mapping[type[Exception], type[Exception]] = {
     etcd3_errors.ErrCompacted: Expired,
     etcd3_errors.ErrFutureRev: FutureRevision,
     etcd3_errors.ErrRequestTooLarge: TooLarge,
-    etcd3_errors.ErrTooManyOps: TooLarge,
+    etcd3_errors.ErrTooManyOps: TooManyOperations,
     etcd3_errors.ErrNoSpace: NoSpace,
     etcd3_errors.ErrTooManyRequests: Unavailable,
 }

@@ -67,6 +67,7 @@ from apis.meta.storage.transaction import (
     Unavailable,
 )
 from storage.etcd.attempt import Attempt, CommitStatistics, CommitTimeouts, Epoch
+from storage.etcd.errors import TooManyOperations
 from storage.etcd.request_durations import observe_writes
 from storage.etcd.store import EtcdStore
 from storage.etcd.txn_merging import (
@@ -208,7 +209,7 @@ class GroupCommit:
         if len(group.members) == 1:
             fail(group.members, TooLarge, str(error))
             return ()
-        if "operations" in str(error):
+        if isinstance(error, TooManyOperations):
             guards = max(len(group.guards) // 2, 1)
             self._limits = replace(self._limits, operations=guards + RESERVED_COMPARES)
         else:

@@ -14,6 +14,7 @@ from admission.policy.cel.datatypes import (
     ABSENT,
     CompilationError,
     EvaluationError,
+    NoSuchField,
     OptionalValue,
     boolean,
     optional,
@@ -102,7 +103,7 @@ def _select(node: Expr, scope: _Scope) -> Evaluate:
             return target[field]
         frame.charge(4)
         if path and type(target) is not OptionalValue:
-            raise EvaluationError(f"no such key: {path:.320}")
+            raise NoSuchField(f"no such key: {path:.320}")
         return index(frame, target, field)
 
     return select

@@ -14,6 +14,14 @@ class EvaluationError(Exception):
     """CEL's error value."""
 
 
+class NoSuchField(EvaluationError):
+    """A field is selected that the object lacks."""
+
+
+class NoSuchKey(EvaluationError):
+    """A map lacks an entry."""
+
+
 class UInt(int):
     __slots__ = ()
     type_name = "uint"

@@ -38,7 +38,8 @@ def read_error(error: LowerError) -> StatusError:
         case Expired():
             return errors.expired(str(error) or "The provided resource version is too old.")
         case BadContinueToken():
-            return errors.bad_request(_continue_message(str(error)))
+            detail = str(error) or "continue key is not valid"
+            return errors.bad_request(f"invalid continue token: {detail}")
         case UnreadableRecord():
             # The record's key is only logged: the client may not be allowed to see it.
             return errors.service_unavailable(UNREADABLE, RETRY_SECONDS)
@@ -84,9 +85,3 @@ def write_error(error: LowerError, resource: Resource, verb: str, name: str) -> 
 
 def _done(verb: str) -> str:
     return "completed" if verb == "deletecollection" else "carried out"
-
-
-def _continue_message(detail: str) -> str:
-    if detail.startswith("invalid continue token"):
-        return detail
-    return f"invalid continue token: {detail or 'continue key is not valid'}"

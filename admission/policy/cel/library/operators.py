@@ -12,6 +12,7 @@ from admission.policy.cel.datatypes import (
     TYPE_NAMES,
     Duration,
     EvaluationError,
+    NoSuchKey,
     OptionalValue,
     Timestamp,
     UInt,
@@ -49,8 +50,9 @@ def index(frame: Frame, target: Any, key: Any) -> Any:
     if type(target) is OptionalValue:
         return found
     if found is ABSENT:
-        problem = "index out of bounds" if type(target) is list else "no such key"
-        raise EvaluationError(f"{problem}: {key!s:.320}")
+        if type(target) is list:
+            raise EvaluationError(f"index out of bounds: {key!s:.320}")
+        raise NoSuchKey(f"no such key: {key!s:.320}")
     return found.value
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from apis.meta.encoding import codec
 from apis.meta.storage.transaction import NoSpace, TooLarge, Unavailable
-from storage.etcd.errors import FutureRevision, Unanswered, response_error
+from storage.etcd.errors import FutureRevision, TooManyOperations, Unanswered, response_error
 from storage.interface import Expired
 
 UNKNOWN, UNAUTHENTICATED = 2, 16
@@ -17,7 +17,7 @@ UNKNOWN, UNAUTHENTICATED = 2, 16
         ("etcdserver: mvcc: required revision has been compacted", Expired),
         ("etcdserver: mvcc: required revision is a future revision", FutureRevision),
         ("etcdserver: request is too large", TooLarge),
-        ("etcdserver: too many operations in txn request", TooLarge),
+        ("etcdserver: too many operations in txn request", TooManyOperations),
         ("etcdserver: mvcc: database space exceeded", NoSpace),
         ("etcdserver: too many requests", Unavailable),
     ],
