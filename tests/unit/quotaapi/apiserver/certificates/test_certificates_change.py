@@ -47,7 +47,7 @@ class Files:
 
     def ders(self) -> set[bytes]:
         """Of the authorities that TLS lets in now."""
-        return set(self.tls._current.get_ca_certs(binary_form=True))
+        return set(self.tls.current.get_ca_certs(binary_form=True))
 
 
 def der(*authorities: Authority) -> set[bytes]:
@@ -126,9 +126,9 @@ def test_a_serving_certificate_that_does_not_match_its_key_is_logged_once_and_us
 
 
 def test_unchanged_files_are_left_alone(files: Files) -> None:
-    before = files.tls._current
+    before = files.tls.current
 
     files.serving_setup.reload()
 
-    assert files.tls._current is before
+    assert files.tls.current is before
     assert files.trusted == []

@@ -1,0 +1,79 @@
+"""The webhook's writes of claims, while the server behind kube-apiserver stops."""
+
+import time
+from collections.abc import AsyncIterator
+from typing import Any
+from uuid import uuid4
+
+import pytest
+
+from apis.meta.values import Object
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeUnavailable, error_of
+from quotaapi.kube.kube_api import KubeResponse
+from quotaapi.meter.claims import parse_claim
+from quotaapi.meter.context import MeterContext
+from quotaapi.meter.inventory import Inventory
+from quotaapi.meter.settings import MeterSettings
+from quotaapi.meter.webhook import Webhook
+from tests.builders import a_meter, a_pod
+
+
+class Stopping:
+    """A client whose next requests meet `faults`: `away` before the server has them, or `lost` afterwards."""
+
+    def __init__(self, client: KubeClient) -> None:
+        self._client = client
+        self.faults: list[str] = []
+
+    async def request(self, *what: Any, **how: Any) -> KubeResponse:
+        fault = self.faults.pop(0) if self.faults else ""
+        if fault == "away":
+            raise error_of(KubeResponse(503, {"message": "service unavailable"}))
+        response = await self._client.request(*what, **how)
+        if fault == "lost":
+            raise KubeUnavailable("connection reset", response_lost=True)
+        return response
+
+
+@pytest.fixture
+async def client(server) -> AsyncIterator[Stopping]:
+    connected = await KubeClient.connect(server.data_dir / "admin.kubeconfig", time.monotonic)
+    yield Stopping(connected)
+    await connected.close()
+
+
+async def review(metered, client: Any, namespace: str) -> Object:
+    """Returns the webhook's response to the create of a pod."""
+    meter = (await metered.api.create(a_meter("pods"))).body
+    callbacks: Any = dict.fromkeys(("relabelled", "limits_changed", "shoot_changed"))
+    context = MeterContext(client, client, MeterSettings(uuid4().hex), **callbacks)
+    pod = a_pod("web", namespace)
+    pod["metadata"]["uid"] = "1"
+    request = {"operation": "CREATE", "resource": {"version": "v1", "resource": "pods"}}
+    return await Webhook(context, {"pods": Inventory(meter, context)}).respond(
+        request | {"object": pod}
+    )
+
+
+@pytest.mark.parametrize("faults", ["away away away", "lost", "lost away away"])
+async def test_a_write_is_sent_again_and_recorded_once(metered, client, faults: str) -> None:
+    team = await metered.namespace({"pods": "1"})
+    client.faults = faults.split()
+
+    response = await review(metered, client, team)
+
+    assert response["allowed"], response
+    [claim] = await metered.api.items("QuotaClaim", team)
+    assert len(parse_claim(claim).holding.writes) == 1
+    assert await metered.used(team) == {"pods": "1"}
+
+
+async def test_an_outage_stays_a_503(metered, client) -> None:
+    team = await metered.namespace({"pods": "1"})
+    client.faults = ["away"] * 100
+
+    response = await review(metered, client, team)
+
+    assert response["status"]["code"] == 503
+    assert "service unavailable" in response["status"]["message"]
