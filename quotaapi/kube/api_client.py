@@ -32,6 +32,9 @@ CONNECT_SECONDS: Final = 3.0
 MAX_OBJECT_BYTES: Final = 20 * 1024 * 1024
 """The most JSON of one object. It is stored in at most 3 MiB, and Go writes each `<` in it as six bytes."""
 
+_LARGE_BYTES: Final = 1024 * 1024
+"""Larger responses are read one at a time, which bounds their memory. The others wait in their sockets."""
+
 APPLY: Final = "application/apply-patch+yaml"
 """The media type of server-side apply. JSON bodies are valid, since JSON is YAML."""
 
@@ -74,7 +77,7 @@ class KubeClient:
         self._client = client
         self._monotonic = monotonic
         self._loaded = monotonic()
-        self._loading = asyncio.Lock()
+        self._loading, self._reading_large = asyncio.Lock(), asyncio.Lock()
         self._bearer: Mapping[str, str] = {}
 
     @classmethod
@@ -205,12 +208,22 @@ class KubeClient:
         try:
             lines = response.headers.getall("Warning", ())
             warnings = tuple(unquote(line.split(" ", 2)[-1]) for line in lines)  # 299 - "text"
-            data = await _read(response, request.max_bytes)
+            data = await self._read(response, request.max_bytes)
             request.unanswered -= 1
             repeated, date = request.unanswered > 0, response.headers.get("Date", "")
             return KubeResponse(response.status, _body(data), warnings, repeated, date, len(data))
         finally:
             response.release()
+
+    async def _read(self, response: aiohttp.ClientResponse, max_bytes: int | None) -> bytes:
+        try:
+            beginning = await response.content.readexactly((max_bytes or _LARGE_BYTES) + 1)
+        except asyncio.IncompleteReadError as whole:
+            return whole.partial
+        if max_bytes:
+            raise KubeUnavailable(f"the response exceeds {max_bytes} bytes", response_lost=True)
+        async with self._reading_large:
+            return beginning + await response.content.read()
 
     async def _send(self, request: _KubeRequest) -> aiohttp.ClientResponse:
         client = self._client
@@ -265,16 +278,6 @@ class _Lines:
         self._begun += rest
         if len(self._begun) > MAX_OBJECT_BYTES:
             raise KubeUnavailable("a watch event is too long")
-
-
-async def _read(response: aiohttp.ClientResponse, max_bytes: int | None) -> bytes:
-    if max_bytes is None:
-        return await response.read()
-    try:
-        await response.content.readexactly(max_bytes + 1)
-    except asyncio.IncompleteReadError as whole:
-        return whole.partial
-    raise KubeUnavailable(f"the response has more than {max_bytes} bytes", response_lost=True)
 
 
 def _body(data: bytes) -> Any:
