@@ -17,15 +17,49 @@ LARGEST: Final = MAX_AMOUNT * NANOS
 
 _QUANTITY: Final = re.compile(r"\+?[0-9]++\.?[0-9]*+([eE][+-]?[0-9]+|[numkMGTPE]|[KMGTPE]i)?")
 _COMPUTE: Final = ("cpu", "memory", "ephemeral-storage")
+_RESIZABLE: Final = ("cpu", "memory")
 _HUGE_PAGES: Final = "hugepages-"
 
 _Resources = dict[str, int]
+_Resized = Callable[[Object, Object, str], _Resources]
+"""Returns the `requests` or `limits` of a container that can be resized, from its spec and its status."""
 
 
 def pod_resources(spec: Object, status: Object, generation: int = 0) -> Usage:
     """Returns the `requests.*` and `limits.*` of a pod. Raises ValueError for an invalid quantity."""
     infeasible = _is_resize_infeasible(status, generation)
-    requests, limits = (_of_pod(spec, status, side, infeasible) for side in ("requests", "limits"))
+
+    def charged(container: Object, actual: Object, side: str) -> _Resources:
+        if actual.get("resources") is None:
+            return _stated(container, side)
+        return _largest(
+            {} if infeasible else _stated(container, side),
+            _stated(actual, side),
+            amounts(actual.get("allocatedResources")) if side == "requests" else {},
+        )
+
+    return _usage(spec, status, charged)
+
+
+def running_pod_resources(spec: Object, status: Object) -> Usage:
+    """Returns the `requests.*` and `limits.*` that a started pod has on its node. A resize counts once its status shows it.
+
+    Raises ValueError for an invalid quantity.
+    """
+    is_resizing = any(c.get("type") == "PodResizePending" for c in status.get("conditions") or ())
+
+    def running(container: Object, actual: Object, side: str) -> _Resources:
+        stated = _stated(container, side)
+        if actual.get("resources") is None and not is_resizing:
+            return stated
+        fixed = {name: n for name, n in stated.items() if name not in _RESIZABLE}
+        return fixed | _stated(actual, side)
+
+    return _usage(spec, status, running)
+
+
+def _usage(spec: Object, status: Object, resized: _Resized) -> Usage:
+    requests, limits = (_of_pod(spec, status, side, resized) for side in ("requests", "limits"))
     for name, nanos in amounts(spec.get("overhead")).items():
         requests[name] = requests.get(name, 0) + nanos
         if limits.get(name):
@@ -80,7 +114,7 @@ def _is_counted(name: str) -> bool:
     return name in _COMPUTE or name.startswith(_HUGE_PAGES) or is_extended
 
 
-def _of_pod(spec: Object, status: Object, side: str, infeasible: bool) -> _Resources:
+def _of_pod(spec: Object, status: Object, side: str, resized: _Resized) -> _Resources:
     """Returns the requests or the limits, as `side` says, without the overhead."""
     reported = {
         each["name"]: each
@@ -89,14 +123,9 @@ def _of_pod(spec: Object, status: Object, side: str, infeasible: bool) -> _Resou
     }
 
     def of_container(container: Object, resizable: bool) -> _Resources:
-        actual = reported.get(container.get("name")) if resizable else None
-        if actual is None or actual.get("resources") is None:
-            return _stated(container, side)
-        return _largest(
-            {} if infeasible else _stated(container, side),
-            _stated(actual, side),
-            amounts(actual.get("allocatedResources")) if side == "requests" else {},
-        )
+        if resizable:
+            return resized(container, reported.get(container.get("name"), {}), side)
+        return _stated(container, side)
 
     total = _of_containers(spec, of_container)
     for name, nanos in _stated(spec, side).items():

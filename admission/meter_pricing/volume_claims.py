@@ -15,10 +15,25 @@ def volume_claim_usage(claim: Object, *, in_shoot: bool) -> Usage:
     spec, status = claim.get("spec") or {}, claim.get("status") or {}
     size = amounts((spec.get("resources") or {}).get("requests")).get("storage", 0)
     size = max(size, amounts(status.get("allocatedResources")).get("storage", 0))
+    return _usage(claim, size, in_shoot)
+
+
+def bound_volume_usage(claim: Object, *, in_shoot: bool) -> Usage | None:
+    """Returns the usage of the volume that a claim is bound to, or None if it is not bound.
+
+    Raises ValueError for an invalid quantity.
+    """
+    status = claim.get("status") or {}
+    if status.get("phase") != "Bound":
+        return None
+    return _usage(claim, amounts(status.get("capacity")).get("storage", 0), in_shoot)
+
+
+def _usage(claim: Object, size: int, in_shoot: bool) -> Usage:
     size = -(-size // NANOS) * NANOS
     usage = {"persistentvolumeclaims": NANOS, "requests.storage": size}
     annotations = claim["metadata"].get("annotations") or {}
-    if name := annotations.get(_BETA_CLASS, spec.get("storageClassName")):
+    if name := annotations.get(_BETA_CLASS, (claim.get("spec") or {}).get("storageClassName")):
         usage |= {f"{name}.storageclass.storage.k8s.io/{key}": n for key, n in usage.items()}
         if in_shoot:
             usage[f"pvc.{name}"] = size

@@ -3,9 +3,9 @@
 Pods and services follow the evaluators of core ResourceQuota in Kubernetes 1.34 (`pkg/quota/v1/evaluator/core/`).
 """
 
-from typing import Final
+from typing import Final, NamedTuple
 
-from admission.meter_pricing.pod_resources import amounts, pod_resources
+from admission.meter_pricing.pod_resources import amounts, pod_resources, running_pod_resources
 from admission.quota.usage import Usage
 from admission.shoots.prices.demand import nginx_enabled
 from apis.meta.types.quantity import NANOS
@@ -17,14 +17,33 @@ _VPN_SERVICE: Final = "vpn-shoot"
 _NGINX_SERVICE: Final = "addons-nginx-ingress-controller"
 
 
-def pod_usage(pod: Object, now_seconds: float) -> tuple[Usage, float | None]:
-    """Returns the usage of a pod, and the time at which it stops counting if it is being deleted."""
-    status = pod.get("status") or {}
+class Amounts(NamedTuple):
+    """The built-in amounts of an object: what it is `charged`, and what is `running`, which is None if it does not run.
+
+    `changes_at` is the time, in seconds since 1970, at which they end.
+    """
+
+    charged: Usage
+    running: Usage | None
+    changes_at: float | None = None
+
+
+def is_gated(pod: Object) -> bool:
+    """Reports whether a pod has a scheduling gate. It cannot get a node then, and no gate can be added later."""
+    return bool((pod.get("spec") or {}).get("schedulingGates"))
+
+
+def pod_usage(pod: Object, now_seconds: float) -> Amounts:
+    """Returns the amounts of a pod. It runs from the moment at which a kubelet sets `status.startTime`."""
+    spec, status = pod.get("spec") or {}, pod.get("status") or {}
     end = _end_of_grace(pod["metadata"])
     if status.get("phase") in ("Succeeded", "Failed") or (end is not None and now_seconds > end):
-        return {}, None
+        return Amounts({}, None)
     generation = pod["metadata"].get("generation", 0)
-    return {"pods": NANOS, **pod_resources(pod.get("spec") or {}, status, generation)}, end
+    charged = {"pods": NANOS, **pod_resources(spec, status, generation)}
+    if not status.get("startTime"):
+        return Amounts(charged, None, end)
+    return Amounts(charged, {"pods": NANOS, **running_pod_resources(spec, status)}, end)
 
 
 def _end_of_grace(metadata: Object) -> float | None:

@@ -2,7 +2,7 @@
 
 from collections.abc import Container
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Final
 
@@ -11,7 +11,7 @@ from admission.meter_pricing.keys import ObjectKey
 from admission.meter_pricing.pod_resources import LARGEST
 from admission.meter_pricing.program import COST_LIMIT, Program
 from admission.meter_pricing.references import Lookup
-from admission.meter_pricing.volume_claims import volume_claim_usage
+from admission.meter_pricing.volume_claims import bound_volume_usage, volume_claim_usage
 from admission.quota.usage import Usage
 from apis.garden.v1beta1 import meter as meters
 from apis.garden.v1beta1.metric_names import MAX_NAME_LENGTH, canonical_metric, is_fixed_name
@@ -19,6 +19,7 @@ from apis.garden.v1beta1.quotaclaim import MAX_CLAIMED_METRICS
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from quotaapi.meter.pricing import built_in
+from quotaapi.meter.pricing.built_in import Amounts
 
 MAX_NAMES: Final = 2 * MAX_CLAIMED_METRICS
 """The most metrics of a price, including those that no quota names. The meter keeps all prices in memory."""
@@ -34,12 +35,16 @@ class Price:
     `usage` maps canonical metrics to nanos, without zeros. `dynamic` has the metrics whose names the object's author
     can choose. `read` has the referenced objects that the price depends on, even missing ones. `changes_at` is the
     time, in seconds since 1970, after which the price is different although no object has changed.
+
+    `usage` is charged against limits, and assumes the worst. `running` is what the object spends of budgets. It is
+    empty unless the object runs, and lacks the amounts that were cut to `LARGEST`.
     """
 
     usage: Usage
     dynamic: frozenset[str] = _NO_NAMES
     read: frozenset[ObjectKey] = _NO_KEYS
     changes_at: float | None = None
+    running: Usage = field(default_factory=dict)
 
     def charged(self, limited: Container[str]) -> Usage:
         """Returns the usage without the dynamic names that no quota limits.
@@ -55,6 +60,10 @@ class Price:
     def counted(self, limited: Container[str]) -> Usage:
         """Returns the same as `charged`, but does not check the number of metrics."""
         return {m: n for m, n in self.usage.items() if m not in self.dynamic or m in limited}
+
+    def spends(self, limited: Container[str]) -> Usage:
+        """Returns `running` without the dynamic names that no quota limits."""
+        return {m: n for m, n in self.running.items() if m not in self.dynamic or m in limited}
 
 
 class Pricer:
@@ -74,6 +83,8 @@ class Pricer:
 
     def price(self, obj: Object, now_seconds: float, lookup: Lookup) -> Price:
         """Returns the price at `now_seconds`, in seconds since 1970. Raises Unpriceable."""
+        if self._is_gated(obj):
+            return self._price_of(Amounts({}, None))
         read: set[ObjectKey] = set()
 
         def noting(key: ObjectKey) -> Object | None:
@@ -81,11 +92,10 @@ class Pricer:
             return lookup(key)
 
         try:
-            usage, changes_at = self._built_in(obj, now_seconds)
-            for metric, nanos in self._program.evaluate(obj, noting, self._cost_limit).items():
-                usage[metric] = usage.get(metric, 0) + nanos
-            _check_names({**usage, self._count: NANOS})
-            price = self._price_of(_chargeable(usage), frozenset(read), changes_at)
+            amounts = self._built_in(obj, now_seconds)
+            amounts = _plus(amounts, self._program.evaluate(obj, noting, self._cost_limit))
+            _check_names({**amounts.charged, self._count: NANOS})
+            price = self._price_of(amounts, frozenset(read))
             price.charged(_NO_NAMES)
         except Unpriceable as error:
             error.read = frozenset(read)
@@ -97,40 +107,58 @@ class Pricer:
 
         If the object has too many metrics, the metrics that are not in `limited` are dropped first.
         """
-        usage: Usage = {}
-        changes_at = None
+        amounts = Amounts({}, None)
         with suppress(Unpriceable):
-            usage, changes_at = self._built_in(obj, now_seconds)
-        usage = _chargeable(usage)
+            amounts = self._built_in(obj, now_seconds)
+        usage = _chargeable(amounts.charged)
         names = sorted(usage, key=lambda name: (self._is_dynamic(name), name not in limited, name))
         kept = {name: usage[name] for name in names[: MAX_NAMES - 1]}
-        return self._price_of(kept, _NO_KEYS, changes_at)
+        return self._price_of(amounts._replace(charged=kept))
 
-    def _price_of(
-        self, usage: Usage, read: frozenset[ObjectKey], changes_at: float | None
-    ) -> Price:
-        usage = {**usage, self._count: NANOS}
-        dynamic = frozenset(filter(self._is_dynamic, usage))
-        return Price(usage, dynamic or _NO_NAMES, read or _NO_KEYS, changes_at)
+    def _price_of(self, amounts: Amounts, read: frozenset[ObjectKey] = _NO_KEYS) -> Price:
+        count = {self._count: NANOS}
+        usage = _chargeable(amounts.charged) | count
+        running = {} if amounts.running is None else _chargeable(amounts.running) | count
+        # A metric that is not charged is not spent, so that both have the same bound on their names.
+        running = {m: n for m, n in running.items() if n < LARGEST and m in usage}
+        dynamic = frozenset(filter(self._is_dynamic, usage)) or _NO_NAMES
+        shared = usage if running == usage else running
+        return Price(usage, dynamic, read or _NO_KEYS, amounts.changes_at, shared)
 
-    def _built_in(self, obj: Object, now_seconds: float) -> tuple[Usage, float | None]:
+    def _is_gated(self, obj: Object) -> bool:
+        return self._name == meters.PODS and built_in.is_gated(obj)
+
+    def _built_in(self, obj: Object, now_seconds: float) -> Amounts:
+        usage: Usage = {}
         try:
             match self._name:
                 case meters.PODS:
                     return built_in.pod_usage(obj, now_seconds)
                 case meters.VOLUME_CLAIMS:
-                    return volume_claim_usage(obj, in_shoot=self._shoot is not None), None
+                    in_shoot = self._shoot is not None
+                    usage = volume_claim_usage(obj, in_shoot=in_shoot)
+                    return Amounts(usage, bound_volume_usage(obj, in_shoot=in_shoot))
                 case meters.SERVICES:
-                    return built_in.service_usage(obj, self._shoot), None
+                    usage = built_in.service_usage(obj, self._shoot)
                 case meters.NODES:
-                    return built_in.node_usage(obj), None
+                    usage = built_in.node_usage(obj)
         except ValueError as error:
             raise Unpriceable(f"a quantity is invalid: {error}") from None
-        return {}, None
+        return Amounts(usage, usage)
 
     def _is_dynamic(self, metric: str) -> bool:
         is_written = metric == self._count or metric in self._program.written_metrics
         return not is_written and not is_fixed_name(metric)
+
+
+def _plus(amounts: Amounts, more: Usage) -> Amounts:
+    """Returns the amounts with `more` added to the charge and, if the object runs, to what is running."""
+
+    def raised(usage: Usage) -> Usage:
+        return usage | {metric: usage.get(metric, 0) + nanos for metric, nanos in more.items()}
+
+    running = None if amounts.running is None else raised(amounts.running)
+    return Amounts(raised(amounts.charged), running, amounts.changes_at)
 
 
 def _check_names(usage: Usage) -> None:

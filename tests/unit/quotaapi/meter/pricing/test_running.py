@@ -1,0 +1,90 @@
+"""What an object spends of budgets: only what runs."""
+
+import pytest
+
+from apis.meta.values import Object
+from quotaapi.meter.pricing.pricer import Pricer
+from tests.builders import a_meter
+from tests.prices import lookup_in, nanos
+from tests.unit.quotaapi.meter.pricing.test_built_in import (
+    INFEASIBLE,
+    container,
+    pod,
+    price,
+    resources,
+    running,
+)
+
+STARTED = {"startTime": "2030-01-01T00:00:00Z"}
+COUNT = nanos({"count/pods": 1})
+PRICED = a_meter("pods", charges=[{"metrics": "{'cost': 3}"}])
+
+
+@pytest.mark.parametrize(
+    ("status", "runs"),
+    [
+        ({}, False),
+        ({"phase": "Pending"}, False),
+        ({"phase": "Pending", **STARTED}, True),
+        ({"phase": "Running", **STARTED}, True),
+        ({"phase": "Succeeded", **STARTED}, False),
+        ({"phase": "Failed", **STARTED}, False),
+    ],
+)
+def test_a_pod_spends_from_its_start_until_it_has_finished(status: Object, runs: bool) -> None:
+    found = Pricer(PRICED).price(pod(container(cpu="2/4"), status=status), 0, lookup_in())
+
+    assert found.running == (running(cpu="2/4") | COUNT | nanos({"cost": 3}) if runs else {})
+
+
+@pytest.mark.parametrize(
+    ("shown", "conditions", "spent"),
+    [
+        ({"resources": resources(cpu=1)}, [], {"cpu": 1}),
+        ({"resources": resources(cpu=1), "allocatedResources": {"cpu": "8"}}, [], {"cpu": 1}),
+        ({"resources": resources(cpu=9)}, [], {"cpu": 9}),
+        ({}, [], {"cpu": 8}),
+        ({}, INFEASIBLE, {}),
+    ],
+)
+def test_a_resize_is_spent_once_the_status_shows_it(shown, conditions, spent) -> None:
+    status = STARTED | {"containerStatuses": [{"name": "a", **shown}], "conditions": conditions}
+
+    found = price("pods", pod(container(cpu=8, dongle=1), status=status))
+
+    assert found.running == running(dongle=1, **spent) | COUNT
+
+
+def test_an_amount_that_was_cut_is_charged_but_not_spent() -> None:
+    found = price("pods", pod(container(cpu="1e999", memory="1Gi"), status=STARTED))
+
+    assert "requests.cpu" in found.usage
+    assert found.running == running(memory="1Gi") | COUNT
+
+
+def test_a_gated_pod_is_charged_only_its_count() -> None:
+    gated = pod(container(cpu=2), schedulingGates=[{"name": "kueue.x-k8s.io/admission"}])
+
+    found = Pricer(PRICED).price(gated, 0, lookup_in())
+
+    assert (found.usage, found.running) == (COUNT, {})
+
+
+@pytest.mark.parametrize(("phase", "spent"), [("Pending", None), ("Lost", None), ("Bound", "5Gi")])
+def test_a_volume_claim_spends_its_capacity_while_it_is_bound(phase: str, spent: str) -> None:
+    spec = {"resources": {"requests": {"storage": "1Gi"}}}
+    claim = {
+        "metadata": {},
+        "spec": spec,
+        "status": {"phase": phase, "capacity": {"storage": "5Gi"}},
+    }
+
+    found = price("persistentvolumeclaims", claim)
+
+    assert found.running == (found.usage | nanos({"requests.storage": spent}) if spent else {})
+
+
+def test_any_other_object_spends_its_price() -> None:
+    found = price("services", {"metadata": {}, "spec": {"type": "LoadBalancer"}})
+
+    assert found.running == found.usage != {}
