@@ -1,6 +1,7 @@
 """The command line: `quotaapi COMMAND`."""
 
 import argparse
+import gc
 import os
 import signal
 import sys
@@ -34,6 +35,10 @@ _MODULES = {
     "unregister": "register.command",
 }
 
+_GC_THRESHOLDS = (10_000, 5, 20)
+"""With the defaults of Python 3.11, garbage collection takes a fifth of the time of the imports, and an eighth of the
+time of a server that creates Shoots. With these, that server spends a hundredth on it."""
+
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Runs a command and returns its exit code."""
@@ -63,6 +68,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def _run(command: str, arguments: Sequence[str]) -> int:
+    gc.set_threshold(*_GC_THRESHOLDS)
     # Each command imports only what it needs, since imports are most of the start-up time.
     run: Callable[..., int] = import_module(f"quotaapi.cli.{_MODULES[command]}").run
     if command in ("demo", "serve", "meter", "ui", "verify"):

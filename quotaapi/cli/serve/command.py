@@ -30,10 +30,6 @@ from storage.etcd.releases import EmbeddedEtcdError
 
 _log = logging.getLogger(__name__)
 
-_GC_THRESHOLDS: Final = (10_000, 5, 20)
-"""A server that creates Shoots spends a hundredth of its time on garbage collection with these, and an eighth with the
-defaults of Python 3.11."""
-
 _OPERATOR_ERRORS: Final = (
     OSError,
     TokenFileError,
@@ -52,7 +48,6 @@ def run(arguments: Sequence[str], clock: Callable[[], datetime] = utc_now) -> in
         print(f"quotaapi serve: {error}", file=sys.stderr)  # noqa: T201 -- before logging is set up
         return 2
     set_up_logging(config.logging_format, config.log_level)
-    gc.set_threshold(*_GC_THRESHOLDS)
     shorten_switch_interval()
     code = 0
     try:
