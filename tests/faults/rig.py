@@ -13,7 +13,7 @@ from tests.etcd_process import EtcdProcess
 from tests.faults.footprint import footprint, metrics
 from tests.faults.load import Load, attempt, create_quotas
 from tests.harness.api import Answer, Api, Object
-from tests.harness.etcd import assert_exact
+from tests.harness.etcd import assert_exact, verify_in_new_process
 from tests.harness.server import ServerProcess
 
 FIGURES = {
@@ -170,7 +170,7 @@ class Rig:
     def verify(self) -> dict[str, int]:
         """Verify every revision that has not been verified yet and that etcd still has."""
         since = ("--from-revision", str(self._verified)) if self._verified else ()
-        return assert_exact(self.etcd_url, *since)
+        return assert_exact(self.etcd_url, *since, run=verify_in_new_process)
 
     @asynccontextmanager
     async def verified_continuously(self) -> AsyncIterator[None]:

@@ -4,18 +4,19 @@ import shutil
 import subprocess
 import sys
 from base64 import b64encode
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass
+from io import StringIO
 from pathlib import Path
 
 import requests
 
 from apis.meta.encoding.codec import decode_json
+from quotaapi.cli.verify import command as verify_command
 from tests.etcd_process import EtcdProcess
 from tests.harness.server import ROOT
-
-VERIFY_SECONDS = 400
 
 
 @contextmanager
@@ -85,18 +86,37 @@ def _base64(text: str) -> str:
     return b64encode(text.encode()).decode()
 
 
-def assert_exact(etcd_url: str, *arguments: str) -> dict[str, int]:
-    """Run `quotaapi verify` over all of etcd's history. Returns its statistics."""
-    command = [sys.executable, "-m", "quotaapi", "verify", "--etcd-servers", etcd_url]
+def run_verify(*arguments: str) -> tuple[int, str]:
+    """Runs `quotaapi verify`, and returns its exit code and all that it printed.
+
+    It runs in this process, since a new one needs most of a second for its imports.
+    """
+    printed = StringIO()
+    # The command starts an event loop, and the caller's thread may have one.
+    with redirect_stdout(printed), redirect_stderr(printed), ThreadPoolExecutor(1) as thread:
+        try:
+            code = thread.submit(verify_command.run, arguments).result()
+        except SystemExit as ended:
+            code = int(ended.code or 0)
+    return code, printed.getvalue()
+
+
+def verify_in_new_process(*arguments: str) -> tuple[int, str]:
+    """`run_verify` for tests that go on working meanwhile, and would compete for the interpreter and for stdout."""
+    command = [sys.executable, "-m", "quotaapi", "verify", *arguments]
     done = subprocess.run(
-        [*command, "--growth", "--json", *arguments],
-        cwd=ROOT,
-        capture_output=True,
-        timeout=VERIFY_SECONDS,
-        check=False,
+        command, cwd=ROOT, capture_output=True, text=True, timeout=400, check=False
     )
-    assert done.returncode == 0, (done.stdout.decode() + done.stderr.decode())[:4000]
-    found: dict[str, int] = decode_json(done.stdout).value
+    return done.returncode, done.stderr + done.stdout
+
+
+def assert_exact(
+    etcd_url: str, *arguments: str, run: Callable[..., tuple[int, str]] = run_verify
+) -> dict[str, int]:
+    """Verifies etcd's history, by default all of it. Returns the statistics."""
+    code, printed = run("--etcd-servers", etcd_url, "--growth", "--json", *arguments)
+    assert code == 0, printed[:4000]
+    found: dict[str, int] = decode_json(printed.splitlines()[-1].encode()).value
     return found
 
 

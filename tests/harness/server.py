@@ -44,6 +44,7 @@ class ServerProcess:
         `environment`: additional environment variables.
         `program`: arguments for Python that start a program with quotaapi's arguments."""
         self.data_dir = data_dir
+        self.etcd_servers = etcd_servers
         self.port = reserved_port(self)
         self.log_path = data_dir.with_name(data_dir.name + ".log")
         self._program = program

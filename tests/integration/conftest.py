@@ -1,4 +1,8 @@
-"""An etcd and a server per module. Objects are deleted after each test."""
+"""One etcd and one server for each pytest worker. Objects are deleted after each test that uses `api`.
+
+etcd's history, the server's metrics and its log outlast a test. A module that minds this, or needs other flags,
+overrides `server`. A test that stops a server, or damages or compacts the store, must not use the shared one.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
@@ -9,8 +13,9 @@ import pytest_asyncio
 
 from tests.etcd_process import EtcdProcess
 from tests.harness.api import Api
-from tests.harness.etcd import running_etcd
+from tests.harness.etcd import assert_exact, current_revision, running_etcd
 from tests.harness.server import ServerProcess
+from tests.waiting import until
 
 EMPTYING_ORDER = (
     "Meter",
@@ -27,29 +32,56 @@ EMPTYING_ORDER = (
 """Objects that refer to others come first."""
 
 
-@pytest.fixture(scope="module")
-def servers_etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
-    with running_etcd(tmp_path_factory.mktemp("etcd")) as process:
+def _server(etcd: EtcdProcess, directory: Path) -> ServerProcess:
+    # A compaction writes a key, and tests check that etcd's revision has not changed.
+    arguments = ("--etcd-compaction-interval", "24h")
+    return ServerProcess(directory / "data", etcd_servers=etcd.endpoint, arguments=arguments)
+
+
+@pytest.fixture(scope="session")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
+    directory = tmp_path_factory.mktemp("server")
+    with running_etcd(directory / "etcd") as etcd, _server(etcd, directory) as process:
         yield process
 
 
-@pytest.fixture(scope="module")
-def etcd_url(servers_etcd: EtcdProcess) -> str:
-    return servers_etcd.endpoint
+@pytest.fixture
+def etcd_url(server: ServerProcess) -> str:
+    """The etcd of `server`."""
+    return server.etcd_servers
+
+
+@pytest.fixture
+def verified(etcd_url: str) -> Iterator[None]:
+    """Fails a test unless the balances of `server` are exact at every revision that the test has caused."""
+    first = current_revision(etcd_url)
+    yield
+    assert_exact(etcd_url, "--from-revision", str(first))
 
 
 @pytest.fixture(scope="module")
-def server(etcd_url: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
-    directory = tmp_path_factory.mktemp("server") / "data"
-    # A compaction writes a key, and tests check that etcd's revision has not changed.
-    arguments = ("--etcd-compaction-interval", "1h")
-    with ServerProcess(directory, etcd_servers=etcd_url, arguments=arguments) as process:
+def module_etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
+    with running_etcd(tmp_path_factory.mktemp("etcd")) as etcd:
+        yield etcd
+
+
+@pytest.fixture(scope="module")
+def module_etcd_url(module_etcd: EtcdProcess) -> str:
+    return module_etcd.endpoint
+
+
+@pytest.fixture(scope="module")
+def module_server(
+    module_etcd: EtcdProcess, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[ServerProcess]:
+    """A server that no other module uses. Return it from a fixture `server`."""
+    with _server(module_etcd, tmp_path_factory.mktemp("server")) as process:
         yield process
 
 
 @pytest_asyncio.fixture
 async def api(server: ServerProcess) -> AsyncIterator[Api]:
-    """The admin's client on the module's server."""
+    """The admin's client of `server`."""
     async with server.client() as session:
         client = Api(session)
         yield client
@@ -57,8 +89,17 @@ async def api(server: ServerProcess) -> AsyncIterator[Api]:
 
 
 async def empty(api: Api) -> None:
-    for kind in EMPTYING_ORDER:
-        await asyncio.gather(*(api.delete_object(obj) for obj in await api.items(kind)))
+    """Deletes all objects, and waits for those that a controller has to release."""
+
+    async def is_empty() -> bool:
+        left = False
+        for kind in EMPTYING_ORDER:
+            if objects := await api.items(kind):
+                await asyncio.gather(*map(api.delete_object, objects))
+                left = left or bool(await api.items(kind))
+        return not left
+
+    await until(is_empty, seconds=120)
 
 
 @pytest.fixture

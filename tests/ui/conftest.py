@@ -1,4 +1,4 @@
-"""One installation and one browser for each module."""
+"""One installation for each module, and one browser for each pytest worker."""
 
 from collections.abc import Iterator
 
@@ -16,7 +16,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
         yield installation
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
 def the_browser() -> Iterator[Browser]:
     with chromium() as browser:
         yield browser

@@ -7,7 +7,6 @@ import pytest
 
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Answer, Api, Object
-from tests.harness.etcd import assert_exact
 from tests.harness.server import GROUP_PATH, ServerProcess
 
 CLIENTS = 50
@@ -122,8 +121,9 @@ async def _repeat(work: Callable[[int], Awaitable[list[Answer]]], number: int) -
     return answers
 
 
+@pytest.mark.usefixtures("verified")
 async def test_nothing_dangles_while_clients_create_and_delete_against_a_bindings_deletion(
-    api: Api, etcd_url: str
+    api: Api,
 ) -> None:
     await have_quota_and_binding(api)
 
@@ -145,12 +145,12 @@ async def test_nothing_dangles_while_clients_create_and_delete_against_a_binding
     allowed = {200, 201, 403, 404, 409, 422}  # refused while the binding did not exist
     assert [answer for answer in answers if answer.status not in allowed] == []
     assert [a for a in answers if a.status == 409 and "modified" in a.message] == []
-    assert_exact(etcd_url)
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("verified")
 async def test_nothing_dangles_while_clients_bind_and_unbind_against_a_quotas_deletion(
-    api: Api, etcd_url: str
+    api: Api,
 ) -> None:
     await have_quota_and_binding(api)
     assert (await api.delete("CrossSecretBinding", "garden-dev", "binding")).status == 200
@@ -174,12 +174,10 @@ async def test_nothing_dangles_while_clients_bind_and_unbind_against_a_quotas_de
 
     allowed = {200, 201, 403, 404, 409, 422}
     assert [answer for answer in answers if answer.status not in allowed] == []
-    assert_exact(etcd_url)
 
 
-async def test_charges_follow_a_binding_whose_quotas_change_under_load(
-    api: Api, etcd_url: str
-) -> None:
+@pytest.mark.usefixtures("verified")
+async def test_charges_follow_a_binding_whose_quotas_change_under_load(api: Api) -> None:
     await have_quota_and_binding(api)
     await api.have(a_quota(name="other", scope="project", metrics={"cpu": "10k"}))
 
@@ -198,4 +196,3 @@ async def test_charges_follow_a_binding_whose_quotas_change_under_load(
     answers = await compete(shoots, shoots, shoots, change)
 
     assert [answer for answer in answers if answer.status not in {200, 201}] == []
-    assert_exact(etcd_url)

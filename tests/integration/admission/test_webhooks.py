@@ -39,7 +39,7 @@ def folder(tmp_path_factory) -> AdmissionFolder:
 
 
 @pytest.fixture(scope="module")
-def server(etcd_url, folder, tmp_path_factory) -> Iterator[ServerProcess]:
+def server(module_etcd_url, folder, tmp_path_factory) -> Iterator[ServerProcess]:
     directory = tmp_path_factory.mktemp("server")
     tokens = directory / "tokens.csv"
     tokens.touch(0o600)
@@ -49,7 +49,9 @@ def server(etcd_url, folder, tmp_path_factory) -> Iterator[ServerProcess]:
         f"--max-mutating-requests-inflight={IN_FLIGHT}",
         *folder.arguments,
     )
-    with ServerProcess(directory / "data", etcd_servers=etcd_url, arguments=options) as process:
+    with ServerProcess(
+        directory / "data", etcd_servers=module_etcd_url, arguments=options
+    ) as process:
         yield process
 
 

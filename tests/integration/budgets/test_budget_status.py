@@ -27,11 +27,11 @@ def clock(tmp_path_factory: pytest.TempPathFactory) -> SetClock:
 
 @pytest.fixture(scope="module")
 def server(
-    etcd_url: str, clock: SetClock, tmp_path_factory: pytest.TempPathFactory
+    module_etcd_url: str, clock: SetClock, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[ServerProcess]:
-    with clock.server(tmp_path_factory.mktemp("server") / "data", etcd_url) as process:
+    with clock.server(tmp_path_factory.mktemp("server") / "data", module_etcd_url) as process:
         yield process
-    assert_exact(etcd_url)
+    assert_exact(module_etcd_url)
 
 
 @pytest_asyncio.fixture

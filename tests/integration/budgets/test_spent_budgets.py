@@ -32,13 +32,13 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> AdmissionFolder:
 
 @pytest.fixture(scope="module")
 def server(
-    etcd_url: str,
+    module_etcd_url: str,
     clock: SetClock,
     folder: AdmissionFolder,
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[ServerProcess]:
     directory = tmp_path_factory.mktemp("server") / "data"
-    with clock.server(directory, etcd_url, arguments=folder.arguments) as process:
+    with clock.server(directory, module_etcd_url, arguments=folder.arguments) as process:
         yield process
 
 

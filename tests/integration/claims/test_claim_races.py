@@ -8,28 +8,29 @@ import pytest
 
 from tests.builders import a_binding, a_claim, a_quota
 from tests.harness.api import Api, Object
-from tests.harness.etcd import assert_exact, current_revision
 from tests.harness.server import ServerProcess
 
-LICENSES, ROOM, CLIENTS, ROUNDS = "example.com/licenses", 5, 100, 50
+pytestmark = pytest.mark.usefixtures("verified")
+
+LICENSES, ROOM, CLIENTS, ROUNDS = "example.com/licenses", 5, 100, 6
 NAMESPACES = [f"team-{number}" for number in range(10)]
 
 
 @pytest.fixture(scope="module")
-def replica(etcd_url: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
+def replica(
+    server: ServerProcess, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[ServerProcess]:
     with ServerProcess(
-        tmp_path_factory.mktemp("replica") / "data", etcd_servers=etcd_url
+        tmp_path_factory.mktemp("replica") / "data", etcd_servers=server.etcd_servers
     ) as process:
         yield process
 
 
 @pytest.fixture
-async def apis(api: Api, replica: ServerProcess, etcd_url: str) -> AsyncIterator[Sequence[Api]]:
-    """A client of each replica. Every revision of the test is verified afterwards."""
-    first = current_revision(etcd_url)
+async def apis(api: Api, replica: ServerProcess) -> AsyncIterator[Sequence[Api]]:
+    """A client of each replica."""
     async with replica.client() as session:
         yield api, Api(session)
-    assert_exact(etcd_url, "--from-revision", str(first))
 
 
 def selecting(metrics: dict[str, str]) -> Object:

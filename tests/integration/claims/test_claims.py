@@ -4,7 +4,7 @@ import pytest
 
 from tests.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot
 from tests.harness.api import Answer, Api, Object
-from tests.harness.etcd import assert_exact, current_revision
+from tests.harness.etcd import current_revision
 from tests.harness.server import ServerProcess
 from tests.waiting import until
 
@@ -46,8 +46,8 @@ async def test_a_claim_holds_its_amounts_until_it_is_deleted(api: Api) -> None:
     assert await used(api) == {LICENSES: "0"}
 
 
-async def test_what_is_observed_is_charged_beyond_the_limit(api: Api, etcd_url: str) -> None:
-    first = current_revision(etcd_url)
+@pytest.mark.usefixtures("verified")
+async def test_what_is_observed_is_charged_beyond_the_limit(api: Api) -> None:
     await have_quota(api, {LICENSES: "5", "quotaclaims": "1"})
     await api.have(a_claim(metrics={LICENSES: "2"}), a_claim("empty", {}))
 
@@ -59,7 +59,6 @@ async def test_what_is_observed_is_charged_beyond_the_limit(api: Api, etcd_url: 
     assert (await ask(api, {LICENSES: "3"})).status == 200
     assert (await observe(api, None)).body["status"] == {"charged": {LICENSES: "3"}}
     assert (await used(api))[LICENSES] == "3"
-    assert_exact(etcd_url, "--from-revision", str(first))
 
 
 async def test_usage_far_beyond_a_later_limit_can_be_shown(api: Api) -> None:

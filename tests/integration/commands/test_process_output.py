@@ -17,16 +17,16 @@ from tests.waiting import until
 pytestmark = pytest.mark.integration
 
 
-async def test_only_a_server_that_starts_on_an_empty_store_says_so(etcd_url, tmp_path) -> None:
+async def test_only_a_server_that_starts_on_an_empty_store_says_so(own_etcd_url, tmp_path) -> None:
     logs = []
     for name in ("first", "second"):
-        with ServerProcess(tmp_path / name, etcd_servers=etcd_url) as server:
+        with ServerProcess(tmp_path / name, etcd_servers=own_etcd_url) as server:
             # Controllers start after the check.
             await until(lambda: "\nquotaapi_leader 1" in server.request("GET", "/metrics").text)
             server.request("POST", "cloudprofiles", a_profile())
         logs.append(server.log())
 
-    assert f"the store is empty: there are no objects under /registry in {etcd_url}" in logs[0]
+    assert f"the store is empty: there are no objects under /registry in {own_etcd_url}" in logs[0]
     assert "the store is empty" not in logs[1]
 
 
@@ -75,16 +75,16 @@ def test_a_password_in_the_url_of_etcd_is_refused_and_not_printed(command, capsy
     assert "hunter" not in printed
 
 
-async def test_the_size_limit_of_an_external_etcd_is_exported(etcd_url, tmp_path) -> None:
+async def test_the_size_limit_of_an_external_etcd_is_exported(own_etcd_url, tmp_path) -> None:
     def limit_in(page: str, metric: str) -> float:
         found = re.search(rf"^{metric} (.+)$", page, re.MULTILINE)
         return float(found[1]) if found else 0
 
-    of_etcd = await asyncio.to_thread(requests.get, f"{etcd_url}/metrics", timeout=10)
+    of_etcd = await asyncio.to_thread(requests.get, f"{own_etcd_url}/metrics", timeout=10)
     limit = limit_in(of_etcd.text, "etcd_server_quota_backend_bytes")
     assert limit
 
-    with ServerProcess(tmp_path, etcd_servers=etcd_url) as server:
+    with ServerProcess(tmp_path, etcd_servers=own_etcd_url) as server:
         await until(
             lambda: (
                 limit_in(server.request("GET", "/metrics").text, "quotaapi_etcd_size_limit_bytes")

@@ -3,8 +3,6 @@
 import asyncio
 import base64
 import itertools
-import subprocess
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -14,32 +12,25 @@ import requests
 
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api, path_of
-from tests.harness.etcd import assert_exact, counters, running_etcd
+from tests.harness.etcd import (
+    assert_exact,
+    counters,
+    run_verify,
+    running_etcd,
+    verify_in_new_process,
+)
 from tests.harness.ports import reserved_port
-from tests.harness.server import ROOT, ServerProcess
+from tests.harness.server import ServerProcess
 
 QUOTA_KEY = "/registry/garden.sapcloud.io/quotas/garden-trial/quota"
 
 
 def verify(etcd_url: str, *arguments: str) -> tuple[int, str]:
-    return run("--etcd-servers", etcd_url, *arguments)
+    return run_verify("--etcd-servers", etcd_url, *arguments)
 
 
 def verify_data(directory: Path) -> tuple[int, str]:
-    return run("--data-dir", str(directory))
-
-
-def run(*arguments: str) -> tuple[int, str]:
-    """The exit code, and all that was printed."""
-    done = subprocess.run(
-        [sys.executable, "-m", "quotaapi", "verify", *arguments],
-        cwd=ROOT,
-        capture_output=True,
-        text=True,
-        timeout=100,
-        check=False,
-    )
-    return done.returncode, done.stdout + done.stderr
+    return run_verify("--data-dir", str(directory))
 
 
 def etcd(url: str, method: str, **body: Any) -> dict[str, Any]:
@@ -77,7 +68,9 @@ async def test_an_installation_is_verified_while_clients_work(
                     clients.create_task(client(f"busy-{number}"))
                 for _ in range(3):
                     since = ("--from-revision", str(spans[-1][1])) if spans else ()
-                    found = await asyncio.to_thread(assert_exact, own_etcd_url, *since)
+                    found = await asyncio.to_thread(
+                        assert_exact, own_etcd_url, *since, run=verify_in_new_process
+                    )
                     spans.append((found["firstRevision"], found["lastRevision"]))
                 stop.set()
 
@@ -96,21 +89,23 @@ async def have_shoots(api: Api, count: int) -> None:
 
 
 async def test_an_account_that_somebody_spoilt_is_told_with_its_revision_and_numbers(
-    api: Api, etcd_url: str
+    tmp_path: Path, own_etcd_url: str
 ) -> None:
-    await have_shoots(api, 1)
-    value = etcd(etcd_url, "range", key=b64(QUOTA_KEY))["kvs"][0]["value"]
-    await api.have(a_shoot(name="another"))
-    etcd(etcd_url, "put", key=b64(QUOTA_KEY), value=value)
-    corrupted = counters(etcd_url).revision
+    with ServerProcess(tmp_path / "data", etcd_servers=own_etcd_url) as server:
+        async with server.client() as session:
+            await have_shoots(Api(session), 1)
+            value = etcd(own_etcd_url, "range", key=b64(QUOTA_KEY))["kvs"][0]["value"]
+            await Api(session).have(a_shoot(name="another"))
+    etcd(own_etcd_url, "put", key=b64(QUOTA_KEY), value=value)
+    corrupted = counters(own_etcd_url).revision
 
-    code, text = verify(etcd_url)
+    code, text = verify(own_etcd_url)
 
     assert code == 1
     assert f"revision {corrupted}: garden.sapcloud.io/quotas/garden-trial/quota: charge:" in text
     assert "cpu=4" in text
     assert "cpu=2" in text
-    assert verify(etcd_url, "--to-revision", str(corrupted - 1))[0] == 0
+    assert verify(own_etcd_url, "--to-revision", str(corrupted - 1))[0] == 0
 
 
 @pytest.fixture(scope="module")
@@ -176,7 +171,7 @@ def test_what_others_keep_in_the_same_etcd_is_passed_over(filled: str) -> None:
 
 
 def test_an_etcd_that_is_not_there_is_no_verdict() -> None:
-    code, text = verify(f"http://127.0.0.1:{reserved_port()}")
+    code, text = verify_in_new_process(f"--etcd-servers=http://127.0.0.1:{reserved_port()}")
 
     assert code == 2
     assert "Traceback" not in text

@@ -1,4 +1,4 @@
-"""The fixture `metered`: a fake cluster whose meters use the shared server."""
+"""The fixture `metered`: a fake cluster whose meters use `server`."""
 
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -12,8 +12,14 @@ from tests.harness.server import ServerProcess
 
 
 @pytest.fixture
-async def metered(api: Api, server: ServerProcess, tmp_path: Path) -> AsyncIterator[MeteredCluster]:
-    fake = FakeKubeApiserver(tmp_path)
+def fake(tmp_path: Path) -> FakeKubeApiserver:
+    return FakeKubeApiserver(tmp_path)
+
+
+@pytest.fixture
+async def metered(
+    fake: FakeKubeApiserver, api: Api, server: ServerProcess, tmp_path: Path
+) -> AsyncIterator[MeteredCluster]:
     arguments = (
         f"--kubeconfig={fake.kubeconfig}",
         f"--quota-kubeconfig={server.data_dir / 'admin.kubeconfig'}",

@@ -16,7 +16,6 @@ from tests.builders import (
 )
 from tests.documented import example
 from tests.harness.api import Api, Object
-from tests.harness.etcd import assert_exact, current_revision
 from tests.harness.server import ServerProcess
 from tests.waiting import until
 
@@ -87,10 +86,10 @@ async def test_the_status_of_a_changed_meter_is_behind_until_every_cluster_follo
     assert [each["observedGeneration"] for each in (changed.body["status"], one, both)] == [1, 1, 2]
 
 
+@pytest.mark.usefixtures("verified")
 async def test_a_metered_claim_is_charged_and_grows_until_its_meter_is_deleted(
-    api: Api, server: ServerProcess, etcd_url: str
+    api: Api, server: ServerProcess
 ) -> None:
-    first = current_revision(etcd_url)
     await api.have(a_quota(metrics={LICENSES: "5"}), a_binding(quotas=["quota"]))
     await api.have(a_meter(), a_metered_claim(), a_metered_claim("other"))
     await api.delete("QuotaClaim", "garden-dev", "claim")
@@ -104,14 +103,12 @@ async def test_a_metered_claim_is_charged_and_grows_until_its_meter_is_deleted(
     await api.request("DELETE", "meters/pods")
     await until(lambda: not names(server, "quotaclaims"))
     assert await api.used("garden-trial", "quota") == {LICENSES: "0"}
-    assert_exact(etcd_url, "--from-revision", str(first))
     assert "there is no Meter of this name" in (await api.create(a_metered_claim())).message
 
 
-async def test_the_largest_amounts_add_up_in_ledgers_budgets_and_reports(
-    api: Api, etcd_url: str
-) -> None:
-    first, largest = current_revision(etcd_url), 2**63 - 1
+@pytest.mark.usefixtures("verified")
+async def test_the_largest_amounts_add_up_in_ledgers_budgets_and_reports(api: Api) -> None:
+    largest = 2**63 - 1
     limits = {"cost": "10", "requests.memory": "1Gi"}
     quota = a_quota(metrics=limits, scope="project")
     quota["spec"]["budget"] = {"metrics": limits}
@@ -132,7 +129,6 @@ async def test_the_largest_amounts_add_up_in_ledgers_budgets_and_reports(
     assert (await api.request("GET", "namespaces/garden-trial/quotas/quota/usage")).status == 200
     more = await api.request("PATCH", CLAIM, {"spec": {"metrics": {"cost": 1}}}, headers=MERGE)
     assert more.status == 200
-    assert_exact(etcd_url, "--from-revision", str(first))
 
 
 async def test_a_deleted_shoot_returns_all_that_it_held_and_lets_its_binding_go(

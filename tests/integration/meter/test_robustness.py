@@ -5,7 +5,7 @@ The cluster is a fake. `tests/e2e/test_meter_robustness.py` has the cases that n
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
@@ -15,7 +15,7 @@ from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
 from tests.builders import a_meter, a_pod, a_quota
 from tests.etcd_process import EtcdProcess
 from tests.fakes.kube_apiserver import FakeKubeApiserver
-from tests.harness.api import Answer, Api
+from tests.harness.api import Answer
 from tests.harness.etcd import Backup
 from tests.harness.metered_cluster import MeteredCluster
 from tests.harness.ports import reserved_port
@@ -41,22 +41,15 @@ class SlowCluster(FakeKubeApiserver):
         return await super()._handle(request)
 
 
+@pytest.fixture(scope="module")
+def server(module_server: ServerProcess) -> ServerProcess:
+    """One test kills it, and restores its etcd."""
+    return module_server
+
+
 @pytest.fixture
 def fake(tmp_path: Path) -> SlowCluster:
     return SlowCluster(tmp_path)
-
-
-@pytest.fixture
-async def metered(
-    fake: SlowCluster, api: Api, server: ServerProcess, tmp_path: Path
-) -> AsyncIterator[MeteredCluster]:
-    admin = server.data_dir / "admin.kubeconfig"
-    arguments = f"--kubeconfig={fake.kubeconfig}", f"--quota-kubeconfig={admin}"
-    async with (
-        fake.serving() as session,
-        MeteredCluster(Api(session), api, tmp_path, *arguments) as cluster,
-    ):
-        yield cluster
 
 
 async def share(metered: MeteredCluster, limits: Mapping[str, str], *namespaces: str) -> None:
@@ -193,13 +186,13 @@ async def test_under_ignore_a_backlog_refuses_nothing(
 
 
 async def test_after_a_restore_of_the_server_a_full_quota_admits_nothing(
-    metered: MeteredCluster, fake: SlowCluster, server: ServerProcess, servers_etcd: EtcdProcess
+    metered: MeteredCluster, fake: SlowCluster, server: ServerProcess, module_etcd: EtcdProcess
 ) -> None:
     team = await metered.namespace({"pods": "3"})
     await metered.start_meter("--hold=1s")
     await metered.enforce()
     await metered.until_reason("Charged")
-    backup = await asyncio.to_thread(Backup, servers_etcd)
+    backup = await asyncio.to_thread(Backup, module_etcd)
     await until(lambda: is_admitted(metered, team))
     for name in "abc":
         assert (await metered.create_pod(name, team)).status == 201

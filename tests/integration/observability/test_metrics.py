@@ -11,6 +11,7 @@ from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import path_of
 from tests.harness.metrics import total
 from tests.harness.server import ServerProcess
+from tests.waiting import wait_until
 
 WITH_OPTIONS = (
     "apiserver_audit_",
@@ -60,8 +61,7 @@ def test_replicas_report_the_same_usage_and_their_requests_add_up(tmp_path, own_
         create(a, a_shoot(name="one"), a_shoot(name="two"))
         create(b, a_shoot(name="three"))
 
-        while [total(numbers(each), "quotaapi_quota_used") for each in (a, b)] != [3, 3]:
-            pass  # until both watch caches have the last write
+        wait_until(lambda: all(total(numbers(each), "quotaapi_quota_used") == 3 for each in (a, b)))
 
         created = [
             total(numbers(each), "apiserver_request_total", SHOOTS, 'code="201"') for each in (a, b)

@@ -1,10 +1,18 @@
 """1,000 creates by 50 concurrent clients, with a quota for 700."""
 
+import re
+
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api
 from tests.harness.burst import CLIENTS, CREATES, ROOM, burst, split
 from tests.harness.etcd import assert_exact, counters
 from tests.harness.server import ServerProcess
+
+
+def failed_compares(server: ServerProcess) -> str:
+    page = server.request("GET", "/metrics").text
+    (line,) = re.findall(r"^quotaapi_etcd_failed_compares_total .*", page, re.MULTILINE)
+    return str(line)
 
 
 async def test_a_burst_is_admitted_exactly_in_few_transactions_and_no_compare_fails(
@@ -15,7 +23,7 @@ async def test_a_burst_is_admitted_exactly_in_few_transactions_and_no_compare_fa
         a_quota(name="burst", metrics={"shoots": str(ROOM), "cpu": "10k"}),
         a_binding(name="burst", quotas=["burst"]),
     )
-    before = counters(etcd_url)
+    before, failed = counters(etcd_url), failed_compares(server)
 
     answers = await burst(
         [api], (a_shoot(name=f"burst-{n}", binding="burst") for n in range(CREATES)), CLIENTS
@@ -26,6 +34,6 @@ async def test_a_burst_is_admitted_exactly_in_few_transactions_and_no_compare_fa
     assert (len(created), len(refused), len(unknown)) == (ROOM, CREATES - ROOM, 0)
     assert len(await api.items("Shoot", "garden-dev")) == ROOM
     assert await api.used("garden-trial", "burst") == {"shoots": "700", "cpu": "1400"}
-    assert assert_exact(etcd_url)["shoots"] == ROOM
+    assert assert_exact(etcd_url, "--from-revision", str(before.revision))["shoots"] == ROOM
     assert cost.proposals < 60
-    assert "\nquotaapi_etcd_failed_compares_total 0\n" in server.request("GET", "/metrics").text
+    assert failed_compares(server) == failed

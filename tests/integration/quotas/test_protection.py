@@ -4,6 +4,8 @@ import asyncio
 from itertools import permutations
 from pathlib import Path
 
+import pytest
+
 from apis.garden.v1beta1.common import IN_USE
 from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
 from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot
@@ -33,7 +35,8 @@ async def resize(api: Api, machines: int) -> int:
     return (await api.patch("Shoot", "garden-dev", "first", {"spec": spec})).status
 
 
-async def test_one_delete_each_removes_everything_in_any_order(api: Api, etcd_url: str) -> None:
+@pytest.mark.usefixtures("verified")
+async def test_one_delete_each_removes_everything_in_any_order(api: Api) -> None:
     await api.have(a_profile())
     for order in permutations((QUOTA, BINDING, SHOOT)):
         await api.have(QUOTA, BINDING, SHOOT)
@@ -41,7 +44,6 @@ async def test_one_delete_each_removes_everything_in_any_order(api: Api, etcd_ur
         assert [(await api.delete_object(obj)).status for obj in order] == [200] * 3
 
         await gone(api, *order)
-    assert_exact(etcd_url)
 
 
 async def test_a_deleted_quota_names_its_users_and_stays_in_force(api: Api) -> None:
@@ -71,7 +73,8 @@ async def test_a_deleted_binding_keeps_its_clusters_and_admits_no_growth(api: Ap
     assert [await resize(api, machines) for machines in (3, 1, 2)] == [403, 200, 403]
 
 
-async def test_nobody_can_force_out_what_is_in_use(api: Api, etcd_url: str) -> None:
+@pytest.mark.usefixtures("verified")
+async def test_nobody_can_force_out_what_is_in_use(api: Api) -> None:
     await api.have(a_profile(), QUOTA, BINDING, SHOOT)
     for obj in (QUOTA, BINDING):
         where = obj["kind"], obj["metadata"]["namespace"], obj["metadata"]["name"]
@@ -83,7 +86,6 @@ async def test_nobody_can_force_out_what_is_in_use(api: Api, etcd_url: str) -> N
 
     await api.delete_object(SHOOT)
     await gone(api, BINDING, QUOTA)
-    assert_exact(etcd_url)
 
 
 async def test_the_garbage_collector_cannot_force_out_a_binding(api: Api) -> None:
@@ -100,7 +102,8 @@ async def test_the_garbage_collector_cannot_force_out_a_binding(api: Api) -> Non
     await until(is_kept)
 
 
-async def test_grants_last_as_long_as_their_quota(api: Api, etcd_url: str) -> None:
+@pytest.mark.usefixtures("verified")
+async def test_grants_last_as_long_as_their_quota(api: Api) -> None:
     request = a_request(name="more", quota="quota", metrics={"cpu": "4"})
     await api.have(a_profile(), QUOTA, BINDING, request)
     await api.request("PATCH", f"{url_of(request)}/approval", {"decision": "Grant"})
@@ -115,10 +118,10 @@ async def test_grants_last_as_long_as_their_quota(api: Api, etcd_url: str) -> No
         "phase"
     ] == "Expired"
     assert await api.items("QuotaUsage") == []
-    assert_exact(etcd_url)
 
 
-async def test_an_annotated_binding_may_precede_its_quota(api: Api, etcd_url: str) -> None:
+@pytest.mark.usefixtures("verified")
+async def test_an_annotated_binding_may_precede_its_quota(api: Api) -> None:
     await api.have(a_profile())
     assert ALLOW_MISSING in (await api.create(BINDING)).message
     metadata = {**BINDING["metadata"], "annotations": {ALLOW_MISSING: "true"}}
@@ -130,7 +133,6 @@ async def test_an_annotated_binding_may_precede_its_quota(api: Api, etcd_url: st
         assert "the Quota garden-trial/quota does not exist" in created.warnings[0]
     assert (await api.create(SHOOT)).status == 403
     await api.have(QUOTA, SHOOT)
-    assert_exact(etcd_url)
 
 
 async def test_two_replicas_that_apply_and_delete_in_any_order_stay_exact(

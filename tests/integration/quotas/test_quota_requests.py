@@ -100,9 +100,8 @@ async def test_a_deleted_request_takes_its_grant_with_it(api: Api) -> None:
     assert await hard(api) == {}
 
 
-async def test_a_finalizer_does_not_keep_the_grant_of_a_deleted_request(
-    api: Api, etcd_url: str
-) -> None:
+@pytest.mark.usefixtures("verified")
+async def test_a_finalizer_does_not_keep_the_grant_of_a_deleted_request(api: Api) -> None:
     """Otherwise a project could keep what a sponsor takes back by deleting the request."""
     await prepare(api)
     request = a_request(name="more", quota="share", metrics={"gpu": "2"})
@@ -119,7 +118,6 @@ async def test_a_finalizer_does_not_keep_the_grant_of_a_deleted_request(
     assert (await decide(api, "more", decision="Deny")).status == 200
     released = await api.patch("QuotaRequest", NAMESPACE, "more", {"metadata": {"finalizers": []}})
     assert released.status == 200
-    assert_exact(etcd_url)
 
 
 async def test_a_decision_with_a_field_twice_is_refused(api: Api, server: ServerProcess) -> None:
@@ -256,9 +254,8 @@ async def test_decisions_expiries_and_creates_at_once_end_exact(
     assert_exact(own_etcd_url)
 
 
-async def test_all_of_many_projects_show_a_lowered_limit_without_a_resync(
-    api: Api, etcd_url: str
-) -> None:
+@pytest.mark.usefixtures("verified")
+async def test_all_of_many_projects_show_a_lowered_limit_without_a_resync(api: Api) -> None:
     await prepare(api)
     projects = [f"project-{number}" for number in range(REFRESHED_USAGES + 10)]
     await asyncio.gather(
@@ -275,4 +272,3 @@ async def test_all_of_many_projects_show_a_lowered_limit_without_a_resync(
         return limits == ["3"] * len(projects)
 
     await until(all_show_it)
-    assert_exact(etcd_url)

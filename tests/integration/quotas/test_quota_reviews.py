@@ -11,7 +11,7 @@ import pytest_asyncio
 
 from tests.builders import a_binding, a_shoot, a_worker, an_object
 from tests.harness.api import Api, Object
-from tests.harness.etcd import assert_exact, current_revision
+from tests.harness.etcd import current_revision
 from tests.integration.quotas.review_cases import (
     NAMESPACE,
     WORLD,
@@ -87,8 +87,9 @@ async def test_a_limit_range_does_not_hide_the_quotas(world: Api) -> None:
 @pytest.mark.parametrize(
     "number", [20, pytest.param(LONG_CASES, marks=[pytest.mark.slow, pytest.mark.timeout(3600)])]
 )
+@pytest.mark.usefixtures("verified")
 async def test_they_agree_at_every_revision_under_concurrent_writers(
-    world: Api, etcd_url: str, number: int
+    world: Api, number: int
 ) -> None:
     """Reviews run while others write. Before a comparison the writers pause. A review that is older than their last
     write is repeated."""
@@ -104,7 +105,6 @@ async def test_they_agree_at_every_revision_under_concurrent_writers(
     if number == LONG_CASES:
         assert_varied(outcomes)
         assert outcomes["repeated"] > 5, outcomes
-    assert_exact(etcd_url)
 
 
 async def compare_paused(

@@ -139,6 +139,12 @@ QUERIES = [
 ]
 
 
+@pytest.fixture(scope="module")
+def server(module_server: ServerProcess) -> ServerProcess:
+    """The tests read its log, and leave their objects."""
+    return module_server
+
+
 @pytest.fixture
 def stored_nothing(server: ServerProcess, etcd_url: str) -> Iterator[None]:
     """Assert that the test has not changed etcd's revision."""

@@ -1,8 +1,9 @@
 """Prices in CloudProfiles, and limits on the metric `cost`."""
 
+import pytest
+
 from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot, a_worker
 from tests.harness.api import Answer, Api, Object
-from tests.harness.etcd import assert_exact
 from tests.integration.quotas.review_cases import review
 from tests.waiting import until
 
@@ -85,9 +86,8 @@ async def test_a_budget_on_cost_needs_prices_as_a_limit_does(api: Api) -> None:
     assert 'machine type "small" has no price' in (await api.create(a_shoot())).message
 
 
-async def test_prices_that_are_added_changed_and_removed_apply_to_existing_shoots(
-    api: Api, etcd_url: str
-) -> None:
+@pytest.mark.usefixtures("verified")
+async def test_prices_that_are_added_changed_and_removed_apply_to_existing_shoots(api: Api) -> None:
     await have_no_prices(api)
     await api.have(a_quota(), a_binding(quotas=["quota"]), a_shoot(machines=2))
     limit = {"spec": {"metrics": {"cpu": None, "cost": "1"}}}
@@ -98,5 +98,3 @@ async def test_prices_that_are_added_changed_and_removed_apply_to_existing_shoot
     await change_prices(api, "2200m", small="1", gp2="0.01")
     await change_prices(api, "6200m", small="3", gp2="0.01")
     await change_prices(api, "0")
-
-    assert_exact(etcd_url)

@@ -3,11 +3,11 @@
 from collections.abc import AsyncIterator
 from datetime import datetime
 
+import pytest
 import pytest_asyncio
 
 from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
 from tests.harness.api import Api, Object
-from tests.harness.etcd import assert_exact
 
 TRIAL = "garden-trial"
 ONE, TWO = "garden-one", "garden-two"
@@ -179,16 +179,11 @@ def days_between(earlier: str, later: str) -> float:
     return difference.total_seconds() / 86400
 
 
-async def test_the_accounts_were_exact_at_every_revision_of_the_story(
-    trial: Api, etcd_url: str
-) -> None:
+@pytest.mark.usefixtures("verified")
+async def test_the_accounts_were_exact_at_every_revision_of_the_story(trial: Api) -> None:
     await fill(trial, ONE, 10)
     await fill(trial, TWO, 5)
     await scale(trial, ONE, "1-0", 2)
     await trial.delete("Shoot", TWO, "1-0")
     await trial.patch("CrossSecretBinding", ONE, "trial", {"quotas": None})
     await trial.delete("Shoot", ONE, "1-1")
-
-    statistics = assert_exact(etcd_url)
-
-    assert statistics["quotas"] == 2
