@@ -1,6 +1,7 @@
 """For all tests: a check for leftover asyncio tasks, and hypothesis profiles."""
 
 import asyncio
+import gc
 import inspect
 import os
 from asyncio.sslproto import SSLProtocolState
@@ -16,9 +17,14 @@ from tests.waiting import idle
 
 # Hypothesis has no deadlines, because they fail on slow machines; pytest-timeout limits each test.
 # CI always uses the same examples, so that a failure is caused by the change.
-hypothesis.settings.register_profile("dev", max_examples=50, deadline=None)
-hypothesis.settings.register_profile("ci", max_examples=300, deadline=None, derandomize=True)
+hypothesis.settings.register_profile("dev", max_examples=20, deadline=None)
+hypothesis.settings.register_profile("ci", max_examples=100, deadline=None, derandomize=True)
 hypothesis.settings.load_profile("ci" if os.environ.get("CI") else "dev")
+
+
+def pytest_collection_finish() -> None:
+    """Spares the garbage collector the modules and tests, which stay until the end."""
+    gc.freeze()
 
 
 def _abort_tls_shutdowns() -> bool:

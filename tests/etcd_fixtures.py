@@ -7,8 +7,11 @@ import pytest
 
 from tests.etcd_process import BINARIES, DURABLE, EtcdProcess
 
-EACH_BINARY = [pytest.param(name, id=name) for name in sorted(BINARIES)]
-"""Without an etcd on the machine there are no parameters, and pytest skips these tests."""
+EACH_BINARY = [
+    pytest.param(name, id=name, marks=[pytest.mark.slow] if number else [])
+    for number, name in enumerate(BINARIES)
+]
+"""The everyday run uses the first. Without an etcd on the machine there are none, and pytest skips these tests."""
 
 on_durable_etcds = pytest.mark.parametrize("own_etcd", DURABLE, indirect=True)
 """For tests that kill their etcd and expect every acknowledged write afterwards."""

@@ -98,9 +98,10 @@ class EtcdProcess:
                     f"--initial-advertise-peer-urls={peer}",
                     f"--initial-cluster=test={peer}",
                     "--log-level=warn",
-                    # A single member need not wait for others before it becomes leader.
-                    "--heartbeat-interval=10",
-                    "--election-timeout=100",
+                    # A single member need not wait for others before it becomes leader. With
+                    # a heartbeat of 10 ms, each idle etcd would take 2% of a core.
+                    "--heartbeat-interval=50",
+                    "--election-timeout=250",
                     *self._arguments,
                 ],
                 stdin=subprocess.DEVNULL,

@@ -6,11 +6,11 @@ import pytest
 import pytest_asyncio
 
 from tests.contract.stacks import Stack, etcd_stack, memory_stack
-from tests.etcd_fixtures import own_etcd, prefix, shared_etcds  # noqa: F401  # fixtures
+from tests.etcd_fixtures import EACH_BINARY, own_etcd, prefix, shared_etcds  # noqa: F401  # fixtures
 from tests.etcd_process import BINARIES, EtcdProcess
 
 
-@pytest_asyncio.fixture(params=[*sorted(BINARIES), "memory"])
+@pytest_asyncio.fixture(params=[*EACH_BINARY, "memory"])
 async def stack(
     request: pytest.FixtureRequest,
     shared_etcds: dict[str, EtcdProcess],  # noqa: F811

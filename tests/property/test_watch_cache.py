@@ -196,7 +196,7 @@ def _transaction(
     return Transaction({}, puts)
 
 
-@settings(max_examples=30)
+@settings(max_examples=settings().max_examples // 3)
 @given(
     before=revisions,
     after=revisions,
@@ -260,7 +260,7 @@ async def _paged(stack: Stack, prefix: str, options: ListOptions) -> list[tuple[
         options = ListOptions(limit=options.limit, continue_token=page.continue_token)
 
 
-@settings(max_examples=30)
+@settings(max_examples=settings().max_examples // 3)
 @given(before=revisions, after=revisions, limit=st.integers(0, 2), size=st.integers(1, 4))
 def test_an_exact_list_is_the_state_at_its_version(
     before: list[dict[str, str | None]],

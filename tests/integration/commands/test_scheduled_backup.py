@@ -49,6 +49,7 @@ def shell(command: str, directory: Path, **environment: str) -> "subprocess.Comp
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", BINARIES)
 def test_the_job_saves_the_trial_etcd_and_the_guide_restores_it(release, tmp_path) -> None:
     old, new = (EtcdProcess(tmp_path / name, binary=BINARIES[release]) for name in ("old", "new"))

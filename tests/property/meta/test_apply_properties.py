@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from apis.garden.v1beta1.register import QUOTA, SHOOT
@@ -15,9 +15,6 @@ from apis.meta.structured_merge import field_set
 from apis.meta.structured_merge.object_types import compare_objects
 from apis.meta.values import Object
 from tests.builders import API_VERSION
-
-# A history is some ten applies: a hundred of them are enough even where others are looked at longer.
-some = settings(max_examples=min(100, settings().max_examples))
 
 NOW = "2024-01-01T00:00:00Z"
 MANAGERS = st.sampled_from(["alice", "bob", "eve"])
@@ -100,7 +97,6 @@ def members(fields: field_set.FieldSet) -> set[str]:
     return set(field_set.paths(fields))
 
 
-@some
 @given(histories(), shoots(), MANAGERS)
 def test_applying_twice_is_applying_once(live: Object, config: Object, manager: str) -> None:
     once = apply(live, config, manager)
@@ -120,7 +116,6 @@ def test_an_applied_empty_list_survives_the_pruning_of_its_parent() -> None:
     assert again.obj is once
 
 
-@some
 @given(histories(), shoots(), MANAGERS)
 def test_a_forced_apply_sets_every_applied_field(
     live: Object, config: Object, manager: str
@@ -136,7 +131,6 @@ def _leaves(fields: field_set.FieldSet) -> field_set.FieldSet:
     return {key: _leaves(child) for key, child in fields.items() if key != "."}
 
 
-@some
 @given(histories(), shoots(), MANAGERS)
 def test_without_conflicts_force_makes_no_difference(
     live: Object, config: Object, manager: str
@@ -149,7 +143,6 @@ def test_without_conflicts_force_makes_no_difference(
         assert new == apply(live, config, manager)
 
 
-@some
 @given(histories(), shoots(), MANAGERS)
 def test_a_field_is_removed_only_if_its_applier_omits_it_and_it_has_no_other_owner(
     live: Object, config: Object, manager: str

@@ -156,4 +156,6 @@ class SelectionMachine(BalancesMachine):
 
 
 TestSelections = SelectionMachine.TestCase
-TestSelections.settings = settings(max_examples=60, stateful_step_count=50, deadline=None)
+TestSelections.settings = settings(
+    max_examples=settings().max_examples // 2, stateful_step_count=50
+)

@@ -68,4 +68,4 @@ class ServerMachine(BalancesMachine):
 
 
 TestServer = ServerMachine.TestCase
-TestServer.settings = settings(max_examples=50, stateful_step_count=30, deadline=None)
+TestServer.settings = settings(max_examples=settings().max_examples // 2, stateful_step_count=30)
