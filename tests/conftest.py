@@ -1,4 +1,4 @@
-"""For all tests: a check for leftover asyncio tasks, and hypothesis profiles."""
+"""For all tests: their order, a check for leftover asyncio tasks, and hypothesis profiles."""
 
 import asyncio
 import gc
@@ -20,6 +20,13 @@ from tests.waiting import idle
 hypothesis.settings.register_profile("dev", max_examples=20, deadline=None)
 hypothesis.settings.register_profile("ci", max_examples=100, deadline=None, derandomize=True)
 hypothesis.settings.load_profile("ci" if os.environ.get("CI") else "dev")
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Begins with the files that have slow tests, so that no worker is left alone with one at the end."""
+    slow = {item.path for item in items if item.get_closest_marker("slow")}
+    items.sort(key=lambda item: item.path not in slow)
 
 
 def pytest_collection_finish() -> None:
