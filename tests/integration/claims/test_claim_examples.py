@@ -11,6 +11,7 @@ import pytest
 from apis.meta.encoding import codec
 from tests.builders import a_claim
 from tests.documented import example
+from tests.harness.api import have
 from tests.harness.server import ServerProcess
 
 PAGE, LICENSES = "docs/claims.md", "example.com/licenses"
@@ -29,7 +30,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
         tmp_path_factory.mktemp("server") / "data", tokens={"secret": "ci"}
     ) as process:
         quota = codec.decode_yaml(example(PAGE, "licence-quota").encode()).value
-        assert process.request("POST", "namespaces/platform/quotas", quota).status_code == 201
+        have(process.request, quota)
         yield process
 
 

@@ -140,9 +140,11 @@ QUERIES = [
 
 
 @pytest.fixture(scope="module")
-def server(module_server: ServerProcess) -> ServerProcess:
-    """The tests read its log, and leave their objects."""
-    return module_server
+def server(module_server: ServerProcess) -> Iterator[ServerProcess]:
+    """A server that must be well after all tests, in whatever order they ran."""
+    yield module_server
+    assert module_server.is_ready()
+    assert "Traceback" not in module_server.log()
 
 
 @pytest.fixture
@@ -290,8 +292,3 @@ def test_a_compressed_body_is_no_way_around_the_limit(server: ServerProcess) -> 
     answer = server.request("POST", QUOTAS, data=bomb, headers=headers)
 
     assert_status(answer, {400, 413, 415})
-
-
-def test_the_server_is_well_afterwards(server: ServerProcess) -> None:
-    assert server.request("GET", "/readyz").status_code == 200
-    assert "Traceback" not in server.log()
