@@ -223,5 +223,5 @@ async def test_a_verification_continues_where_the_last_one_ended(
             assert server.is_ready()  # The server's own watch delivers the verification's key, too.
 
     etcd(own_etcd_url, "compaction", revision=str(counters(own_etcd_url).revision))
-    code, text = verify(own_etcd_url, "--continue")
+    code, text = verify_in_new_process("--etcd-servers", own_etcd_url, "--continue")  # It logs.
     assert (code, "were compacted before they were verified" in text) == (0, True), text
