@@ -11,6 +11,7 @@ from prometheus_client import Metric
 
 from admission.chain import MeasuredAdmission
 from admission.charged_kinds import CHARGED_KINDS
+from admission.cluster_lookups import Rights
 from admission.plugins.limit_ranger import LimitRanger
 from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
@@ -104,7 +105,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
     return Implementation(
         rests={**{plural: Store(options) for plural, options in clients.items()}, **computed},
         post_start=partial(post_start, parts),
-        subresources=_subresources(reporter),
+        subresources=_subresources(reporter, server.serving.access.references),
         admission=evaluator.run,
         close_admission=evaluator.close,
         collectors=[_QueueCollector(evaluator)],
@@ -133,11 +134,11 @@ def _resource_quotas(server: Server) -> ClusterResourceQuotas | None:
     return ClusterResourceQuotas(source.require(RESOURCE_QUOTAS), delegated.health.check)
 
 
-def _subresources(reporter: UsageReporter) -> Mapping[str, Verb]:
+def _subresources(reporter: UsageReporter, rights: Rights) -> Mapping[str, Verb]:
     return {
         "appliedquotas/usage": partial(own_usage, reporter),
         "quotas/usage": partial(quota_usage, reporter),
-        "quotarequests/approval": approval,
+        "quotarequests/approval": partial(approval, rights),
     }
 
 

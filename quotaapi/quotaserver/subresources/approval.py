@@ -2,14 +2,20 @@
 
 Either way the body is a whole QuotaDecision. It changes the request's status, which quota admission
 commits together with the new limits.
+
+The right to use this subresource is given in all namespaces, also to people who must not see other departments. So
+whoever may neither read a request nor decide about it gets one refusal, which does not tell whether it exists.
 """
 
 from typing import Final
 
 from aiohttp import web
 
+from admission.cluster_lookups import Rights
 from apis.garden.v1beta1 import quotadecision
 from apis.garden.v1beta1.budget import quote_numbers
+from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.quota import QUOTA
 from apis.meta import errors, field_errors
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
@@ -29,13 +35,19 @@ from quotaapi.apiserver.registry.rest import Rest
 _ACCEPTED: Final = (*MEDIA_TYPES, *(each for each in PARSERS if "merge" in each))
 
 
-async def approval(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
+async def approval(rights: Rights, api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
     info = exchange.info
     representation = accepted(exchange.header("Accept"))
     options = query.update_options(info.query, exchange.header("User-Agent"))
     media_type = body_type(exchange.header("Content-Type"), _ACCEPTED)
     decision = await _read(exchange, rest.resource, media_type)
     transform.check_response(exchange, representation)
+    if not await _may_know(rights, rest, exchange):
+        why = (
+            f"User {field_errors.go_quote(exchange.user.name)} cannot decide about it: it does not exist, "
+            "or this needs the verb approve on its quota"
+        )
+        raise errors.forbidden(rest.resource, info.name, why)
     written = await api.mutations.run(
         rest.patch(
             exchange.user,
@@ -47,6 +59,20 @@ async def approval(api: Api, rest: Rest, exchange: Exchange) -> web.StreamRespon
         )
     )
     return await transform.write_response(exchange, rest.resource, written, representation)
+
+
+async def _may_know(rights: Rights, rest: Rest, exchange: Exchange) -> bool:
+    """Reports whether the user may read the request, or approve its quota. Admission checks the latter again."""
+    user, namespace, name = exchange.user, exchange.info.namespace, exchange.info.name
+    if await rights.may(user, "get", QUOTA.group, rest.resource.plural, namespace, name):
+        return True
+    try:
+        request = (await rest.get(namespace, name)).object()
+    except errors.StatusError as error:
+        if error.reason == "NotFound":
+            return False
+        raise
+    return await rights.may(user, "approve", QUOTA.group, QUOTA.plural, *quota_of(request))
 
 
 async def _read(exchange: Exchange, resource: Resource, media_type: str) -> Object:
