@@ -27,11 +27,14 @@ def a_quota(
     metrics: Mapping[str, str] | None = None,
     days: int | None = None,
     selects: Mapping[str, str] | None = None,
+    parent: str | None = None,
 ) -> Object:
-    """Returns a Quota; with a selector if `selects` has the labels of its namespaces."""
+    """Returns a Quota; with a selector if `selects` has the labels of its namespaces. `parent` is `namespace/name`."""
     spec: Object = {"scope": scope, "metrics": dict(metrics or {"cpu": "20"})}
     if selects is not None:
         spec["namespaceSelector"] = {"matchLabels": dict(selects)}
+    if parent is not None:
+        spec["parentRef"] = dict(zip(("namespace", "name"), parent.split("/"), strict=True))
     if days is not None:
         spec["clusterLifetimeDays"] = days
     return an_object("Quota", name=name, namespace=namespace, spec=spec)

@@ -66,6 +66,14 @@ class SelectorQuotas(Protocol):
         """Returns the quotas that have a selector. They may be stale."""
 
 
+class QuotaTree(Protocol):
+    async def children(self, namespace: str, name: str) -> Sequence[QuotaView]:
+        """Returns the quotas whose `spec.parentRef` has this namespace and name. They may be stale."""
+
+    async def quotas(self, keys: Collection[str]) -> Sequence[QuotaView]:
+        """Returns those of the quotas with these storage keys that exist."""
+
+
 class Meters(Protocol):
     async def meters(self) -> Sequence[Object]:
         """Returns all Meters. They may be stale."""

@@ -1,18 +1,23 @@
 """Checks who may set the selector of a quota.
 
 A selector reaches into namespaces that never asked for the quota. If rights in the quota's own namespace
-were enough, any sponsor could block any project, and learn what it uses.
+were enough, any sponsor could block any project, and learn what it uses. A child reaches only the
+namespaces of its parent, so a right on the parent is enough for it.
 """
 
 from admission.attributes import Attributes
 from admission.cluster_lookups import Rights
-from apis.garden.v1beta1.quota import QUOTA, selector_of
+from apis.garden.v1beta1.quota import DIVIDE, QUOTA, parent_of, selector_of
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
 
 
 class NamespaceSelectors:
-    """Requires the verb `update` on quotas in all namespaces to set or change `spec.namespaceSelector`."""
+    """Requires a right to set or change `spec.namespaceSelector`.
+
+    For a child it is the verb `divide` on its parent, and otherwise `update` on quotas in all namespaces. The parent
+    is not looked up, so a refusal does not tell whether it exists.
+    """
 
     def __init__(self, rights: Rights) -> None:
         self._rights = rights
@@ -23,8 +28,11 @@ class NamespaceSelectors:
     async def validate(self, attributes: Attributes) -> None:
         if attributes.obj is None or selector_of(attributes.obj) == selector_of(attributes.old):
             return
-        if not await self._rights.may(attributes.user, "update", QUOTA.group, QUOTA.plural, "", ""):
+        verb, target, what = "update", ("", ""), "quotas in all namespaces"
+        if (parent := parent_of(attributes.obj)) is not None:
+            verb, target, what = DIVIDE, parent, f"the quota {'/'.join(parent)}"
+        if not await self._rights.may(attributes.user, verb, QUOTA.group, QUOTA.plural, *target):
             raise attributes.forbidden(
                 f"User {go_quote(attributes.user.name)} cannot set spec.namespaceSelector: "
-                "this needs the verb update on quotas in all namespaces"
+                f"this needs the verb {verb} on {what}"
             )

@@ -29,8 +29,11 @@ ledgers makes all of them follow it.
 does the QuotaUsage. An entry whose quota is gone or has another uid is *void*: writes skip it, a new quota
 of that name treats the old QuotaUsage as empty, and the next change of the selection removes both.
 
-**Too many quotas** would not fit into a transaction. The oldest `MAX_QUOTAS` are charged, and nothing in
-the namespace may grow until the others are gone.
+**A child** selects only what all its ancestors select (`division.py`). Its reference to its parent cannot change,
+and both have a selector, so `SELECTORS` is also written by every change of the tree.
+
+**Too many quotas** would not fit into a transaction. The first `MAX_QUOTAS` by depth and then by age are charged,
+and nothing in the namespace may grow until the others are gone. So no child can displace an ancestor, or any root.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -39,8 +42,14 @@ from functools import cached_property
 from typing import Final
 
 from admission.quota.charge_targets import ChargeTarget, usage_key
-from apis.garden.storage_keys import namespace_ledger_key, namespace_of_ledger, split_object_key
-from apis.garden.v1beta1.quota import Scope
+from admission.quota.division import arrange
+from apis.garden.storage_keys import (
+    namespace_ledger_key,
+    namespace_of_ledger,
+    object_key,
+    split_object_key,
+)
+from apis.garden.v1beta1.quota import QUOTA, Scope, parent_of
 from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
 from apis.meta.types.selectors import LabelSelector
@@ -112,23 +121,32 @@ class Selection:
 
 
 class Selectors:
-    """The selectors of all quotas, as of the record `marker` under the key `SELECTORS`."""
+    """The selectors of all quotas, as of the record `marker` under the key `SELECTORS`.
+
+    `quotas` has them by depth and then by age, and a child's selector includes those of its ancestors. `detached` has
+    the keys of the other children, which select nothing, each with the reason.
+    """
 
     def __init__(self, marker: Record | None, quotas: Iterable[Record]) -> None:
         self.marker = marker
-        found = []
-        for record in quotas:
-            quota = record.object()
-            metadata, spec = quota["metadata"], quota["spec"]
-            if "namespaceSelector" in spec:
-                selecting = SelectingQuota(record.key, metadata["uid"], Scope(spec["scope"]))
-                selector = LabelSelector.of_object(spec["namespaceSelector"])
-                found.append((metadata.get("creationTimestamp", ""), selecting, selector))
-        found.sort(key=lambda each: (each[0], each[1].key))
-        self.quotas = {quota: selector for _, quota, selector in found}
+        stored = [(record.key, record.object()) for record in quotas]
+        stored.sort(key=lambda each: (each[1]["metadata"].get("creationTimestamp", ""), each[0]))
+        objects = {key: obj for key, obj in stored if "namespaceSelector" in obj["spec"]}
+        self._parents = {key: _parent_key(obj) for key, obj in objects.items()}
+        shared = {key for key, obj in objects.items() if obj["spec"]["scope"] == Scope.SHARED}
+        attached, self.detached = arrange(self._parents, shared)
+        self.quotas: dict[SelectingQuota, LabelSelector] = {}
+        by_key: dict[str, LabelSelector] = {}
+        for key in attached:
+            metadata, spec = objects[key]["metadata"], objects[key]["spec"]
+            selector = LabelSelector.of_object(spec["namespaceSelector"])
+            if (parent := self._parents[key]) is not None:
+                selector = by_key[parent].intersection(selector)
+            by_key[key] = selector
+            self.quotas[SelectingQuota(key, metadata["uid"], Scope(spec["scope"]))] = selector
 
     def matching(self, namespace: Object) -> Sequence[SelectingQuota]:
-        """Returns all quotas that select a Namespace, oldest first."""
+        """Returns all quotas that select a Namespace, by depth and then by age."""
         labels = namespace["metadata"].get("labels") or {}
         return [quota for quota, selector in self.quotas.items() if selector.matches(labels)]
 
@@ -139,10 +157,18 @@ class Selectors:
         """
         if namespace is None:
             stored = stored or Selection(name)
-            kept = tuple(quota for quota in stored.quotas if quota in self.quotas)
-            return Selection(name, stored.uid, kept)
+            kept: dict[str, SelectingQuota] = {}
+            for quota in stored.quotas:
+                if quota in self.quotas and self._parents[quota.key] in (None, *kept):
+                    kept[quota.key] = quota
+            return Selection(name, stored.uid, tuple(kept.values()))
         quotas, uid = self.matching(namespace), namespace["metadata"].get("uid", "")
         return Selection(name, uid, tuple(quotas[:MAX_QUOTAS]), len(quotas[MAX_QUOTAS:]))
+
+
+def _parent_key(quota: Object) -> str | None:
+    parent = parent_of(quota)
+    return None if parent is None else object_key(QUOTA.plural, *parent)
 
 
 @dataclass(frozen=True, slots=True)

@@ -100,7 +100,7 @@ class _Selections:
         if selectors is not self._selectors:
             self._selectors, self._is_settled = selectors, False
             self._right, self._left_out = {}, {}
-        if self._is_settled and not selectors.quotas:
+        if self._is_settled and not (selectors.quotas or selectors.detached):
             return None
         seen = self._look(selectors)
         if seen is None:
@@ -118,11 +118,11 @@ class _Selections:
                 CONCURRENT_NAMESPACES,
             )
         except EXPECTED:
-            await self._report(waiting, behind)
+            await self._report(waiting, behind, selectors)
             raise
         finally:
             self._is_settled = len(self._right) == len(seen)
-        has_reported = await self._report(waiting, behind)
+        has_reported = await self._report(waiting, behind, selectors)
         # The next round confirms what this one has written.
         return _SWEEP_SECONDS if self._is_settled and not has_reported else _SETTLE_SECONDS
 
@@ -169,19 +169,21 @@ class _Selections:
         finally:
             behind |= waiting
 
-    async def _report(self, waiting: Sequence[Record], behind: set[str]) -> bool:
+    async def _report(
+        self, waiting: Sequence[Record], behind: set[str], selectors: Selectors
+    ) -> bool:
         """Sets `Ready` on the quotas for which it has changed, and returns whether there were any."""
         has_reported = False
         crowded: dict[str, list[str]] = {}
         for namespace, keys in self._left_out.items():
             for key in keys:
                 crowded.setdefault(key, []).append(namespace)
-        ready = self._reader.by_index(QUOTA.plural, SELECTOR_INDEX, READY) if crowded else ()
-        for quota in (*waiting, *(each for each in ready if each.key in crowded)):
-            if quota.key in crowded:
-                state = readiness.too_many_quotas(crowded[quota.key])
-            else:
-                state = readiness.PROGRESSING if quota.key in behind else readiness.APPLIED
+        faults = {key: readiness.too_many_quotas(names) for key, names in crowded.items()}
+        faults |= {key: readiness.detached(reason) for key, reason in selectors.detached.items()}
+        ready = self._reader.by_index(QUOTA.plural, SELECTOR_INDEX, READY) if faults else ()
+        for quota in (*waiting, *(each for each in ready if each.key in faults)):
+            progress = readiness.PROGRESSING if quota.key in behind else readiness.APPLIED
+            state = faults.get(quota.key, progress)
             if (change := readiness.ReadinessChange(quota, state)).is_needed:
                 await self._write(change)
                 has_reported = True

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.quota import MAX_DEPTH, parent_of
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import at, dict_at, text_at
 from apis.meta.values import Object, valueclass
@@ -32,15 +33,17 @@ class _Quota:
 
     metrics: frozenset[str]
     shared_by: LabelSelector | None
+    parent: Key | None
 
 
-def _parse_quota(quota: Mapping[str, Any]) -> _Quota:
+def _parse_quota(quota: Object) -> _Quota:
     names = (*dict_at(quota, "spec", "metrics"), *dict_at(quota, "spec", "budget", "metrics"))
     selector = at(quota, "spec", "namespaceSelector")
     is_shared = selector is not None and text_at(quota, "spec", "scope") == "shared"
     return _Quota(
         frozenset(canonical_metric(name) or name for name in names),
         LabelSelector.of_object(selector) if is_shared else None,
+        Key(*parent) if (parent := parent_of(quota)) else None,
     )
 
 
@@ -117,10 +120,17 @@ class MeterContext:
 
         The guess uses the namespace's labels in this cluster, whereas the server uses its own.
         """
-        found, labels = self._quotas.values.get(quota), self.labels(namespace)
-        if found is None or found.shared_by is None or labels is None:
+        if (labels := self.labels(namespace)) is None:
             return False
-        return found.shared_by.matches(labels)
+        # A child's own selector may match namespaces that are none of its author's business.
+        for _ in range(MAX_DEPTH):
+            found = self._quotas.values.get(quota)
+            if found is None or found.shared_by is None or not found.shared_by.matches(labels):
+                return False
+            if found.parent is None:
+                return True
+            quota = found.parent
+        return False
 
     def shares_any_quota(self, namespace: str, others: Iterable[str]) -> bool:
         """Guesses whether a namespace is among `others`, or has a quota in common with one of them."""

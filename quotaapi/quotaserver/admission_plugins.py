@@ -13,6 +13,7 @@ from cachetools import TTLCache
 from admission.attributes import Attributes
 from admission.chain import Chain
 from admission.interface import MutatingPlugin, ValidatingPlugin
+from admission.plugins.child_quotas import ChildQuotas
 from admission.plugins.claim_owners import ClaimOwners
 from admission.plugins.claim_rights import ClaimRights
 from admission.plugins.created_by import CreatedBy
@@ -153,6 +154,7 @@ def _clients_only(
         ProtectedFinalizers(config.protected_finalizers, access.references),
         QuotaRequests(newest, access.references),
         NamespaceSelectors(access.references),
+        ChildQuotas(newest, access.references),
     )
 
 

@@ -24,6 +24,7 @@ OPTIONAL_PLUGINS: Final = (
 """The admission plugins that --disable-admission-plugins accepts. All are on by default."""
 
 REQUIRED_PLUGINS: Final[Mapping[str, str]] = {
+    "ChildQuotas": "whoever may divide a quota could store any number of children",
     "ClaimOwners": "a meter would keep creating the claims that the server releases",
     "ClaimRights": "a claimant could free what still exists in a cluster",
     "ExpirationAnnotation": "clusters would outlive what their quotas allow",

@@ -25,7 +25,7 @@ from apis.garden.storage_keys import (
 )
 from apis.garden.v1beta1.claim_owners import Owner
 from apis.garden.v1beta1.meter import METER
-from apis.garden.v1beta1.quota import NOT_READY, QUOTA, READY, SELECTOR_INDEX, Scope
+from apis.garden.v1beta1.quota import NOT_READY, PARENT_INDEX, QUOTA, READY, SELECTOR_INDEX, Scope
 from apis.garden.v1beta1.register import BY_KIND, CLOUD_PROFILE, SHOOT_LIMIT_RANGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Record
@@ -98,6 +98,11 @@ class NewestRecords:
             for state in (READY, NOT_READY)
             for record in self._reader.by_index(QUOTA.plural, SELECTOR_INDEX, state)
         ]
+
+    async def children(self, namespace: str, name: str) -> Sequence[QuotaView]:
+        await CacheReferenceIndex(self._reader).catch_up()
+        records = self._reader.by_index(QUOTA.plural, PARENT_INDEX, f"{namespace}/{name}")
+        return [self._views.quota(record) for record in records]
 
     async def meters(self) -> Sequence[Object]:
         await CacheReferenceIndex(self._reader).catch_up()

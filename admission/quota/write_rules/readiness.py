@@ -10,8 +10,9 @@ from typing import Final
 
 from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
+from admission.quota.division import Detachment
 from admission.quota.selection import MAX_QUOTAS
-from apis.garden.v1beta1.quota import READY, ready_condition
+from apis.garden.v1beta1.quota import MAX_CHILDREN, MAX_DEPTH, READY, ready_condition
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.times import format_rfc3339
@@ -29,6 +30,21 @@ APPLIED: Final[Object] = {
     "reason": "SelectorApplied",
     "message": "the quota applies to all namespaces that it selects",
 }
+
+# They name no quota: the readers of a child may know nothing about the ancestors of its parent.
+_DETACHMENTS: Final = {
+    Detachment.PARENT_NOT_FOUND: "spec.parentRef names no quota of scope shared",
+    Detachment.TOO_MANY_CHILDREN: f"its parent has {MAX_CHILDREN} older children, and may have no more",
+    Detachment.CYCLE: "it is its own ancestor",
+    Detachment.TOO_DEEP: f"a divided quota may have {MAX_DEPTH} levels, and its parent is on the last",
+    Detachment.PARENT_DETACHED: "its parent selects nothing; the parent's condition Ready says why",
+}
+
+
+def detached(reason: Detachment) -> Object:
+    """Returns the condition of a child that is not attached to a root."""
+    message = f"the quota selects nothing, because {_DETACHMENTS[reason]}"
+    return {"status": "False", "reason": reason.value, "message": message}
 
 
 def too_many_quotas(namespaces: Sequence[str]) -> Object:

@@ -26,7 +26,7 @@ MAX_METRICS = 256
 
 
 def quota_reference(doc: str) -> Struct:
-    """Returns the schema of `spec.quotaRef`."""
+    """Returns the schema of an immutable reference to a quota, such as `spec.quotaRef`."""
     return Struct(
         doc=doc,
         fields={

@@ -21,6 +21,7 @@ from apis.garden.v1beta1.common import (
     metric_name_errors,
     metric_quantities,
     protection_index,
+    quota_reference,
     usage_text,
 )
 from apis.garden.v1beta1.label_selector import label_selector, selector_errors
@@ -35,7 +36,7 @@ from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.types.selectors import LabelSelector
-from apis.meta.unstructured import at, dict_at, list_at, text_at
+from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
 
 _METRICS = "spec.metrics"
@@ -67,6 +68,16 @@ NOT_READY = "NotReady"
 SELECTOR_INDEX = "selector"
 """The index of the quotas with a selector. Its values are READY and NOT_READY."""
 
+PARENT_INDEX = "parent"
+"""The index of the quotas with a parent. Its value is the parent's `namespace/name`."""
+
+DIVIDE = "divide"
+"""The verb that one needs on a quota to create its children, and to change their selectors."""
+
+MAX_CHILDREN = 100
+MAX_DEPTH = 3
+"""The levels of a divided quota, including the root."""
+
 MAX_LIFETIME_DAYS = 36_500
 """A hundred years, which keeps the expiration within the dates that every client can parse."""
 
@@ -91,7 +102,14 @@ _SPEC = Struct(
             "Selects namespaces by their labels; `{}` selects all. The quota then applies to everything "
             "that is charged in them, and no binding may refer to it. Scope `shared` needs a selector, "
             "and scope `secret` allows none. It can be changed, but neither added nor removed. Setting "
-            "it needs the right to update quotas in all namespaces."
+            "it needs the right to update quotas in all namespaces or, with `parentRef`, the verb "
+            f"`{DIVIDE}` on the parent."
+        ),
+        "parentRef": quota_reference(
+            "The quota of which this one is a part. It has scope `shared`, is in another namespace, and may "
+            "be created later. This quota needs a `namespaceSelector`, and applies only to namespaces that "
+            "all its ancestors select too. Their limits go on applying. A quota may have "
+            f"{MAX_CHILDREN} children, and a tree {MAX_DEPTH} levels."
         ),
         "metrics": metric_quantities(
             "The maximum that clusters and claims may use together, by metric. A metric that is not listed is "
@@ -150,7 +168,8 @@ _STATUS = Struct(
         "conditions": conditions(
             f"Conditions of the quota. {NEAR_LIMIT_DOC} It is set for scope `secret` or `shared`; for "
             f"scope `project`, see the QuotaUsages. `{READY}` is the server's own if the quota has a selector: "
-            "it is True once all namespaces follow the present selector. All others are set by controllers."
+            "it is True once all namespaces follow the present selector, and False while a child selects "
+            "nothing because of its `parentRef`. All others are set by controllers."
         ),
     },
 )
@@ -159,6 +178,13 @@ _STATUS = Struct(
 def selector_of(quota: Object | None) -> Object | None:
     selector: Object | None = at(quota, "spec", "namespaceSelector")
     return selector
+
+
+def parent_of(quota: Object | None) -> tuple[str, str] | None:
+    """Returns (namespace, name) of the quota in `spec.parentRef`, or None if there is none."""
+    if (reference := at(quota, "spec", "parentRef")) is None:
+        return None
+    return text_at(reference, "namespace"), text_at(reference, "name")
 
 
 def ready_condition(quota: Object | None) -> Object | None:
@@ -170,6 +196,23 @@ def _selector_index(quota: Object) -> tuple[str, ...]:
     if selector_of(quota) is None:
         return ()
     return (READY if at(ready_condition(quota), "status") == "True" else NOT_READY,)
+
+
+def _parent_index(quota: Object) -> tuple[str, ...]:
+    parent = parent_of(quota)
+    return () if parent is None else ("/".join(parent),)
+
+
+def _parent_rules(quota: Object) -> Iterator[FieldError]:
+    if (parent := parent_of(quota)) is None:
+        return
+    if parent[0] == own_namespace(quota):
+        why = "must not be the quota's own namespace: whoever writes quotas there could raise the parent"
+        yield field_errors.invalid("spec.parentRef.namespace", parent[0], why)
+    # Scope shared has an error of its own for this.
+    if selector_of(quota) is None and text_at(quota, "spec", "scope") != Scope.SHARED:
+        why = "a quota with a parent needs one; {} selects all namespaces of the parent"
+        yield field_errors.required(_SELECTOR, why)
 
 
 def _selector_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
@@ -201,6 +244,7 @@ def _defaults(quota: Object) -> None:
 
 def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     yield from _selector_rules(new, old)
+    yield from _parent_rules(new)
     if type(at(new, "spec")) is dict and "metrics" not in new["spec"]:
         yield field_errors.required(_METRICS, "")
     if at(new, "spec", "budget", "metrics") == {}:
@@ -297,6 +341,12 @@ QUOTA = Resource(
         STATUS,
         Column("Selector", _selector, priority=1, description="The selector of namespaces."),
         Column(
+            "Parent",
+            lambda obj, _header: next(iter(_parent_index(obj)), None),
+            priority=1,
+            description="The quota of which this one is a part.",
+        ),
+        Column(
             READY,
             lambda obj, _header: at(ready_condition(obj), "status"),
             priority=1,
@@ -314,6 +364,7 @@ QUOTA = Resource(
         BUDGET_INDEX: budget_index,
         # Lets a watcher tell a change of the spec from the far more frequent ones of `used`, without decoding.
         "generation": lambda quota: (str(quota["metadata"].get("generation")),),
+        PARENT_INDEX: _parent_index,
         PROTECTED: protection_index,
         SELECTOR_INDEX: _selector_index,
     },

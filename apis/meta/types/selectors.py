@@ -57,6 +57,11 @@ class LabelSelector:
         ordered = sorted(requirements, key=lambda each: each.key)
         return cls(",".join(map(str, ordered)), not ordered, label_matcher(ordered))
 
+    def intersection(self, other: "LabelSelector") -> "LabelSelector":
+        """Returns the selector of what both match. Its text has the requirements of one and then of the other."""
+        text = ",".join(filter(None, (self.text, other.text)))
+        return LabelSelector(text, not text, lambda it: self.matches(it) and other.matches(it))
+
     def __str__(self) -> str:
         return self.text
 

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from admission.policy.registration.configuration_source import PLURALS
+from apis.garden.v1beta1.quota import DIVIDE
 from apis.garden.v1beta1.register import (
     API_GROUP,
     APPLIED_QUOTA,
@@ -46,6 +47,10 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
         *_public_readers(name),
         # It does not suffice for a decision: that needs the verb approve on the quota, too.
         _role(f"{name}:approver", _approver_rules()),
+        # Without the right to read all requests, for those who must not see other departments.
+        _role(f"{name}:decider", (_rule((f"{QUOTA_REQUEST.plural}/approval",), ("update",)),)),
+        # For a RoleBinding in the namespace that has the children of a divided quota.
+        _role(f"{name}:head", _head_rules()),
         _role(
             f"{name}:claimant", (*_readable([APPLIED_QUOTA, QUOTA_CLAIM]), *_writable("claimant"))
         ),
@@ -130,6 +135,10 @@ def _server_rules() -> Sequence[Object]:
 def _approver_rules() -> Sequence[Object]:
     requests = QUOTA_REQUEST.plural
     return (_rule((requests,), _READ), _rule((f"{requests}/approval",), ("update", "patch")))
+
+
+def _head_rules() -> Sequence[Object]:
+    return (*_readable([QUOTA]), _rule((QUOTA.plural,), (*_WRITE, "approve", DIVIDE)))
 
 
 def _meter_rules() -> Sequence[Object]:

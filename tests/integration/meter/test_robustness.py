@@ -137,6 +137,12 @@ async def test_a_namespace_that_joins_stops_growth_on_its_quotas_until_it_is_cha
 ) -> None:
     sibling, joining, stranger = [await metered.namespace({"pods": "99"}) for _ in range(3)]
     await share(metered, {"pods": "21"}, sibling, joining)
+    # The selector of this child matches the stranger, too. That of its parent does not.
+    await metered.api.have(
+        a_quota(
+            name="part", namespace=sibling, scope="shared", selects={}, parent=f"{joining}/quota"
+        )
+    )
     path = f"/api/v1/namespaces/{joining}"
     labelled = {
         "metadata": {"labels": (await metered.kube.request("GET", path)).body["metadata"]["labels"]}

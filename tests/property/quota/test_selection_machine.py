@@ -1,4 +1,4 @@
-"""The machine of `balances_machine`, with namespaces whose labels change and quotas that select them."""
+"""The machine of `balances_machine`, with namespaces whose labels change and trees of quotas that select them."""
 
 from collections.abc import Mapping
 from itertools import count
@@ -24,7 +24,7 @@ from tests.property.quota.balances_machine import (
     BalancesMachine,
 )
 
-SELECTING = st.sampled_from(("n1", "n2"))
+SELECTING = st.sampled_from(("n1", "n2", "n3", "n4"))
 LABELS = st.dictionaries(st.just("team"), st.sampled_from(("blue", "red")))
 
 
@@ -45,17 +45,29 @@ class SelectionMachine(BalancesMachine):
             self.pure.namespaces.put(namespace, {"team": "blue"}, next(self.uids))
             for name in BINDINGS:
                 self.pure.put(builders.a_binding(name=name, namespace=namespace))
-        self.write_selecting_quota("n1", "shared", {"shoots": "3"}, {"team": "blue"})
+        self.write_selecting_quota("n1", "shared", {"shoots": "3"}, {"team": "blue"}, None)
+        self.write_selecting_quota("n2", "shared", {"shoots": "2"}, {}, "n1")
 
     @rule(
-        name=SELECTING, scope=st.sampled_from(("shared", "project")), metrics=LIMITS, labels=LABELS
+        name=SELECTING,
+        scope=st.sampled_from(("shared", "project")),
+        metrics=LIMITS,
+        labels=LABELS,
+        parent=st.none() | SELECTING,
     )
     def write_selecting_quota(
-        self, name: str, scope: str, metrics: dict[str, str], labels: Mapping[str, str]
+        self,
+        name: str,
+        scope: str,
+        metrics: dict[str, str],
+        labels: Mapping[str, str],
+        parent: str | None,
     ) -> None:
         old = self.objects("quotas").get(object_key("quotas", "garden-trial", name))
+        if old is not None:
+            scope, parent = old["spec"]["scope"], old["spec"].get("parentRef", {}).get("name")
         quota = builders.a_quota(
-            name=name, scope=old["spec"]["scope"] if old else scope, selects=labels
+            name=name, scope=scope, selects=labels, parent=parent and f"garden-trial/{parent}"
         )
         quota["spec"]["metrics"] = metrics
         quota["metadata"]["uid"] = old["metadata"]["uid"] if old else next(self.uids)
@@ -113,12 +125,18 @@ class SelectionMachine(BalancesMachine):
 
     def selecting(self, namespace: str) -> set[str]:
         labels = self.pure.namespaces.cluster[namespace]["metadata"]["labels"]
-        return {
-            quota["metadata"]["uid"]
-            for quota in self.objects("quotas").values()
-            if (selector := quota["spec"].get("namespaceSelector"))
-            and selector["matchLabels"].items() <= labels.items()
-        }
+        quotas = {quota["metadata"]["name"]: quota for quota in self.objects("quotas").values()}
+
+        def selects(spec: Object, levels: int) -> bool:
+            selector = spec.get("namespaceSelector")
+            if not (levels and selector and selector["matchLabels"].items() <= labels.items()):
+                return False
+            if "parentRef" not in spec:
+                return True
+            parent = quotas.get(spec["parentRef"]["name"], {}).get("spec", {})
+            return parent.get("scope") == "shared" and selects(parent, levels - 1)
+
+        return {quota["metadata"]["uid"] for quota in quotas.values() if selects(quota["spec"], 3)}
 
     def forget_if_empty(self, namespace: str) -> None:
         has_shoots = any(f"/{namespace}/" in key for key in self.objects("shoots"))

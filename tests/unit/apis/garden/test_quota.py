@@ -140,6 +140,7 @@ def test_a_secret_quota_shows_what_is_used_of_each_metric() -> None:
         "Budget": None,
         "Status": "Active",
         "Selector": None,
+        "Parent": None,
         "Ready": None,
         "Age": None,
     }

@@ -46,8 +46,10 @@ class Platform:
         room: int = 2,
         labels: Mapping[str, str] = BLUE,
         scope: str = "shared",
+        parent: str | None = None,
     ) -> None:
-        quota = a_quota(name=name, scope=scope, metrics={"shoots": str(room)}, selects=labels)
+        metrics, parent = {"shoots": str(room)}, parent and f"garden-trial/{parent}"
+        quota = a_quota(name=name, scope=scope, metrics=metrics, selects=labels, parent=parent)
         old = self.stored(name)
         uid = old["metadata"]["uid"] if old else f"quota-{next(self._uids)}"
         quota["metadata"] |= {
@@ -304,6 +306,22 @@ async def test_too_many_quotas_stop_growth_and_the_condition_names_the_namespace
     await platform.round()
     assert await platform.fill("c") == [True]
     assert (platform.used(names[-1]), platform.ready(names[-1])["status"]) == (2, "True")
+
+
+async def test_a_child_counts_only_while_its_parent_exists_and_says_so(platform: Platform) -> None:
+    await platform.fill("a")
+    await platform.quota("child", 1, {}, parent="team")
+    await platform.round()
+    assert (platform.used("child"), platform.ready("child")["reason"]) == (0, "ParentNotFound")
+
+    await platform.quota("team", 5)
+    await platform.round()
+    assert (platform.used("child"), platform.ready("child")["status"]) == (1, "True")
+    assert await platform.fill("b") == [False]
+
+    await platform.one.write(None, "Quota", "garden-trial", "team")
+    await platform.round()
+    assert (platform.used("child"), platform.ready("child")["reason"]) == (0, "ParentNotFound")
 
 
 async def test_a_create_is_admitted_while_the_last_object_takes_the_ledger_with_it(

@@ -1,0 +1,73 @@
+"""Bounds the number of a quota's children, and warns if they add up to more than their parent.
+
+Both answers tell something about the parent and its other children. So the writer of a child gets them only with
+the verb `divide` on the parent, which a change of the child's limits does not need.
+
+Creates that race may all pass the bound. The youngest children then select nothing (`admission.quota.division`).
+"""
+
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Final
+
+from admission.attributes import Attributes
+from admission.cluster_lookups import Rights
+from admission.plugins.lookups import QuotaTree
+from admission.quota.division import overcommitments
+from admission.quota.views import QuotaView, quota_view
+from apis.garden.storage_keys import object_key
+from apis.garden.v1beta1.amounts import shown_amount
+from apis.garden.v1beta1.quota import DIVIDE, MAX_CHILDREN, QUOTA, Scope, parent_of
+from apis.meta.resource import Resource
+from apis.meta.unstructured import at
+
+_MAX_WARNINGS: Final = 10
+
+
+class ChildQuotas:
+    """Checks a quota whose spec is written: as a parent, and as a child."""
+
+    def __init__(self, tree: QuotaTree, rights: Rights) -> None:
+        self._tree = tree
+        self._rights = rights
+
+    def handles(self, resource: Resource, _operation: str) -> bool:
+        return resource is QUOTA
+
+    async def validate(self, attributes: Attributes) -> None:
+        obj, user = attributes.obj, attributes.user
+        if obj is None or obj["spec"] == at(attributes.old, "spec"):
+            return
+        quota = quota_view(object_key(QUOTA.plural, attributes.namespace, attributes.name), obj)
+        parent = parent_of(obj)
+        if parent and await self._rights.may(user, DIVIDE, QUOTA.group, QUOTA.plural, *parent):
+            await self._check_child(attributes, quota, parent)
+        if quota.scope is Scope.SHARED:
+            children = await self._tree.children(quota.namespace, quota.name)
+            attributes.warnings.extend(_warnings(quota, children))
+
+    async def _check_child(
+        self, attributes: Attributes, child: QuotaView, parent: tuple[str, str]
+    ) -> None:
+        siblings = [each for each in await self._tree.children(*parent) if each.key != child.key]
+        if attributes.old is None and len(siblings) >= MAX_CHILDREN:
+            raise attributes.forbidden(
+                f"quota {'/'.join(parent)} has {len(siblings)} children, and may have at most "
+                f"{MAX_CHILDREN}: delete one, or let one child of scope project select several namespaces"
+            )
+        for found in await self._tree.quotas([object_key(QUOTA.plural, *parent)]):
+            if found.scope is Scope.SHARED:
+                attributes.warnings.extend(_warnings(found, [*siblings, child]))
+
+
+def _warnings(parent: QuotaView, children: Sequence[QuotaView]) -> Iterator[str]:
+    for each in islice(overcommitments(parent, children), _MAX_WARNINGS):
+        limit = each.limit
+        given, whole = (
+            shown_amount(limit.metric, it, limit.format) for it in (each.given, limit.nanos)
+        )
+        yield (
+            f"the {'budgets' if each.is_budget else 'limits'} of the children of quota "
+            f"{parent.namespace}/{parent.name} add up to {limit.shown}={given}, but it has only "
+            f"{whole}: they cannot all use their share"
+        )

@@ -1,0 +1,108 @@
+"""Divided quotas: which children are attached to the tree of their parents, and how much they add up to.
+
+A child applies where its own selector and those of all its ancestors match. Its ancestors go on applying, with their
+own ledgers, so admission knows nothing of the tree: a child is one more quota in a namespace's selection
+(`selection.py`), and can only narrow what its parent allows.
+
+A reference is by name, and no write checks it, because deployment tools create and delete in any order. Instead the
+tree is derived from all quotas whenever a selector changes. A child that is not attached to a root selects nothing.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence, Set
+from dataclasses import dataclass
+from enum import StrEnum
+
+from admission.quota.usage import QuotaLimit
+from admission.quota.views import QuotaView
+from apis.garden.v1beta1.quota import MAX_CHILDREN, MAX_DEPTH
+
+
+class Detachment(StrEnum):
+    """The reasons why a child selects nothing, as its condition `Ready` has them."""
+
+    PARENT_NOT_FOUND = "ParentNotFound"
+    TOO_MANY_CHILDREN = "TooManyChildren"
+    CYCLE = "Cycle"
+    TOO_DEEP = "TooDeep"
+    PARENT_DETACHED = "ParentDetached"
+
+
+def arrange(
+    parents: Mapping[str, str | None], shared: Set[str]
+) -> tuple[list[str], dict[str, Detachment]]:
+    """Returns the attached quotas by depth and then by age, and why each of the others is detached.
+
+    `parents` has all quotas with a selector, oldest first, each with its parent or None. `shared` has the quotas
+    of scope `shared`. All quotas are given by their keys.
+    """
+    detached: dict[str, Detachment] = {}
+    links: dict[str, str] = {}
+    siblings = Counter[str]()
+    for key, parent in parents.items():
+        if parent is None:
+            continue
+        siblings[parent] += 1
+        if parent not in shared:
+            detached[key] = Detachment.PARENT_NOT_FOUND
+        elif siblings[parent] > MAX_CHILDREN:
+            detached[key] = Detachment.TOO_MANY_CHILDREN
+        else:
+            links[key] = parent
+    depths = {key: 1 for key, parent in parents.items() if parent is None}
+    for depth in range(1, MAX_DEPTH):
+        depths |= {key: depth + 1 for key, parent in links.items() if depths.get(parent) == depth}
+    in_cycles = set(_in_cycles(links))
+    for key in links.keys() - depths.keys():
+        if key in in_cycles:
+            detached[key] = Detachment.CYCLE
+        elif links[key] in depths:
+            detached[key] = Detachment.TOO_DEEP
+        else:
+            detached[key] = Detachment.PARENT_DETACHED
+    return list(depths), detached
+
+
+def _in_cycles(links: Mapping[str, str]) -> Iterator[str]:
+    """Yields the quotas that are their own ancestors. Each link is followed once."""
+    visited = set[str]()
+    for start in links:
+        key, path = start, []
+        while key in links and key not in visited:
+            visited.add(key)
+            path.append(key)
+            key = links[key]
+        if key in path:
+            yield from path[path.index(key) :]
+
+
+@dataclass(frozen=True, slots=True)
+class Overcommitment:
+    """A limit or budget of a parent, and the larger sum of its children's, in the nanos of `limit`."""
+
+    limit: QuotaLimit
+    given: int
+    is_budget: bool
+
+
+def overcommitments(parent: QuotaView, children: Sequence[QuotaView]) -> Iterator[Overcommitment]:
+    """Yields the limits and budgets of a parent that its children add up to more than.
+
+    A child of scope `project` counts once, since its namespaces are not known here. Only budgets with the parent's
+    period can be compared, and are added.
+    """
+    yield from _exceeded(parent.limits, [each.limits for each in children], is_budget=False)
+    if (budget := parent.budget) is not None:
+        budgets = [it.budget for it in children if it.budget and it.budget.period is budget.period]
+        yield from _exceeded(budget.limits, [each.limits for each in budgets], is_budget=True)
+
+
+def _exceeded(
+    whole: Sequence[QuotaLimit], parts: Sequence[Sequence[QuotaLimit]], *, is_budget: bool
+) -> Iterator[Overcommitment]:
+    given = Counter[str]()
+    for part in parts:
+        given.update({limit.metric: limit.nanos for limit in part})
+    for limit in whole:
+        if given[limit.metric] > limit.nanos:
+            yield Overcommitment(limit, given[limit.metric], is_budget)

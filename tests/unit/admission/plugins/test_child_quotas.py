@@ -1,0 +1,93 @@
+"""What the writer of a parent or a child is told, and what is kept from one who may not divide the parent."""
+
+from collections.abc import Collection
+
+import pytest
+
+from admission.attributes import CreateAttributes, UpdateAttributes
+from admission.plugins.child_quotas import ChildQuotas
+from admission.quota.views import QuotaView, quota_view
+from apis.garden.storage_keys import object_key
+from apis.garden.v1beta1.quota import MAX_CHILDREN, QUOTA, parent_of
+from apis.meta.errors import StatusError
+from apis.meta.user import UserInfo
+from apis.meta.values import Object
+from tests.builders import a_quota
+
+
+def a_part(name: str, gpus: int, *, hours: int = 0, period: str = "Month") -> Object:
+    """Returns the parent platform/research, or a child of it."""
+    home, parent = ("platform", None) if name == "research" else ("research", "platform/research")
+    quota = a_quota(
+        name=name,
+        namespace=home,
+        scope="shared",
+        metrics={"gpu": str(gpus)},
+        selects={},
+        parent=parent,
+    )
+    if hours:
+        quota["spec"]["budget"] = {"metrics": {"gpu": str(hours)}, "period": period}
+    return quota
+
+
+def view_of(quota: Object) -> QuotaView:
+    metadata = quota["metadata"]
+    return quota_view(object_key("quotas", metadata["namespace"], metadata["name"]), quota)
+
+
+class Department:
+    """Stored quotas, of which only the user `head` may divide any."""
+
+    def __init__(self, *stored: Object) -> None:
+        self._stored = stored
+
+    async def children(self, namespace: str, name: str) -> list[QuotaView]:
+        return [view_of(each) for each in self._stored if parent_of(each) == (namespace, name)]
+
+    async def quotas(self, keys: Collection[str]) -> list[QuotaView]:
+        return [view for view in map(view_of, self._stored) if view.key in keys]
+
+    async def may(self, user: UserInfo, verb: str, *_target: str) -> bool:
+        return (user.name, verb) == ("head", "divide")
+
+    async def write(self, quota: Object, user: str = "head") -> list[str]:
+        view = view_of(quota)
+        old = next((each for each in self._stored if view_of(each).key == view.key), None)
+        common = (QUOTA, view.namespace, view.name, UserInfo(user), quota)
+        attributes = CreateAttributes(*common) if old is None else UpdateAttributes(*common, old)
+        await ChildQuotas(self, self).validate(attributes)
+        return attributes.warnings
+
+
+async def test_children_that_exceed_their_parent_warn_whoever_divides_or_writes_it() -> None:
+    department = Department(a_part("research", 64), a_part("vision", 40), a_part("speech", 20))
+
+    assert await department.write(a_part("speech", 24)) == []
+    assert await department.write(a_part("robots", 5)) == [
+        "the limits of the children of quota platform/research add up to gpu=65, but it has only "
+        "64: they cannot all use their share"
+    ]
+    assert (
+        "gpu=60, but it has only 59" in (await department.write(a_part("research", 59), "admin"))[0]
+    )
+    assert await department.write(a_part("speech", 1000), "team-lead") == []
+
+
+async def test_budgets_are_added_if_they_have_the_period_of_the_parent() -> None:
+    department = Department(a_part("research", 64, hours=100), a_part("vision", 1, hours=80))
+
+    (warning,) = await department.write(a_part("speech", 1, hours=30))
+
+    assert warning.startswith(
+        "the budgets of the children of quota platform/research add up to gpu=110"
+    )
+    assert await department.write(a_part("speech", 1, hours=30, period="Once")) == []
+
+
+async def test_a_full_parent_takes_no_further_child_and_its_children_can_be_changed() -> None:
+    department = Department(*(a_part(f"team-{number}", 1) for number in range(MAX_CHILDREN)))
+
+    with pytest.raises(StatusError, match="platform/research has 100 children"):
+        await department.write(a_part("more", 1))
+    assert await department.write(a_part("team-0", 2)) == []
