@@ -65,9 +65,12 @@ async def guaranteed_update(
         async with store.retries.setdefault(key, asyncio.Lock()) if admissions else nullcontext():
             record = await store.newest(key)
             if record is None:
-                if await store.is_current(key, None):
-                    return None
-                conflicts += 1
+                # Without the lock, this process could create the object during each confirmation.
+                async with store.transactor.lock_object(key) if conflicts else nullcontext():
+                    if await store.newest(key) is None:
+                        if await store.is_current(key, None):
+                            return None
+                        conflicts += 1
                 continue
             starves = store.for_controllers and admissions >= CONTROLLER_ADMISSIONS
             try:
