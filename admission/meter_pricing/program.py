@@ -31,13 +31,14 @@ class Program:
 
     `errors` has the fields that do not compile. If there are any, no object has a price. `resources` are the
     resources that references read. `written_metrics` are the metrics whose names are literals in the Meter, so that
-    tenants cannot invent them.
+    tenants cannot invent them. `calls_pod_resources` is true if an expression calls `podResources`.
     """
 
     def __init__(self, spec: Object) -> None:
         self.errors: list[FieldError] = []
         self.resources: set[ReferencedResource] = set()
         self.written_metrics: set[str] = set()
+        self.calls_pod_resources = False
         self._scope: dict[str, Evaluate] = {"object": lambda frame: frame.inputs["object"]}
         for path, entry in _entries(spec, "references"):
             self._declare(f"references.{entry['name']}", self._reference(path, entry))
@@ -112,7 +113,10 @@ class Program:
             self.errors.append(invalid(field, text, detail))
             return FieldExpression(field, text, lambda _frame: None)
         tree = parse(text)
-        self.written_metrics.update(filter(None, map(canonical_metric, _strings(tree))))
+        for node in _nodes(tree):
+            if node.kind == "literal" and type(node.value) is str:
+                self.written_metrics.update(filter(None, [canonical_metric(node.value)]))
+            self.calls_pod_resources |= (node.kind, node.value) == ("call", "podResources")
         if key == "metrics":
             self.errors += [invalid(field, text, problem) for problem in _metrics_problems(tree)]
         return FieldExpression(field, text, program)
@@ -133,13 +137,12 @@ def _entries(spec: Object, key: str) -> Iterator[tuple[str, Object]]:
     return ((f"spec.{key}[{i}]", entry) for i, entry in enumerate(spec.get(key) or ()))
 
 
-def _strings(tree: Expr) -> Iterator[str]:
+def _nodes(tree: Expr) -> Iterator[Expr]:
     pending = [tree]
     while pending:
         node = pending.pop()
         pending += node.operands
-        if node.kind == "literal" and type(node.value) is str:
-            yield node.value
+        yield node
 
 
 def _metrics_problems(node: Expr) -> Iterator[str]:

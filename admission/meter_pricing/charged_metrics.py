@@ -1,0 +1,65 @@
+"""Which metrics a Meter can charge, as far as its name and its spec tell."""
+
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import Final
+
+from apis.garden.v1beta1.meter import NODES, PODS, SERVICES, VOLUME_CLAIMS
+from apis.garden.v1beta1.metric_names import COST
+from apis.meta.encoding import codec
+from apis.meta.values import Object
+
+_POD_LIMITS: Final = ("limits.cpu", "limits.memory", "limits.ephemeral-storage")
+
+
+def meter_for(metric: str) -> str:
+    """Returns the name of the Meter that charges a canonical metric without any expression, or an empty string."""
+    if metric.startswith("count/"):
+        return metric.removeprefix("count/")
+    if metric.rpartition(".storageclass.storage.k8s.io/")[2] in (VOLUME_CLAIMS, "requests.storage"):
+        return VOLUME_CLAIMS
+    if metric == PODS or _is_pod_resource(metric):
+        return PODS
+    stem = metric.partition(".")[0]
+    return stem if stem in (SERVICES, NODES) and "/" not in metric else ""
+
+
+def _is_pod_resource(metric: str) -> bool:
+    return metric in _POD_LIMITS or (
+        metric.startswith("requests.") and metric != "requests.storage"
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class ChargedMetrics:
+    """The canonical metrics that a Meter can charge; ask with `in`. Names that its expressions compute are missing.
+
+    `named` are those that its spec spells out, and `cost` if it has prices.
+    """
+
+    meter: str
+    named: frozenset[str]
+    calls_pod_resources: bool
+
+    def __contains__(self, metric: str) -> bool:
+        return (
+            metric in self.named
+            or meter_for(metric) == self.meter
+            or (self.calls_pod_resources and _is_pod_resource(metric))
+        )
+
+
+def charged_metrics(meter: Object) -> ChargedMetrics:
+    """Returns the metrics that a valid Meter can charge."""
+    return _compile(meter["metadata"]["name"], codec.encode(meter["spec"]))
+
+
+@lru_cache(maxsize=128)
+def _compile(name: str, encoded_spec: bytes) -> ChargedMetrics:
+    # A server without Meters does not load the parser, RE2 and the library.
+    from admission.meter_pricing.program import Program
+
+    spec = codec.decode_json(encoded_spec).value
+    program = Program(spec)
+    named = program.written_metrics | ({COST} if spec.get("prices") else set())
+    return ChargedMetrics(name, frozenset(named), program.calls_pod_resources)
