@@ -39,6 +39,9 @@ backup:
   # Number of snapshots to keep.
   keep: 28
 
+# The currency of all prices and budgets, such as `EUR`. Clients show it; nothing is converted.
+currency: ""
+
 # More arguments of `quotaapi serve`, except `--etcd-servers` and `--etcd-prefix`.
 extraArgs: []
 

@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Final
 
 from admission.charged_kinds import CHARGED_KINDS
+from apis.garden.v1beta1.appliedquota import currency_of
 from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.limits import (
@@ -58,7 +59,7 @@ def of_quota(
 
     With scope `project`, each metric shows the project that is nearest to its limit, or the first to run out.
     """
-    ledgers = [as_whole(quota), *(projects or ())]
+    ledgers = [as_whole(quota, currency_of(*projects or ())), *(projects or ())]
     if is_shared(quota):
         # All have the same numbers, but were read at different times.
         limits = applied_limits(ledgers[:1])

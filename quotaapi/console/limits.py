@@ -10,7 +10,8 @@ from datetime import UTC, datetime
 from typing import Final, Literal
 
 from admission.quota.applied_quotas import applied_spec
-from apis.garden.v1beta1.amounts import in_one_unit
+from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit
+from apis.garden.v1beta1.appliedquota import currency_of, with_currency
 from apis.garden.v1beta1.budget import Period, WhenSpent, budget_metrics
 from apis.garden.v1beta1.budget_use import BudgetUse, uses_at
 from apis.garden.v1beta1.metric_names import COST, format_of_limit
@@ -64,6 +65,12 @@ class AppliedLimit(_Restriction):
 
     limit: Quantity
     used_nanos: int
+
+    @property
+    def unit(self) -> str:
+        """The words that follow an amount: ` EUR per hour`. Only money in a known currency has any."""
+        unit = PlainUnit.of(self.metric, currency=currency_of(self.quota))
+        return f" {unit.name}" if unit.is_money and unit.currency else ""
 
     @property
     def left_nanos(self) -> int:
@@ -122,7 +129,7 @@ class AppliedBudget(_Restriction):
 
     @property
     def unit(self) -> str:
-        """The words that follow an amount. Money has none."""
+        """The words that follow an amount: ` hours`, or the currency."""
         return f" {self.use.unit.name_over_time}".rstrip()
 
     @property
@@ -186,10 +193,10 @@ def is_shared(quota: Object) -> bool:
     return bool(quota["spec"]["scope"] != Scope.PROJECT)
 
 
-def as_whole(quota: Object) -> Object:
+def as_whole(quota: Object, currency: str = "") -> Object:
     """Returns a Quota as an AppliedQuota of no namespace. It has usage only if it is shared."""
     status = {**dict_at(quota, "status"), "hard": dict_at(quota, "spec", "metrics")}
-    return {"spec": applied_spec(quota), "status": status}
+    return with_currency({"spec": applied_spec(quota), "status": status}, currency)
 
 
 def applied_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
@@ -213,7 +220,8 @@ def applied_budgets(quotas: Iterable[Object], now: datetime | None = None) -> li
         if budget := dict_at(quota, "status", "budget"):
             counted = parse_rfc3339(budget["asOf"])
             time = max(now or counted, counted)
-            found += [AppliedBudget(quota, use.name, use, time) for use in uses_at(budget, time)]
+            uses = uses_at(budget, time, currency_of(quota))
+            found += [AppliedBudget(quota, use.name, use, time) for use in uses]
     return found
 
 

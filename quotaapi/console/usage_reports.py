@@ -9,6 +9,7 @@ from datetime import date, timedelta
 
 from admission.quota.charge_targets import usage_name
 from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, format_of, format_of_limit
 from apis.garden.v1beta1.usagereport import HISTORY, LISTS, SUBRESOURCE
@@ -80,6 +81,7 @@ class ProjectSpending:
     overlaps: Sequence[str] = ()
     restricted: frozenset[str] = frozenset()
     sizes: frozenset[str] = frozenset()
+    currency: str = ""
 
 
 def spending_by_project(reports: Iterable[Object]) -> list[ProjectSpending]:
@@ -97,6 +99,7 @@ def spending_by_project(reports: Iterable[Object]) -> list[ProjectSpending]:
             sorted(reported_quota(other) for other, _ in quotas if _may_overlap(report, other)),
             _restricted(project),
             frozenset(size_metrics([project])),
+            currency_of(report),
         )
         for name, quotas in by_project.items()
         for report, project in quotas
@@ -119,7 +122,8 @@ def units_of(rows: Sequence[ProjectSpending]) -> dict[str, PlainUnit]:
     """Returns the unit of each metric on which anything was spent, with `cost` first."""
     sizes = {metric for row in rows for metric in row.sizes}
     metrics = sorted({it for row in rows for it in row.spent}, key=lambda it: (it != COST, it))
-    return {metric: PlainUnit.of(metric, in_bytes=metric in sizes) for metric in metrics}
+    currency = rows[0].currency if rows else ""
+    return {it: PlainUnit.of(it, in_bytes=it in sizes, currency=currency) for it in metrics}
 
 
 def spending_table(month: str, rows: Sequence[ProjectSpending]) -> list[list[str]]:

@@ -48,6 +48,7 @@ class QuotaConfig(Config):
     max_objects_per_namespace: int = 500
     protected_finalizers: Sequence[str] = ("gardener",)
     metrics_per_project: int = 100
+    currency: str = ""
 
 
 def validate_plugins(config: QuotaConfig) -> None:

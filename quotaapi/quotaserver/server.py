@@ -99,8 +99,11 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         views,
         max_object_bytes=config.etcd_max_request_bytes,
         limit_ranges=config.enables("LimitRanger"),
+        currency=config.currency,
     )
-    reporter = UsageReporter(reader, server.storage.store, dependencies, resolver)
+    reporter = UsageReporter(
+        reader, server.storage.store, dependencies, resolver, currency=config.currency
+    )
     parts = QuotaServer(server, config, evaluator, resolver, controllers, resource_quotas)
     return Implementation(
         rests={**{plural: Store(options) for plural, options in clients.items()}, **computed},
@@ -151,6 +154,7 @@ def computed_kinds(
     *,
     max_object_bytes: int,
     limit_ranges: bool = True,
+    currency: str = "",
 ) -> Mapping[str, Rest]:
     """Returns the kinds that are computed for each request. The arguments are those with which Shoots are written."""
     reviewer = ShootReviewer(
@@ -158,7 +162,7 @@ def computed_kinds(
     )
     bounds = LimitRanger(newest, newest, newest).bounds if limit_ranges else _unbounded
     return {
-        APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies, resolver),
+        APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies, resolver, currency),
         QUOTA_REVIEW.plural: QuotaReviewRest(shoots, reviewer, bounds),
     }
 

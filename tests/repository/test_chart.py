@@ -150,6 +150,12 @@ def test_all_objects_are_in_the_namespace_of_the_release() -> None:
     assert "--namespace=other" in moved
 
 
+def test_the_servers_get_the_currency() -> None:
+    server = rendered({**TRIAL, "currency": "EUR"})["Deployment", "quotaapi"]
+
+    assert "--currency=EUR" in server["spec"]["template"]["spec"]["containers"][0]["args"]
+
+
 def test_servers_and_audit_use_the_given_etcd() -> None:
     objects = rendered({**OWN_ETCD, "extraArgs": ["--v=3"]})
     server = objects["Deployment", "quotaapi"]["spec"]["template"]["spec"]

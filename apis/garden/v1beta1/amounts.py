@@ -96,25 +96,30 @@ def exact_text(amount: Quantity) -> str:
 class PlainUnit:
     """The unit in which a metric is a plain number: money, GiB for a size, or else the metric's own.
 
-    It also serves amounts that were spent over time, which are the metric times hours.
+    It also serves amounts that were spent over time, which are the metric times hours. `currency` is that of the
+    installation, or empty if it has none or the caller does not know it.
     """
 
     is_money: bool
     is_size: bool
+    currency: str = ""
 
     @classmethod
-    def of(cls, metric: str, *, in_bytes: bool = False) -> "PlainUnit":
+    def of(cls, metric: str, *, in_bytes: bool = False, currency: str = "") -> "PlainUnit":
         """Returns a metric's unit. `in_bytes` marks a size whose name does not tell, such as example.com/disk."""
-        return cls(metric == COST, in_bytes or is_size(metric))
+        return cls(metric == COST, in_bytes or is_size(metric), currency)
 
     @property
     def name(self) -> str:
+        """The unit of a charge: `GiB`, `EUR per hour`, or nothing for a count."""
+        if self.is_money:
+            return f"{self.currency} per hour".strip()
         return "GiB" if self.is_size else ""
 
     @property
     def name_over_time(self) -> str:
-        """The unit of spending: `hours`, `GiB hours`, or nothing for money."""
-        return "" if self.is_money else f"{self.name} hours".strip()
+        """The unit of spending: `hours`, `GiB hours`, or the currency."""
+        return self.currency if self.is_money else f"{self.name} hours".strip()
 
     @property
     def nanos(self) -> int:

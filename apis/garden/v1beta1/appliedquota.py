@@ -43,6 +43,9 @@ _SPEC = Struct(
             items=String(doc="The name of a machine type."),
             semantics=ListType.SET,
         ),
+        "currency": String(
+            doc="The currency of `cost`, such as `EUR`. It is the server's `--currency`, and absent without it."
+        ),
         "contact": String(doc="Whom to ask about this quota."),
         "warnAtPercent": Integer(
             doc="The usage, in percent of a limit, from which writes that raise it cause a warning.",
@@ -97,6 +100,16 @@ _STATUS = Struct(
         ),
     },
 )
+
+
+def with_currency(obj: Object, currency: str) -> Object:
+    """Returns an AppliedQuota or a UsageReport with `spec.currency`, unless `currency` is empty."""
+    return obj | {"spec": obj["spec"] | {"currency": currency}} if currency else obj
+
+
+def currency_of(*objects: Object) -> str:
+    """Returns the currency that any of the AppliedQuotas or UsageReports has, or an empty string."""
+    return next(filter(None, (text_at(each, "spec", "currency") for each in objects)), "")
 
 
 def _used(obj: Object, _header: Header) -> object:

@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import Any, Final
 
 from apis.garden.v1beta1.amount_validation import size_errors
-from apis.garden.v1beta1.amounts import parsed_nanos
+from apis.garden.v1beta1.amounts import PlainUnit, parsed_nanos
 from apis.garden.v1beta1.common import (
     BELOW_THRESHOLD,
     EXHAUSTED,
@@ -137,9 +137,9 @@ def budget_metrics(obj: object, *path: str) -> Mapping[str, Any]:
     return dict_at(obj, *path, "budget", "metrics")
 
 
-def unit_of(metric: str) -> str:
-    """Returns the unit that follows an amount of a budget in text for people. Money has none."""
-    return "" if metric == COST else " hours"
+def unit_of(metric: str, currency: str = "") -> str:
+    """Returns the unit that follows an amount of a budget in text for people, with a space before it."""
+    return f" {PlainUnit(metric == COST, False, currency).name_over_time}".rstrip()
 
 
 def quote_numbers(obj: object, *path: str) -> None:

@@ -41,10 +41,11 @@ class BudgetUse:
     spent: int
     rate: int
     runs_out: datetime | None
+    currency: str = ""
 
     @property
     def unit(self) -> PlainUnit:
-        return PlainUnit(self.name == COST, self.is_size)
+        return PlainUnit(self.name == COST, self.is_size, self.currency)
 
     @property
     def percent(self) -> int:
@@ -72,9 +73,9 @@ class BudgetUse:
         }
 
     def amounts(self, separator: str) -> str:
-        """Returns text such as `410.5/500 hours`."""
+        """Returns text such as `410.5/500 hours` or `99.50/1000.00 EUR`."""
         spent, hard = self.unit.quantity(self._rounded()), self.unit.quantity(self.hard)
-        return f"{spent}{separator}{hard}{unit_of(self.name)}"
+        return f"{spent}{separator}{hard}{unit_of(self.name, self.currency)}"
 
     def __str__(self) -> str:
         """Returns text such as `gpu budget 410.5 of 500 hours (82%, runs out at 2026-05-28T10:00:00Z)`."""
@@ -90,7 +91,7 @@ class BudgetUse:
         return max(self.spent - self.spent % step, self.hard if self.is_exhausted else 0)
 
 
-def uses_at(budget: Mapping[str, Any], now: datetime) -> Sequence[BudgetUse]:
+def uses_at(budget: Mapping[str, Any], now: datetime, currency: str = "") -> Sequence[BudgetUse]:
     """Carries a stored `status.budget` forward to `now`, also into a later month.
 
     It starts from rounded amounts, so the result is for display only.
@@ -110,7 +111,7 @@ def uses_at(budget: Mapping[str, Any], now: datetime) -> Sequence[BudgetUse]:
         runs_out = parse_rfc3339(entry["runsOutAt"]) if "runsOutAt" in entry else None
         if renewed:
             runs_out = _runs_out(since, hard, rate)
-        uses.append(BudgetUse(name, is_size, hard, spent, rate, runs_out))
+        uses.append(BudgetUse(name, is_size, hard, spent, rate, runs_out, currency))
     return uses
 
 
@@ -132,7 +133,7 @@ def budget_index(obj: Object) -> tuple[str, ...]:
 def _cell(obj: Object, now: datetime) -> str | None:
     """Shows a budget as of `now`. A quota of scope `project` spends nothing itself, which is shown as a dash."""
     found = []
-    for use in uses_at(dict_at(obj, "status", "budget"), now):
+    for use in uses_at(dict_at(obj, "status", "budget"), now, text_at(obj, "spec", "currency")):
         note = f" (runs out {use.runs_out:%Y-%m-%d})" if use.runs_out else ""
         if use.is_exhausted:
             note = " (overdrawn)" if use.spent > use.hard else " (spent)"

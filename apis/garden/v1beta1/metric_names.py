@@ -29,7 +29,7 @@ _CHARACTERS_PER_NAME: Final = 128
 CLAIM_COUNT: Final = "quotaclaims"
 
 COST: Final = "cost"
-"""Money per hour, in the one currency in which all prices of an installation are given."""
+"""Money per hour, in the one currency in which all prices of an installation are given: `--currency`."""
 
 _PLACEHOLDER = "<class>"
 _CLASS = re.compile(CLASS_PATTERN)

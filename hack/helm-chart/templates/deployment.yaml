@@ -48,6 +48,9 @@ spec:
         - --tls-cert-file=/serving/tls.crt
         - --tls-private-key-file=/serving/tls.key
         {{- include "quotaapi.etcdArgs" . | nindent 8 }}
+        {{- with .Values.currency }}
+        - --currency={{ . }}
+        {{- end }}
         {{- with .Values.extraArgs }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -104,6 +104,7 @@ def _configure(directory: Path, port: int, tokens: Mapping[str, str]) -> QuotaCo
     return parse(
         [
             "--stand-alone",
+            "--currency=EUR",
             f"--secure-port={port}",
             f"--data-dir={directory}",
             f"--token-auth-file={token_file}",

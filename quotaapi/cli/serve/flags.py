@@ -1,6 +1,7 @@
 """The command line of `quotaapi serve`. Options are named as in kube-apiserver where it has them."""
 
 import argparse
+import re
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Final
@@ -157,6 +158,10 @@ def _add_etcd_flags(add: _Add) -> None:
 
 def _add_quota_flags(add: _Add) -> None:
     add(
+        "--currency", type=_currency, metavar="CODE",
+        help="the currency of all prices and of cost, such as EUR. Clients show it; nothing is converted",
+    )  # fmt: skip
+    add(
         "--metrics-per-project", type=non_negative, metavar="N",
         help="/metrics shows the usage of each project for this many quotas of scope project "
         "(default 100)",
@@ -288,6 +293,14 @@ def _add_audit_flags(add: _Add) -> None:
         help="send traces to the OpenTelemetry collector that this TracingConfiguration names; needs "
         "the extra `tracing`",
     )  # fmt: skip
+
+
+def _currency(text: str) -> str:
+    if not re.fullmatch("[A-Za-z]{1,16}", text):
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not a code or a word, such as EUR or credits"
+        )
+    return text
 
 
 def _names(text: str) -> list[str]:

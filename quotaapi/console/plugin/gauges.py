@@ -35,7 +35,11 @@ def limit_gauge(limit: AppliedLimit, remark: str = "") -> Gauge:
     hard, used, left, over = _texts(limit)
     rest = f"{over} over" if limit.level == "over" else f"{left} left"
     return Gauge(
-        metric_word(limit.name), limit.percent, limit.level, f"{used} of {hard}", rest + remark
+        metric_word(limit.name),
+        limit.percent,
+        limit.level,
+        f"{used} of {hard}{limit.unit}",
+        rest + remark,
     )
 
 

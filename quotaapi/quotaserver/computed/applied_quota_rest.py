@@ -24,6 +24,7 @@ from apis.garden.storage_keys import (
     object_key,
     resource_prefix,
 )
+from apis.garden.v1beta1.appliedquota import with_currency
 from apis.garden.v1beta1.register import APPLIED_QUOTA, QUOTA, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import errors
@@ -58,12 +59,13 @@ class _State:
 
 class AppliedQuotaRest(ComputedRest):
     def __init__(
-        self, reader: Reader, dependencies: Dependencies, resolver: SelectionResolver
+        self, reader: Reader, dependencies: Dependencies, resolver: SelectionResolver, currency: str
     ) -> None:
         super().__init__(APPLIED_QUOTA)
         self._reader = reader
         self._dependencies = dependencies
         self._resolver = resolver
+        self._currency = currency
         # Not that of admission: a list of all namespaces would replace everything in it.
         self._views = ViewCache()
 
@@ -144,7 +146,7 @@ class AppliedQuotaRest(ComputedRest):
                 if next(steps) % _STEP == 0:
                     await asyncio.sleep(0)
             for obj in applied.objects(state.quotas):
-                yield obj
+                yield with_currency(obj, self._currency)
                 if next(steps) % _STEP == 0:
                     await asyncio.sleep(0)
 

@@ -25,6 +25,7 @@ from apis.garden.storage_keys import (
     resource_prefix,
     split_object_key,
 )
+from apis.garden.v1beta1.appliedquota import with_currency
 from apis.garden.v1beta1.register import APPLIED_QUOTA, BY_PLURAL, QUOTA, QUOTA_REQUEST
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.usagereport import HISTORY, KIND, LISTS, OBJECT_FIELDS
@@ -78,11 +79,13 @@ class UsageReporter:
         resolver: SelectionResolver,
         *,
         max_amounts: int = MAX_AMOUNTS,
+        currency: str = "",
     ) -> None:
         self._reader = reader
         self._history = HistoryReader(reader, backend)
         self._dependencies = dependencies
         self._resolver = resolver
+        self._currency = currency
         self._max_amounts = max_amounts
         self._views = ViewCache()
 
@@ -148,7 +151,8 @@ class UsageReporter:
             "objects": self._objects,
         }
         lists: dict[str, list[Object]] = {name: [] for name in LISTS if name in query.include}
-        report, count, amounts, token = _heading(users, query) | lists, 0, 0, ""
+        report = with_currency(_heading(users, query), self._currency) | lists
+        count, amounts, token = 0, 0, ""
         for name in filter(lists.__contains__, LISTS[LISTS.index(query.start) :]):
             after = query.after if name == query.start else ()
             async with aclosing(sources[name](users, query, after)) as items:

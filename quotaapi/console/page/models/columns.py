@@ -125,9 +125,8 @@ def _amount_columns(
         def cell(row: T) -> Cell:
             return amount_cell(unit, measure.of(amounts(row)))
 
-        heading = "per hour" if unit.is_money else unit.name
         shown = number < _MAX_SHOWN_AMOUNTS and not measure.key.startswith("limits.")
-        return TableColumn(measure.key, measure.title, cell, "number", heading, shown)
+        return TableColumn(measure.key, measure.title, cell, "number", unit.name, shown)
 
     others.sort(key=lambda measure: measure.key.startswith("limits."))
     return [column(number, measure) for number, measure in enumerate((*usual, *others))]

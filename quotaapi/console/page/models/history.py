@@ -10,6 +10,8 @@ from datetime import date, timedelta
 from typing import Final
 
 from apis.garden.v1beta1.amounts import GIBI, PlainUnit
+from apis.garden.v1beta1.appliedquota import currency_of
+from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.usagereport import HISTORY
 from apis.meta.types.quantity import NANOS
@@ -36,7 +38,7 @@ class History:
         self.projects: Mapping[str, Object] = {it["name"]: it for it in report["projects"]}
         self.first, now = date.fromisoformat(report["from"]), parse_rfc3339(report["asOf"])
         self.sizes = size_metrics(report["projects"])
-        self.today = now.date()
+        self.today, self.currency = now.date(), currency_of(report)
         seconds_today = max(1, now.hour * 3600 + now.minute * 60 + now.second)
         self.hours = [24.0] * (self.today - self.first).days + [seconds_today / 3600]
 
@@ -86,7 +88,7 @@ class Chart:
     """One metric over time. Each period has `step` days, and each series has a value for each period.
 
     The values are the average usage or, for `cost`, the money that was spent in the period. `total` is
-    what all projects have spent in all periods.
+    what all projects have spent in all periods. `currency` follows an amount of money, with its space.
     """
 
     metric: str
@@ -97,6 +99,7 @@ class Chart:
     series: Mapping[str, Sequence[float]]
     levels: Mapping[str, float]
     stacked: bool
+    currency: str
 
     @property
     def drawing(self) -> Drawing:
@@ -106,7 +109,7 @@ class Chart:
     def caption(self) -> str:
         period = "day" if self.step == 1 else "week"
         if self.metric == COST:
-            return f"Cost of each {period}, the last one so far · {self.total:,.2f} in all"
+            return f"Cost of each {period}, the last one so far · {self.total:,.2f}{self.currency} in all"
         unit, hours = (" in GiB", "GiB hours") if self.is_size else ("", "hours")
         total = self.text(round(self.total) if self.total >= 10 else self.total)
         return (
@@ -162,4 +165,5 @@ def chart(history: History, metric: str, levels: Iterable[ChartLine], *, shared:
     lines = {each.name: each.nanos * scale / NANOS / unit for each in levels}
     periods = [history.first + timedelta(at) for at in starts]
     total, stacked = sum(totals.values()) / unit, shared or len(series) == 1
-    return Chart(metric, unit > 1, total, step, periods, series, lines, stacked)
+    currency = unit_of(COST, history.currency)
+    return Chart(metric, unit > 1, total, step, periods, series, lines, stacked, currency)

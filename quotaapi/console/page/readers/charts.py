@@ -10,6 +10,7 @@ from datetime import date
 from typing import Final
 
 from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import Period, budget_metrics
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, canonical_metric
@@ -208,7 +209,8 @@ async def _in_range(
 
 def _days(report: Object, metric: str) -> Iterator[Sequence[str]]:
     """Yields a header, and the exact amount of each project and day."""
-    unit = PlainUnit.of(metric, in_bytes=metric in size_metrics(report["projects"]))
+    in_bytes = metric in size_metrics(report["projects"])
+    unit = PlainUnit.of(metric, in_bytes=in_bytes, currency=currency_of(report))
     yield "date", "project", f"{metric} {unit.name_over_time}".strip()
     for project in report["projects"]:
         for day, nanos in daily_spending(report | {"projects": [project]}, metric).items():

@@ -38,7 +38,7 @@ _COMPARED: Final = (
     ("Load balancers", "loadbalancer", SERVICE, "services.loadbalancers"),
     ("Disks of the machines", "storage.", "", ""),
     ("Volumes", "", VOLUME, "requests.storage"),
-    ("Cost per hour", "cost", "", ""),
+    ("Cost", "cost", "", ""),
 )
 
 

@@ -1,0 +1,34 @@
+"""The server's `--currency` in the API, on the page and in the plugin."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.builders import a_binding, a_priced_profile, a_quota, a_shoot
+from tests.ui.installation import SPONSOR, installed
+from tests.ui.reader import Reader
+
+pytestmark = pytest.mark.integration
+
+
+def test_clients_learn_the_currency_from_the_api(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    quota = a_quota(name="total", metrics={"cost": "10"})
+    quota["spec"]["budget"] = {"metrics": {"cost": "5000"}}
+    with installed(tmp_path, arguments=["--currency=EUR"]) as site:
+        binding = a_binding(namespace="blue", quotas=["total"])
+        site.have(a_priced_profile(small="0.5", gp2="0"), quota, binding, a_shoot(namespace="blue"))
+
+        [applied] = site.api("GET", "namespaces/blue/appliedquotas").json()["items"]
+        report = site.api("GET", "namespaces/garden-trial/quotas/total/usage").json()
+        assert applied["spec"]["currency"] == report["spec"]["currency"] == "EUR"
+
+        for path in ("/quotas/garden-trial/total", "/projects/blue"):
+            text = Reader(site.url, SPONSOR, path).text()
+            assert "cost in EUR per hour" in text
+            assert "5,000.00 EUR" in text
+            assert " EUR in all" in text
+
+        assert site.plugin(SPONSOR, "-n", "blue") == 0
+        assert "/5000.00 EUR" in capsys.readouterr().out
