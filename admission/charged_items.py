@@ -4,6 +4,7 @@ from collections.abc import Mapping
 
 from admission.plugins.created_by import CREATED_BY
 from admission.shoots.lifetimes import expiration_of
+from apis.garden.v1beta1.quotaclaim import state_of
 from apis.garden.v1beta1.register import SHOOT
 from apis.garden.v1beta1.usagereport import revealed
 from apis.meta.types.times import format_rfc3339
@@ -26,6 +27,7 @@ def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
             "expires": text_at(obj, "spec", "expirationTime"),
             "objectRef": at(obj, "spec", "objectRef"),
             "shootRef": at(obj, "spec", "shootRef"),
+            "state": state_of(obj),
         }
     present = {name: value for name, value in fields.items() if value}
     return revealed(obj, "kind") | present | {"charged": dict(charge)}

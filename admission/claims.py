@@ -3,13 +3,14 @@
 A Shoot has to be priced. A claim states its own price, so it reads nothing, and the engine does the
 rest: batches, all quotas or none, refusals, warnings, grants and resync.
 
-**Two amounts.** `spec.metrics` is a request, and may be refused. `status.observed` is a fact, and
+**Requests and facts.** `spec.metrics` is a request, and may be refused. `status.observed` is a fact, and
 refusing it would only make `used` wrong. The charge is the larger of the two, for each metric:
 
     write                                   the charge        checked against limits
     create, or spec grows beyond observed   grows             yes
     observed grows beyond spec              grows             no; the quota may then be over its limit
     the larger one shrinks, or a delete     shrinks           no
+    only what it spends changes             stays             no
     anything else                           stays             no; no ledger is locked or written
 
 So whoever reports what exists never has to coordinate with whoever asks: each writes its own field.
@@ -19,6 +20,10 @@ So whoever reports what exists never has to coordinate with whoever asks: each w
 recorded, a holder of that right can create a claim that asks for nothing even if the namespace or the
 binding is being deleted, or the number of claims is at its limit. The same right protects the claims
 that stand for the objects of a cluster, since deleting one would free what still exists.
+
+**What a claim spends** of budgets is its charge, unless it stands for an object of a cluster. Then it spends
+`status.running`, and so nothing until an observer has seen the object run. The rule depends on the spec since
+a claim is created without a status, and only observers can set `spec.objectRef.cluster`.
 
 **Names are open, and ledgers sum all of them**, so that a limit can be added without a recount. A
 claim has at most 32 names, and `admission.quota.write_rules.metric_bounds` bounds those of a ledger.
@@ -33,10 +38,10 @@ from typing import Final
 from admission.attributes import Attributes
 from admission.quota.balances import QuotaAccount
 from admission.quota.charged_kind import Cost, Read
-from admission.quota.usage import decode, encode
+from admission.quota.usage import adjustments, decode, encode
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, binding_of, charged_of
+from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, binding_of, charged_of, running_of
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Header
 from apis.meta.types.quantity import NANOS
@@ -63,12 +68,16 @@ class ClaimKind:
         return frozenset()
 
     def needs_check(self, attributes: Attributes, claim: Object) -> bool:
-        return attributes.old is None or charged_of(claim) != charged_of(attributes.old)
+        old = attributes.old
+        return old is None or any(of(claim) != of(old) for of in (charged_of, running_of))
 
     def cost(self, attributes: Attributes, claim: Object, _stored: Header, _read: Read) -> Cost:
-        charge = encode({**decode(charged_of(claim)), CLAIM_COUNT: NANOS})
+        count = {CLAIM_COUNT: NANOS}
+        charge = decode(charged_of(claim)) | count
+        if (running := running_of(claim)) is not None:
+            charge |= adjustments(charge, decode(running) | count if running else {})
         is_fact = bool(attributes.subresource) or FOR_OBSERVATION in attributes.relied_on
-        return Cost(Header(charge=charge), {}, is_fact)
+        return Cost(Header(charge=encode(charge)), {}, is_fact)
 
     def prolongs(self, _attributes: Attributes, _claim: Object) -> bool:
         # No quota limits the life of a claim: its expiration is its owner's choice.

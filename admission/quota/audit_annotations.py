@@ -14,7 +14,7 @@ from typing import Final
 from admission.interface import ObjectWrite
 from admission.quota.charged_kind import ChargedKinds
 from admission.quota.grants import grant_of
-from admission.quota.usage import Usage, decode, difference, encode
+from admission.quota.usage import Usage, decode, difference, encode, without_adjustments
 from apis.garden.storage_keys import parse_object_key
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.refusal_causes import shortages_of
@@ -74,7 +74,7 @@ def _note_charge(
     charge = record.header.charge if record is not None else None
     for metric, nanos in difference(decode(charge), decode(stored)).items():
         total[metric] = total.get(metric, 0) + nanos
-    if amounts := encode(total):
+    if amounts := encode(without_adjustments(total)):
         annotations[_CHARGE] = _join(amounts)
     if record is not None:
         for key in usages:

@@ -18,7 +18,7 @@ from admission.quota.grants import granted_budget, granted_hard, granted_lifetim
 from admission.quota.ledgers import CountLedger, Ledger, NamespaceLedger
 from admission.quota.near_limit import NearMetric, describe
 from admission.quota.quota_ledgers import QuotaLedger, UsageLedger
-from admission.quota.refusal import exceeded, spent_budgets
+from admission.quota.refusal import exceeded, spent_budgets, too_fast
 from admission.quota.selection import SelectingQuota, Selection
 from admission.quota.spending import Spending, millis_of
 from admission.quota.spending_ledgers import ProjectLedger, SpendingLedger
@@ -82,9 +82,9 @@ class QuotaAccount:
         return self.usage.spending if self.total is None else self.total.spending
 
     def spending_with(self, added: Usage) -> Spending:
-        """Returns the spending until now, with the rate raised by `added`."""
+        """Returns the spending until now, with `used` raised by `added`."""
         used = self.used
-        return self.spending.at_rate(used | {m: used.get(m, 0) + n for m, n in added.items()})
+        return self.spending.with_used(used | {m: used.get(m, 0) + n for m, n in added.items()})
 
     def refuse(self, asked: Usage, prolonged: Usage | None = None) -> list[Shortage]:
         """Returns the limits and budgets that refuse the growth `asked`.
@@ -96,6 +96,7 @@ class QuotaAccount:
         if (budget := self.budget) is not None:
             kept, is_project = asked | (prolonged or {}), self.total is None
             found += spent_budgets(quota, budget, self.spending, kept, requestable=is_project)
+            found += too_fast(quota, budget, asked)
         return found
 
     def warn(self, asked: Usage) -> str | None:

@@ -40,7 +40,7 @@ Read = Callable[[str], Record | None]
 class Cost:
     """The cost of an object.
 
-    `header` has the charge, and is stored with the object. `must_fit` is growth for which the quotas
+    `header` has the charge with any adjustments of spending (`spending.py`), and is stored with the object. `must_fit` is growth for which the quotas
     must have room even if the charge grows by less. An `exempt` write is charged, but no limit or
     objection refuses it.
     """

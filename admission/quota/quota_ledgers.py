@@ -64,11 +64,11 @@ def fill_status(
 ) -> None:
     """Sets the server's part of the status of a quota with a total. `stored` is the status before the write.
 
-    The rate of `spending` is the usage. The conditions of controllers stay as they are.
+    `spending` also has the usage. The conditions of controllers stay as they are.
     """
     status = dict(obj.get("status") or {})
     status["hard"] = dict(view.hard)
-    status["used"] = shown(view.limits, spending.rate)
+    status["used"] = shown(view.limits, spending.used)
     status["observedGeneration"] = obj["metadata"].get("generation", 1)
     _show_thresholds(status, stored, view, {}, spending, clock)
     obj["status"] = status
@@ -88,7 +88,7 @@ def _show_thresholds(
         status.pop("budget", None)
     else:
         status["budget"] = budget_status(budget, spending, percent)
-    limits = near(granted_limits(quota.limits, grants), spending.rate, percent)
+    limits = near(granted_limits(quota.limits, grants), spending.used, percent)
     reached: list[NearMetric | BudgetUse] = [*near_budgets(budget, spending, percent), *limits]
     set_near_limit(status, stored, reached, percent, clock)
 
@@ -175,7 +175,7 @@ def usage_status(
     clock: Callable[[], datetime],
 ) -> Object:
     """Returns the status of a QuotaUsage. `stored` is the one before the write."""
-    status: Object = {"used": shown(quota.limits, spending.rate)}
+    status: Object = {"used": shown(quota.limits, spending.used)}
     if not quota.scope.has_total:
         limits = granted_limits(quota.limits, grants)
         status["hard"] = granted_hard(quota.hard, limits, grants)

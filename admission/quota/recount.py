@@ -248,7 +248,7 @@ class Recount:
         used = decode(record.header.charge)
         obj = record.object()
         before = dict(obj.get("status") or {})
-        spending = total_spending(record.header, view.uid, 0).at_rate(expected)
+        spending = total_spending(record.header, view.uid, 0).with_used(expected)
         fill_status(obj, obj.get("status"), view, spending, any_time)
         if used == expected and before == obj["status"]:
             return None

@@ -11,6 +11,7 @@ from apis.garden.v1beta1.refusal_causes import (
     ExceededLimit,
     ExhaustedBudget,
     Shortage,
+    TooFastForBudget,
     refusal_message,
 )
 from apis.meta import errors
@@ -51,6 +52,15 @@ def spent_budgets(
         for each in budget.limits
         if asked.get(each.metric, 0) > 0
         and (spent := totals.get(each.metric, 0) // HOUR) >= each.nanos
+    ]
+
+
+def too_fast(quota: tuple[str, str], budget: QuotaBudget, asked: Usage) -> list[TooFastForBudget]:
+    """Returns the budgets that the growth `asked` alone would spend whole within a minute."""
+    return [
+        TooFastForBudget(quota, each.shown, each.format, grown, each.nanos)
+        for each in budget.limits
+        if (grown := asked.get(each.metric, 0)) >= 60 * each.nanos
     ]
 
 

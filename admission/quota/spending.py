@@ -1,8 +1,22 @@
-"""Spending: what a ledger has used, multiplied by time. Budgets limit it, and sponsors bill from it.
+"""Spending: what runs under a ledger, multiplied by time. Budgets limit it, and sponsors bill from it.
+
+**Two amounts, one sum.** A limit must assume the worst case, and a bill must not. So an object is *charged*
+one amount, and may *spend* another: a pod that waits for a node holds its CPUs and spends none. Only the
+difference is stored, as further entries of the charge, whose names no metric can have (`usage.adjustments`):
+
+    a Shoot, a plain claim, a running pod     cpu: 4
+    a pod that waits                          cpu: 4, -cpu: 4
+    a claim for 1Gi on a volume of 5Gi        storage: 1Gi, +storage: 4Gi
+
+A ledger's `used` adds up these entries like all others. So whatever keeps `used` exact keeps the second amount
+exact too, without knowing of it: batches, the moves of a binding's or a namespace's sum, resync. There are two
+signs so that no sum is ever negative. Limits look up their metric and never see an adjustment, and a ledger
+spends `cpu` less `-cpu` plus `+cpu`, its *rate*. Only code that lists a charge has to leave them out.
+`admission.claims` says who decides what a claim spends.
 
 **No timer.** `used` changes only when its ledger is written, so between two writes spending is a straight
 line. The ledger stores a point on it: a time, and what was spent until then. Every write first advances
-that point at the old `used`, in its own transaction. Every reader advances a copy to its own time. So
+that point at the old rate, in its own transaction. Every reader advances a copy to its own time. So
 spending is as exact as `used`, and a budget renews at the start of the month without any write.
 
 **Integers only.** Times are Unix milliseconds, and amounts are nanos of a metric times milliseconds. Nothing
@@ -33,7 +47,7 @@ from datetime import UTC, date, datetime, timedelta
 from functools import lru_cache
 from typing import Any, Final
 
-from admission.quota.usage import Usage, decode
+from admission.quota.usage import Usage, decode, rate_of
 from apis.garden.v1beta1.budget import Period
 from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
 from apis.meta.storage.record import Header
@@ -99,7 +113,7 @@ class Span:
 class Spending:
     """What a ledger has spent from the time `since` until the time `at`, on the quota with `uid`.
 
-    From `at` on it spends `rate`, which is its `used`. `day` and `month` are the sums of the day and the
+    From `at` on it spends `rate`, which follows from its `used`. `day` and `month` are the sums of the day and the
     month that contain `at`. `ended` has the earlier days that the history does not have yet, in order.
     Times are Unix milliseconds.
     """
@@ -107,17 +121,21 @@ class Spending:
     uid: str
     since: int
     at: int
-    rate: Usage = field(default_factory=dict)
+    used: Usage = field(default_factory=dict)
     day: Spent = field(default_factory=dict)
     month: Spent = field(default_factory=dict)
     total: Spent = field(default_factory=dict)
     ended: tuple[Span, ...] = ()
 
+    @property
+    def rate(self) -> Usage:
+        return rate_of(self.used)
+
     def advanced(self, now_millis: int) -> "Spending":
         """Returns the spending advanced to the time `now_millis`. It is unchanged if `now_millis` is not after `at`."""
-        at, rate = self.at, self.rate
-        if now_millis <= at:
+        if now_millis <= self.at:
             return self
+        at, rate = self.at, self.rate
         day, month, ended = self.day, self.month, self.ended
         day_from = month_from = at
         if now_millis // DAY != at // DAY:
@@ -133,7 +151,7 @@ class Spending:
             _plus(month, rate, now_millis - month_from),
         )
         total = _plus(self.total, rate, now_millis - at)
-        return Spending(self.uid, self.since, now_millis, rate, day, month, total, ended)
+        return Spending(self.uid, self.since, now_millis, self.used, day, month, total, ended)
 
     def _days_before(self, now_millis: int) -> tuple[Span, ...]:
         """Returns the day of `at`, completed, and the days without a write until the day of `now_millis`."""
@@ -166,14 +184,14 @@ class Spending:
         reached = self.at - (-left // rate)
         return reached if reached < (self.renews_at(period) or _LAST_SECOND) else None
 
-    def at_rate(self, rate: Usage) -> "Spending":
-        """Returns the spending after a write at the time `at` has changed `used` to `rate`."""
+    def with_used(self, used: Usage) -> "Spending":
+        """Returns the spending after a write at the time `at` has changed `used`."""
         return Spending(
-            self.uid, self.since, self.at, rate, self.day, self.month, self.total, self.ended
+            self.uid, self.since, self.at, used, self.day, self.month, self.total, self.ended
         )
 
     def without_days(self) -> "Spending":
-        return Spending(self.uid, self.since, self.at, self.rate, {}, self.month, self.total)
+        return Spending(self.uid, self.since, self.at, self.used, {}, self.month, self.total)
 
     def for_quota(self, uid: str) -> "Spending":
         """Returns the spending on the quota with `uid`. What an earlier quota of that name spent stays only in the daily sums."""
@@ -191,10 +209,12 @@ class Spending:
         if count_names({*self.day, *self.month, *self.total}) <= MAX_IDLE_NAMES:
             return self
 
+        rate = self.rate
+
         def trim(spent: Spent) -> Spent:
             kept, room = {}, MAX_IDLE_NAMES
             for metric, amount in spent.items():
-                if metric in self.rate or is_named(metric) or is_fixed_name(metric):
+                if metric in rate or is_named(metric) or is_fixed_name(metric):
                     kept[metric] = amount
                 elif room > 0:
                     kept[metric] = amount
@@ -232,8 +252,8 @@ def spending_of(header: Header) -> Spending | None:
             month[metric] = int(of_month)
         if of_total != "0":
             total[metric] = int(of_total)
-    ended, rate = tuple(map(Span.decode, stored.get("ended", ()))), decode(header.charge)
-    return Spending(stored["uid"], stored["since"], stored["at"], rate, day, month, total, ended)
+    ended, used = tuple(map(Span.decode, stored.get("ended", ()))), decode(header.charge)
+    return Spending(stored["uid"], stored["since"], stored["at"], used, day, month, total, ended)
 
 
 def _plus(spent: Spent, rate: Usage, millis: int) -> Spent:

@@ -32,7 +32,7 @@ def total_spending(header: Header, uid: str, now_millis: int) -> Spending:
 def total_header(spending: Spending, quota: QuotaView) -> Header:
     """Returns the header of a quota with a total. It has no daily sums, since the projects' ledgers keep them."""
     kept = spending.without_days().trimmed(quota.restricts)
-    return Header(charge=encode(spending.rate), spending=kept.encode())
+    return Header(charge=encode(spending.used), spending=kept.encode())
 
 
 class SpendingLedger(Ledger):
@@ -44,16 +44,16 @@ class SpendingLedger(Ledger):
     def __init__(
         self, key: str, record: Record | None, stored: Spending, uid: str, now_millis: int
     ) -> None:
-        super().__init__(key, record, dict(stored.rate))
+        super().__init__(key, record, dict(stored.used))
         self.now_millis = max(now_millis, stored.at)
         self._uid = uid
         self._spending = stored
 
     @property
     def spending(self) -> Spending:
-        """The spending until `now_millis`. Its rate is the present `used`."""
+        """The spending until `now_millis`. Its rate follows from the present `used`."""
         self._spending = self._spending.advanced(self.now_millis)
-        return self._spending.for_quota(self._uid).at_rate(self.used)
+        return self._spending.for_quota(self._uid).with_used(self.used)
 
 
 class ProjectLedger(SpendingLedger):
@@ -98,4 +98,4 @@ class ProjectLedger(SpendingLedger):
         return [Delete(self.key), Put(self.idle_key, HIDDEN, header)]
 
     def _idle_spending(self) -> Spending:
-        return self.spending.at_rate({})
+        return self.spending.with_used({})

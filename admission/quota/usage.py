@@ -2,13 +2,17 @@
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from typing import Final, TypeVar
 
 from apis.garden.v1beta1.metric_names import canonical_metric, format_of, format_of_limit
 from apis.meta.storage.record import Charge, InconsistentRecord
 from apis.meta.types.quantity import Format, nanos_of, text_of
 
 Usage = dict[str, int]
-"""Canonical metric -> nanos. A missing metric is zero."""
+"""Canonical metric -> nanos. A missing metric is zero. Stored charges and ledgers may also have `adjustments`."""
+
+_SIGNS: Final = "+-"
+_Amount = TypeVar("_Amount")
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +72,31 @@ def add(usage: Usage, delta: Usage) -> None:
             usage[metric] = total
         else:
             usage.pop(metric, None)
+
+
+def adjustments(charge: Usage, spends: Usage) -> Usage:
+    """Returns the entries to store with a charge if its object `spends` other amounts; see `spending.py`.
+
+    `-cpu` is the part of the charge that is not spent, and `+cpu` is what is spent beyond the charge.
+    """
+    changes = difference(spends, charge).items()
+    return {f"{'+' if nanos > 0 else '-'}{metric}": abs(nanos) for metric, nanos in changes}
+
+
+def without_adjustments(stored: Mapping[str, _Amount]) -> dict[str, _Amount]:
+    """Returns the entries of a stored charge, or of a ledger, that are metrics."""
+    return {name: amount for name, amount in stored.items() if name[0] not in _SIGNS}
+
+
+def rate_of(stored: Usage) -> Usage:
+    """Returns what a stored charge, or a ledger, spends: its metrics with the adjustments applied."""
+    signed = [name for name in stored if name[0] in _SIGNS]
+    if not signed:
+        return stored
+    rate = without_adjustments(stored)
+    for name in signed:
+        rate[name[1:]] = rate.get(name[1:], 0) + (stored[name] if name[0] == "+" else -stored[name])
+    return {metric: nanos for metric, nanos in rate.items() if nanos > 0}
 
 
 def left_of(limits: Iterable[QuotaLimit], used: Usage) -> Usage:

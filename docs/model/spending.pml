@@ -3,7 +3,8 @@
  *   Replica   admission/quota/spending.py, spending_ledgers.py, balances.py
  *
  * A replica reads, takes any time from its clock, and commits at any later moment, or never. Its write makes a project
- * use one unit more or less. A project that uses nothing has no QuotaUsage, so the guard of that key can hold again,
+ * use one unit more or less. With WAITING, a unit may also be a claim that waits: it is charged, and spends only once
+ * it has started. `waiting` is the adjustment `-metric` in a ledger. A project that uses nothing has no QuotaUsage, so the guard of that key can hold again,
  * and its spending is in a second record. Days and months only divide the same sum, and are left out.
  */
 
@@ -16,21 +17,26 @@
 #ifndef TOTAL
 #define TOTAL 1    /* 0 for a quota of scope project */
 #endif
+#ifndef WAITING
+#define WAITING 0
+#endif
 #define T 2        /* the index of the total; 0 and 1 are the projects */
 
 /* etcd */
 byte rev;
 byte used[3];
+byte waiting[3];
 byte at[3];
 byte spent[3];
 byte mod[3];           /* of the QuotaUsage or Quota; 0 for absent */
 byte idle_mod[2];
 
-byte ghost[2];         /* used, integrated over the times of the writes */
+byte running[2];       /* the objects that run */
+byte ghost[2];         /* running, integrated over the times of the writes */
 byte ghost_at[2];
 
-typedef Pending { bit sent; bit project; byte used; byte at; byte spent; byte mod; byte idle_mod;
-	byte total_used; byte total_at; byte total_spent; byte total_mod };
+typedef Pending { bit sent; bit project; byte used; byte waiting; byte running; byte at; byte spent; byte mod; byte idle_mod;
+	byte total_used; byte total_waiting; byte total_at; byte total_spent; byte total_mod };
 Pending w[2];
 
 #ifndef CHECK
@@ -44,7 +50,12 @@ hidden byte p;
 hidden byte moment;
 
 #define MAX(a, b) ((a) > (b) -> (a) : (b))
-#define SPENT(i) (spent[i] + used[i] * (TIMES - at[i]))
+#ifdef SPENDS_CHARGE
+#define RATE(i) used[i]
+#else
+#define RATE(i) (used[i] - waiting[i])
+#endif
+#define SPENT(i) (spent[i] + RATE(i) * (TIMES - at[i]))
 #ifdef OWN_CLOCK
 #define NOT_BEFORE(clock, time) (clock)
 #else
@@ -58,6 +69,7 @@ hidden byte moment;
 
 inline forget(r) {
 	w[r].sent = 0; w[r].project = 0; w[r].used = 0; w[r].at = 0; w[r].spent = 0; w[r].mod = 0; w[r].idle_mod = 0;
+	w[r].waiting = 0; w[r].running = 0; w[r].total_waiting = 0;
 	w[r].total_used = 0; w[r].total_at = 0; w[r].total_spent = 0; w[r].total_mod = 0
 }
 
@@ -71,11 +83,12 @@ inline prepare(r) {
 		moment = w[r].total_at;
 #endif
 		w[r].total_used = used[T] + w[r].used - used[p];
-		w[r].total_spent = spent[T] + used[T] * (w[r].total_at - at[T]);
+		w[r].total_waiting = waiting[T] + w[r].waiting - waiting[p];
+		w[r].total_spent = spent[T] + RATE(T) * (w[r].total_at - at[T]);
 		w[r].total_mod = mod[T]
 	:: else
 	fi;
-	w[r].at = moment; w[r].spent = spent[p] + used[p] * (moment - at[p]);
+	w[r].at = moment; w[r].spent = spent[p] + RATE(p) * (moment - at[p]);
 	w[r].mod = mod[p]; w[r].idle_mod = idle_mod[p]; w[r].sent = 1
 }
 
@@ -83,11 +96,12 @@ inline commit(r) {
 	p = w[r].project;
 	time_never_goes_back = w[r].at >= at[p];
 	HOLDS(2, time_never_goes_back);
-	ghost[p] = ghost[p] + used[p] * (w[r].at - ghost_at[p]); ghost_at[p] = w[r].at;
+	ghost[p] = ghost[p] + running[p] * (w[r].at - ghost_at[p]); ghost_at[p] = w[r].at;
+	running[p] = w[r].running; waiting[p] = w[r].waiting;
 	rev++; used[p] = w[r].used; at[p] = w[r].at; spent[p] = w[r].spent;
 	mod[p] = (used[p] -> rev : 0); idle_mod[p] = (used[p] -> 0 : rev);
 	if
-	:: TOTAL -> used[T] = w[r].total_used; at[T] = w[r].total_at; spent[T] = w[r].total_spent; mod[T] = rev
+	:: TOTAL -> used[T] = w[r].total_used; waiting[T] = w[r].total_waiting; at[T] = w[r].total_at; spent[T] = w[r].total_spent; mod[T] = rev
 	:: else
 	fi;
 	spent_is_exact = spent[p] == ghost[p];
@@ -101,9 +115,14 @@ end_replica:
 	do
 	:: atomic { !w[_pid].sent && rev < WRITES ->
 		if :: w[_pid].project = 0 :: w[_pid].project = 1 fi;
+		w[_pid].used = used[w[_pid].project]; w[_pid].waiting = waiting[w[_pid].project];
+		w[_pid].running = running[w[_pid].project];
 		if
-		:: w[_pid].used = used[w[_pid].project] + 1
-		:: used[w[_pid].project] > 0 -> w[_pid].used = used[w[_pid].project] - 1
+		:: w[_pid].used++; w[_pid].running++
+		:: w[_pid].running > 0 -> w[_pid].used--; w[_pid].running--
+		:: WAITING -> w[_pid].used++; w[_pid].waiting++
+		:: w[_pid].waiting > 0 -> w[_pid].waiting--; w[_pid].running++
+		:: w[_pid].waiting > 0 -> w[_pid].waiting--; w[_pid].used--
 		fi;
 		do :: w[_pid].at < TIMES - 1 -> w[_pid].at++ :: break od;
 		d_step { prepare(_pid) } }

@@ -9,6 +9,7 @@ from typing import Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.claim_owners import meter_name, resource_of
+from apis.garden.v1beta1.quotaclaim import RUNNING
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
@@ -62,6 +63,12 @@ class ChargedObject:
     def in_cluster(self) -> str:
         """The cluster that has a metered object."""
         return text_at(self.item, "objectRef", "cluster")
+
+    @property
+    def not_running(self) -> str:
+        """The state of a metered object that spends nothing, such as `Pending`. It is empty for all others."""
+        state = text_at(self.item, "state")
+        return "" if state == RUNNING else state
 
     def name_from(self, here: str) -> str:
         """Returns the name by which kubectl finds the object, after its namespace if that is not `here`."""

@@ -8,6 +8,7 @@ Every write but a create compares the claim's resourceVersion. Pending writes ar
 import hashlib
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final, NoReturn
 
 from admission.quota.usage import Usage, decode, encode
@@ -92,7 +93,7 @@ def parse_claim(obj: Object) -> Claim:
         )
     return Claim(
         metadata["resourceVersion"],
-        Holding(asked, observed, writes),
+        Holding(asked, observed, writes, decode(dict_at(obj, "status", "running"))),
         tuple(metadata.get("finalizers") or ()),
         "deletionTimestamp" in metadata,
     )
@@ -170,17 +171,15 @@ class ClaimStore:
             response = await self._write(key, claim, holding, {"dryRun": "All"} if dry_run else {})
             version = text_at(response.body, "metadata", "resourceVersion")
             warnings = response.warnings
-        if before.observed != holding.observed:
-            patch = {
-                "metadata": {"resourceVersion": version},
-                "status": {"observed": _replacing(before.observed, holding.observed)},
-            }
-            await self._patch(key, patch, subresource="/status")
+        await self._write_status(key, version, before, holding)
         return warnings
 
     async def release(self, key: Key, claim: Claim) -> None:
         """Deletes a claim. The finalizer is removed first, so that a concurrent admission can still keep the claim."""
         version = claim.resource_version
+        if set(claim.finalizers) - {METER_FINALIZER}:  # It stays, but its object runs no longer.
+            stopped = replace(claim.holding, running={})
+            version = await self._write_status(key, version, claim.holding, stopped)
         if METER_FINALIZER in claim.finalizers:
             metadata = {
                 "resourceVersion": version,
@@ -227,6 +226,19 @@ class ClaimStore:
         }
         path = CLAIMS.path(self.namespace_of(key))
         return await self._send("POST", path, body, query=query)
+
+    async def _write_status(self, key: Key, version: str, before: Holding, after: Holding) -> str:
+        """Writes the status of the claim at `version` if it differs, and returns the claim's version."""
+        fields = {
+            "observed": (before.observed, after.observed),
+            "running": (before.running, after.running),
+        }
+        status = {name: _replacing(old, new) for name, (old, new) in fields.items() if old != new}
+        if not status:
+            return version
+        patch = {"metadata": {"resourceVersion": version}, "status": status}
+        response = await self._patch(key, patch, subresource="/status")
+        return text_at(response.body, "metadata", "resourceVersion")
 
     def _identity(self, key: Key) -> Object:
         ref = self._ref | key._asdict()

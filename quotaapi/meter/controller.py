@@ -5,7 +5,6 @@ import time
 from contextlib import suppress
 from typing import Final
 
-from admission.quota.usage import Usage
 from apis.meta import metrics
 from apis.meta.backoff import Backoff
 from apis.meta.values import Object
@@ -14,6 +13,7 @@ from quotaapi.kube.errors import KubeError, NotFound
 from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
 from quotaapi.meter.claims import Claim, ClaimRefused, Outdated
+from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.live_reads import Reading, discover, read
 
@@ -137,17 +137,13 @@ class Controller:
         obj, now_seconds = await self._read(key, holds)
         over = landed | holds.passed
         before = claim.holding if claim else rule.NOTHING
-        if obj is None:
-            after = rule.settle(before, None, {}, over)
-        else:
-            found = inventory.evaluator.cached(obj, now_seconds)
+        found = None if obj is None else inventory.evaluator.cached(obj, now_seconds)
+        if found:
             inventory.repriced(key, found)
-            is_selected = inventory.is_selected(key)
-            cost = inventory.cost(found, claim, self._context.limited) if is_selected else {}
-            after = rule.settle(before, found.version, cost, over)
-            if claim and (not after.charged or rule.excess(before.charged, after.charged)):
-                cost = await self._confirmed_cost(key, obj, now_seconds, claim)
-                after = rule.settle(before, found.version, cost, over)
+        is_selected = inventory.is_selected(key)
+        after = inventory.settle(claim, found, over, self._context.limited, is_selected=is_selected)
+        if claim and obj is not None and (not after.charged or after.is_below(before)):
+            after = await self._confirmed(key, obj, now_seconds, claim, over)
 
         if not after.charged:
             if claim is None or claim.is_released:
@@ -175,10 +171,10 @@ class Controller:
         holds.answered(sent, time.monotonic())
         return reading
 
-    async def _confirmed_cost(
-        self, key: Key, obj: Object, now_seconds: float, claim: Claim
-    ) -> Usage:
-        """Returns an object's cost from live reads alone. A claim is lowered only to such a cost."""
+    async def _confirmed(
+        self, key: Key, obj: Object, now_seconds: float, claim: Claim, over: set[str]
+    ) -> rule.Holding:
+        """Returns what a claim should hold, from live reads alone. A claim is lowered only to such a result."""
         inventory, context = self._inventory, self._context
         present = await context.read_meter(inventory.name), await context.read_shoot()
         if present != (inventory.meter, inventory.shoot):
@@ -186,9 +182,9 @@ class Controller:
         if not inventory.is_selected(key):
             labels = None if context.settings.shoot else await context.read_labels(key.namespace)
             if not inventory.selects(key.namespace, labels, has_claim=True):
-                return {}
+                return rule.settle(claim.holding, version_of(obj), {}, {}, over)
         found = await inventory.evaluator.confirmed(obj, now_seconds, trust_cache=False)
         limited = context.limited
         if (found.price.dynamic & claim.holding.charged.keys()) - limited:
             limited = await context.read_limited()
-        return inventory.cost(found, claim, limited)
+        return inventory.settle(claim, found, over, limited, is_selected=True)

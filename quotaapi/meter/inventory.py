@@ -3,7 +3,7 @@
 import asyncio
 import time
 from collections import OrderedDict, defaultdict
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Collection, Container, Iterable, Iterator
 from itertools import islice
 from typing import Any, Final
 
@@ -128,6 +128,32 @@ class Inventory:
             return dict(islice(rule.maximum(*least, charged).items(), MAX_CLAIMED_METRICS))
         return amounts
 
+    def running(self, found: PricedObject, claim: Claim | None, limited: Container[str]) -> Usage:
+        """Returns what a selected object spends. One that loses its price while it runs spends no less than before."""
+        running = found.price.spends(limited)
+        if running and claim and found.problem:
+            running = rule.maximum(running, claim.holding.running)
+        return dict(islice(running.items(), MAX_CLAIMED_METRICS))
+
+    def settle(
+        self,
+        claim: Claim | None,
+        found: PricedObject | None,
+        over: Collection[str],
+        limited: Container[str],
+        *,
+        is_selected: bool,
+    ) -> rule.Holding:
+        """Applies `rule.settle` to a claim and its object, which is None if it does not exist."""
+        holding, version = (
+            claim.holding if claim else rule.NOTHING,
+            found.version if found else None,
+        )
+        if found is None or not is_selected:
+            return rule.settle(holding, version, {}, {}, over)
+        cost, running = self.cost(found, claim, limited), self.running(found, claim, limited)
+        return rule.settle(holding, version, cost, running, over)
+
     def cached_cost(self, key: Key) -> Usage:
         found = self.objects.values.get(key)
         if found is None or not self.is_selected(key):
@@ -155,8 +181,8 @@ class Inventory:
             return True
         if claim is None:
             return bool(cost)
-        version = found.version if found else None
-        holding = rule.settle(claim.holding, version, cost, self.landed(key, claim))
+        landed, limited = self.landed(key, claim), self.context.limited
+        holding = self.settle(claim, found, landed, limited, is_selected=bool(cost))
         if not holding.charged:
             return not claim.is_released
         return holding is not claim.holding or not claim.is_protected

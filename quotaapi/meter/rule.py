@@ -22,12 +22,16 @@ replica whose watch lags lowers nothing wrongly, and replicas need no leader.
 
 Versions are never ordered, only compared for equality, since they go back when etcd is restored.
 
+**A claim spends only what was seen to run.** No admitted write changes `running`. The controller sets it from
+the same read of the object, under the same comparison, so a lagging watch neither starts nor stops it. It is
+one more write when an object starts, of the status alone.
+
 **Ended writes may stay in the claim.** Removing the record of a create that landed would double the
 cost of every object and change no amount. It is recognised as ended whenever it matters.
 """
 
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from admission.quota.usage import Usage
@@ -76,7 +80,7 @@ class AdmittedWrite:
 
 @valueclass
 class Holding:
-    """The content of a claim: its `spec.metrics`, its `status.observed`, and the writes that it records.
+    """The content of a claim: its `spec.metrics`, its `status.observed`, the writes that it records, and its `status.running`.
 
     Quotas can refuse growth of `asked`, but not of `observed`.
     """
@@ -84,10 +88,15 @@ class Holding:
     asked: Usage
     observed: Usage
     writes: tuple[AdmittedWrite, ...]
+    running: Usage = field(default_factory=dict)
 
     @property
     def charged(self) -> Usage:
         return maximum(self.asked, self.observed)
+
+    def is_below(self, other: "Holding") -> bool:
+        """Reports whether it is charged less of any metric than `other`, or spends less."""
+        return bool(excess(other.charged, self.charged) or excess(other.running, self.running))
 
 
 NOTHING: Final = Holding({}, {}, ())
@@ -118,8 +127,8 @@ def admit(holding: Holding, write: AdmittedWrite, *, within_limits: bool = True)
         merged = maximum(*(each.amounts for each in writes[MAX_WRITES - 1 :]))
         writes = (*writes[: MAX_WRITES - 1], AdmittedWrite(write.id, None, merged))
     if within_limits:
-        return Holding(maximum(holding.asked, write.amounts), holding.observed, writes)
-    return Holding(holding.asked, maximum(holding.observed, write.amounts), writes)
+        return replace(holding, asked=maximum(holding.asked, write.amounts), writes=writes)
+    return replace(holding, observed=maximum(holding.observed, write.amounts), writes=writes)
 
 
 def pending(
@@ -133,11 +142,13 @@ def pending(
     return tuple(w for w in holding.writes if w.id not in over and not w.is_ended_by(found))
 
 
-def settle(holding: Holding, found: Version | None, price: Usage, over: Collection[str]) -> Holding:
-    """Returns what the claim should hold, given the object's version and price. `pending` explains the arguments.
+def settle(
+    holding: Holding, found: Version | None, price: Usage, running: Usage, over: Collection[str]
+) -> Holding:
+    """Returns what the claim should hold, given the object's version, its price and what of it is running.
 
-    The result is `holding` itself if the claim need not be stored again. `asked` never grows, so no quota can
-    refuse the result.
+    `pending` explains the other arguments. The result is `holding` itself if the claim need not be stored again.
+    `asked` never grows, so no quota can refuse the result.
     """
     writes = pending(holding, found, over)
     target = maximum(price, *(write.amounts for write in writes))
@@ -145,10 +156,10 @@ def settle(holding: Holding, found: Version | None, price: Usage, over: Collecti
     is_evident = len(writes) == len(pending(holding, found, ()))
     is_short = len(holding.writes) - len(writes) <= _ENDED_WRITES_KEPT
     if target == holding.charged and is_evident and is_short:
-        return holding
+        return holding if running == holding.running else replace(holding, running=running)
     asked = {m: min(n, target[m]) for m, n in holding.asked.items() if m in target}
     is_right = maximum(asked, holding.observed) == target
-    return Holding(asked, holding.observed if is_right else target, writes)
+    return Holding(asked, holding.observed if is_right else target, writes, running)
 
 
 @dataclass(slots=True)

@@ -8,9 +8,10 @@ import pytest
 from tests.e2e.cluster import RealCluster
 from tests.harness.api import Api
 from tests.harness.metered_cluster import MeteredCluster
+from tests.integration.meter.test_billing import TestBilling
 from tests.integration.meter.test_metering import TestMetering
 
-__all__ = ["TestMetering"]
+__all__ = ["TestBilling", "TestMetering"]
 
 pytestmark = pytest.mark.e2e
 

@@ -42,6 +42,7 @@ class Served(NamedTuple):
 RESOURCES = {
     "namespaces": Served("v1", "Namespace", namespaced=False),
     "nodes": Served("v1", "Node", namespaced=False),
+    "persistentvolumeclaims": Served("v1", "PersistentVolumeClaim"),
     "pods": Served("v1", "Pod"),
     "secrets": Served("v1", "Secret"),
     "serviceaccounts": Served("v1", "ServiceAccount"),

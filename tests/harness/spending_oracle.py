@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, date, datetime, time, timedelta
 
 from apis.garden.storage_keys import IDLE_SPENDING, parse_object_key
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import nanos_of
 from storage.interface import RawEvent
@@ -25,6 +26,8 @@ class SpendingOracle:
         )
         self.times: set[int] = set()
         self.repricings = 0
+        self.states: set[bool] = set()
+        """Whether claims of a cluster were seen running, and not running."""
         self._selected = selected
         self._charged: dict[str, tuple[Record, str, str, Counter[str]]] = {}
         self._bindings: dict[tuple[str, str], list[str]] = {}
@@ -62,8 +65,9 @@ class SpendingOracle:
             before = self._charged.pop(key, None)
             if record is not None:
                 self.repricings += before is not None and before[0].body == record.body
-                charge = Counter({m: nanos_of(q) for m, q in (record.header.charge or {}).items()})
-                self._charged[key] = record, project, _binding_of(record.object()), charge
+                if "objectRef" in record.object()["spec"]:
+                    self.states.add(bool(_spends(record)))
+                self._charged[key] = record, project, _binding_of(record.object()), _spends(record)
 
     def _run(self, account: Account, until: int) -> None:
         since = self._at.get(account, until)
@@ -75,6 +79,15 @@ class SpendingOracle:
                 self.days[account][start.date()][metric] += nanos * ((stop - start) // _MILLISECOND)
             start = stop
         self._at[account] = until
+
+
+def _spends(record: Record) -> Counter[str]:
+    """Returns what an object spends. For a claim it is taken from the object, and not from its header."""
+    obj, amounts = record.object(), record.header.charge or {}
+    if obj["kind"] == "QuotaClaim":
+        amounts = obj["status"].get("running" if "objectRef" in obj["spec"] else "charged")
+        amounts = amounts | {CLAIM_COUNT: "1"} if amounts else {}
+    return Counter({metric: nanos_of(amount) for metric, amount in amounts.items()})
 
 
 def _binding_of(obj: Object) -> str:

@@ -1,7 +1,7 @@
 """The meter's rule, with a cluster, webhook calls and controllers whose steps interleave at random."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import count
 from random import Random
 
@@ -20,7 +20,7 @@ versions = st.builds(Version, st.sampled_from("uv"), st.sampled_from(["1", "2"])
 bases = st.none() | st.builds(Version, st.sampled_from("uv"), st.sampled_from(["", "1", "2"]))
 writes = st.builds(AdmittedWrite, st.sampled_from("0123456789"), bases, amounts)
 holdings = st.builds(
-    Holding, amounts, amounts, st.lists(writes, max_size=rule.MAX_WRITES).map(tuple)
+    Holding, amounts, amounts, st.lists(writes, max_size=rule.MAX_WRITES).map(tuple), amounts
 )
 
 
@@ -41,11 +41,16 @@ class World:
         self.now = 0.0
         self.version: Version | None = None
         self.price: Usage = {}
+        self.running: Usage = {}
+        self.has_run: list[Usage] = [{}]
+        """All that was running at any time since the claim was last written."""
         self.past: list[tuple[Version, Usage]] = []
         self.flights: list[Flight] = []
         self.claim, self.claim_version = NOTHING, 0
 
     def store(self, claim: Holding) -> int:
+        assert claim.running in (self.claim.running, *self.has_run)
+        self.has_run = [self.running]
         self.claim, self.claim_version = claim, self.claim_version + 1
         return self.claim_version
 
@@ -68,8 +73,20 @@ class World:
             self.version, self.price = Version(flight.base.uid, next(self.numbers)), flight.price
             self.past.append((self.version, self.price))
 
+    def run(self, running: Usage) -> None:
+        self.running = running
+        self.has_run.append(running)
+
+    def report(self) -> None:
+        """The kubelet starts or stops the object, without a review."""
+        if self.version:
+            self.version = Version(self.version.uid, next(self.numbers))
+            self.past.append((self.version, self.price))
+            self.run(self.random.choice([{}, self.price]))
+
     def delete(self) -> None:
         self.version, self.price = None, {}
+        self.run({})
 
     def wait(self) -> None:
         self.now += self.random.choice([1, 12, 35])
@@ -84,12 +101,14 @@ class World:
             landed = {write.id for write in claim.writes if write.created(seen)}
             sent = self.now + offset
             holds.follow((write.id for write in claim.writes), sent)
-            version, price = self.version, self.price
+            version, price, running = self.version, self.price, self.running
             yield
             holds.answered(sent, self.now + offset)
-            after = rule.settle(claim, version, price, landed | holds.passed)
+            after = rule.settle(claim, version, price, running, landed | holds.passed)
             if after is not claim and claim_version == self.claim_version:
-                claim_version = self.store(Holding(after.asked, claim.observed, after.writes))
+                since = self.has_run
+                claim_version = self.store(replace(claim, asked=after.asked, writes=after.writes))
+                self.has_run = since  # Spec and status are two halves of one write.
                 yield
                 if claim_version == self.claim_version:
                     self.store(after)
@@ -99,7 +118,8 @@ class World:
 def test_a_claim_always_covers_what_exists_and_equals_it_once_things_are_quiet(seed: int) -> None:
     world = World(Random(seed))
     replicas = [world.controller() for _ in range(2)]
-    steps = [world.admit, world.land, world.delete, world.wait, *(r.__next__ for r in replicas)]
+    steps = [world.admit, world.land, world.report, world.delete, world.wait]
+    steps += (replica.__next__ for replica in replicas)
     weights = [world.random.randint(1, 6) for _ in steps]
 
     for step in world.random.choices(steps, weights, k=400):
@@ -110,7 +130,7 @@ def test_a_claim_always_covers_what_exists_and_equals_it_once_things_are_quiet(s
     for _ in range(20):
         world.now += HOLD
         next(replicas[0])
-    assert world.claim.charged == world.price
+    assert (world.claim.charged, world.claim.running) == (world.price, world.running)
 
 
 @given(holdings, writes, st.booleans())
@@ -118,24 +138,35 @@ def test_admitting_lowers_nothing_and_starts_a_hold(holding, write, within_limit
     after = rule.admit(holding, write, within_limits=within_limits)
 
     assert after.charged == rule.maximum(holding.charged, write.amounts)
-    assert after.writes[-1].id == write.id
+    assert write.id in (each.id for each in after.writes)
+    assert after.running == holding.running
     assert within_limits or after.asked == holding.asked
 
 
-@given(holdings, st.none() | versions, amounts, st.sets(st.sampled_from("0123456789")))
-def test_settling_never_asks_for_more_and_is_final(holding, found, price, over) -> None:
-    after = rule.settle(holding, found, price, over)
+@given(holdings, st.none() | versions, amounts, amounts, st.sets(st.sampled_from("0123456789")))
+def test_settling_never_asks_for_more_and_is_final(holding, found, price, running, over) -> None:
+    after = rule.settle(holding, found, price, running, over)
 
     assert not rule.excess(after.asked, holding.asked)
     assert not rule.excess(price, after.charged)
-    assert rule.settle(after, found, price, over) is after
+    assert after.running == running
+    assert rule.settle(after, found, price, running, over) is after
 
 
 @given(amounts)
 def test_a_create_that_lands_needs_no_second_write(price) -> None:
     claim = rule.admit(NOTHING, AdmittedWrite("1", Version("u", ""), price))
 
-    assert rule.settle(claim, Version("u", "7"), price, {"1"}) is claim
+    assert rule.settle(claim, Version("u", "7"), price, {}, {"1"}) is claim
+
+
+@given(amounts)
+def test_a_start_changes_only_the_status(price) -> None:
+    claim = rule.admit(NOTHING, AdmittedWrite("1", Version("u", ""), price))
+
+    after = rule.settle(claim, Version("u", "8"), price, price, {"1"})
+
+    assert after == replace(claim, running=price)
 
 
 def test_endless_retries_of_a_small_write_do_not_keep_an_earlier_large_one() -> None:
@@ -145,7 +176,7 @@ def test_endless_retries_of_a_small_write_do_not_keep_an_earlier_large_one() -> 
         claim = rule.admit(claim, AdmittedWrite(str(second), Version(str(second), ""), {"a": size}))
         holds.follow((write.id for write in claim.writes), second)
         holds.answered(second, second)
-        claim = rule.settle(claim, None, {}, holds.passed)
+        claim = rule.settle(claim, None, {}, {}, holds.passed)
 
     assert claim.charged == {"a": 1}
 

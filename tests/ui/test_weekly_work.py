@@ -33,7 +33,7 @@ def cluster(name: str, project: str, hours: int = 0, **worker: object) -> Object
 
 
 def inside(shoot: Object, resource: str, name: str, metrics: dict[str, str]) -> Object:
-    """Returns the claim of a meter with `--shoot`."""
+    """Returns the claim of a meter with `--shoot`, for an object that does not run yet."""
     return a_claim(
         f"{resource}-{uuid4().hex}",
         metrics,

@@ -12,7 +12,7 @@ from admission.quota.balances import Balances, QuotaAccount
 from admission.quota.charged_kind import ChargedKind, Cost
 from admission.quota.dependencies import NO_KEYS, RequiredKeys
 from admission.quota.refusal import refusal
-from admission.quota.usage import Usage, decode, difference
+from admission.quota.usage import Usage, decode, difference, without_adjustments
 from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.charge_path import ChargePath
@@ -99,7 +99,8 @@ class ChargedChange(ObjectChange):
         charge = decode(cost.header.charge)
         added = difference(charge, stored)
         prolonged = charge if self._kind.prolongs(self._attributes, obj) else None
-        asked = added | {m: max(nanos, added.get(m, 0)) for m, nanos in cost.must_fit.items()}
+        asked = without_adjustments(added)
+        asked |= {m: max(nanos, added.get(m, 0)) for m, nanos in cost.must_fit.items()}
         accounts = self.path.accounts(balances)
         objections = self._kind.objections(self._attributes, obj, cost, accounts)
         refuse = None

@@ -17,7 +17,7 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from admission.quota.balances import QuotaAccount
-from admission.quota.usage import Usage
+from admission.quota.usage import Usage, without_adjustments
 from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
 
 MAX_PER_NAMESPACE: Final = 128
@@ -26,7 +26,8 @@ MAX_PER_QUOTA: Final = 1024
 
 def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount]) -> Iterator[str]:
     """Yields the reasons why ledgers cannot take the names in `added`. `own` is the sum of the namespace."""
-    names = [name for name, nanos in added.items() if nanos > 0 and not is_fixed_name(name)]
+    grown = (name for name, nanos in added.items() if nanos > 0 and not is_fixed_name(name))
+    names = without_adjustments(dict.fromkeys(grown))
     if new := _beyond(MAX_PER_NAMESPACE, own, names):
         yield (
             f"a namespace may use at most {MAX_PER_NAMESPACE} different metrics at a time, and this "
@@ -45,4 +46,4 @@ def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount])
 def _beyond(most: int, used: Usage, names: Collection[str]) -> str:
     """Returns a new metric name if the new names would take `used` above `most` names; otherwise ""."""
     new = [name for name in names if name not in used]
-    return min(new) if new and count_names((*used, *new)) > most else ""
+    return min(new) if new and count_names((*without_adjustments(used), *new)) > most else ""

@@ -59,8 +59,8 @@ def budget_amounts(doc: str) -> MapOf:
 
 
 BUDGET: Final = Struct(
-    doc="How much may be spent over time. What is charged counts, whether it is used or not. A spent budget "
-    "refuses growth of its metric. It evicts nothing, so it can be overdrawn.",
+    doc="How much may be spent over time. Shoots and plain claims spend what they are charged, and "
+    "metered objects what runs. A spent budget refuses growth of its metric. It evicts nothing, so it can be overdrawn.",
     fields={
         "metrics": budget_amounts("What may be spent in one period, by metric."),
         "period": String(
@@ -100,7 +100,7 @@ _METRIC_STATUS = Struct(
         "hard": _amount("What may be spent in this period, including grants."),
         "spent": _amount("What was spent in this period until `asOf`, rounded down."),
         "overdrawn": _amount("By how much `spent` exceeds `hard`. Absent if it does not."),
-        "rate": _amount("What is spent per hour, which is the present usage."),
+        "rate": _amount("What is spent per hour at present."),
         "runsOutAt": String(
             doc="The time at which the budget is spent at this rate, or `asOf` if it is spent already. "
             "Absent if it lasts until it renews.",

@@ -258,8 +258,24 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 def _warnings(new: Object, old: Object | None) -> list[str]:
     budgets = (budget_metrics(each, "spec") for each in (new, old))
-    found = chain(_limit_warnings(new, old), _changed_amounts(_BUDGET, *budgets))
+    found = chain(
+        _limit_warnings(new, old), _changed_amounts(_BUDGET, *budgets), _unlimited_budgets(new, old)
+    )
     return list(islice(found, MAX_ERRORS))
+
+
+def _unlimited_budgets(new: Object, old: Object | None) -> Iterator[str]:
+    """Yields a warning for each metric that gets a budget without a limit, or keeps its budget and loses its limit."""
+
+    def unlimited(quota: Object | None) -> set[str]:
+        limited = set(map(canonical_metric, dict_at(quota, "spec", "metrics")))
+        return {it for it in budget_metrics(quota, "spec") if canonical_metric(it) not in limited}
+
+    for name in sorted(unlimited(new) - unlimited(old)):
+        yield (
+            f"{_BUDGET}[{name}]: has no limit in {_METRICS}: "
+            "one write can spend all of it in just over a minute, and go on at that rate"
+        )
 
 
 def _limit_warnings(new: Object, old: Object | None) -> Iterable[str]:

@@ -34,14 +34,23 @@ CLUSTER_LENGTH: Final = 317
 """The longest name of a cluster. It has room for the namespace and name of a Shoot."""
 
 COUNTED_BY_THE_SERVER = ("shoots", CLAIM_COUNT)
-_ASKED, _OBSERVED = ("spec", "metrics"), ("status", "observed")
+_ASKED, _OBSERVED, _RUNNING = ("spec", "metrics"), ("status", "observed"), ("status", "running")
+_POD_COUNTS: Final = ("count/pods", "pods")
+
+RUNNING: Final = "Running"
+PENDING: Final = "Pending"
+INACTIVE: Final = "Inactive"
+STATE_DOC: Final = (
+    f"For an object of a cluster: `{RUNNING}` if it spends; `{PENDING}` if it holds room and spends nothing, since "
+    f"its write has not landed or it has not started; `{INACTIVE}` for a pod that is gated or has finished."
+)
 
 _OBJECT_REF = Struct(
     doc="The object that the claim stands for. The server does not look it up.",
     fields={
         "cluster": String(
             doc="The cluster that has the object. Writing or deleting a claim with this field also "
-            "needs the verb update on quotaclaims/status.",
+            "needs the verb update on quotaclaims/status. Such a claim spends only `status.running`.",
             min_length=1,
             max_length=CLUSTER_LENGTH,
         ),
@@ -103,6 +112,11 @@ _STATUS = Struct(
             "charged even beyond the limits.",
             most=MAX_CLAIMED_METRICS,
         ),
+        "running": metric_quantities(
+            "The amounts that a claim with `spec.objectRef.cluster` spends of budgets. They are written "
+            "through the subresource status. Any other claim spends its charge.",
+            most=MAX_CLAIMED_METRICS,
+        ),
         "charged": metric_quantities(
             "The amounts that count on quotas: for each metric, the larger of `spec.metrics` and "
             "`observed`. Only the server sets it."
@@ -116,8 +130,29 @@ def charged_of(claim: Object) -> dict[str, str]:
 
     Invalid entries are left out; validation reports them.
     """
+    return _largest(claim, _ASKED, _OBSERVED)
+
+
+def running_of(claim: Object) -> dict[str, str] | None:
+    """Returns what a claim spends, in the form of `charged_of`, or None if it is a claim that spends its charge."""
+    return _largest(claim, _RUNNING) if _is_of_a_cluster(claim) else None
+
+
+def state_of(claim: Object) -> str:
+    """Returns the state that `STATE_DOC` describes, or an empty string for a claim that spends its charge."""
+    if not _is_of_a_cluster(claim):
+        return ""
+    if running_of(claim):
+        return RUNNING
+    is_inactive = resource_of(claim) == "pods" and charged_of(claim).keys() & _POD_COUNTS == {
+        "count/pods"
+    }
+    return INACTIVE if is_inactive else PENDING
+
+
+def _largest(claim: Object, *paths: tuple[str, str]) -> dict[str, str]:
     largest: dict[str, tuple[int, str]] = {}
-    for path in (_ASKED, _OBSERVED):
+    for path in paths:
         for name, amount in dict_at(claim, *path).items():
             metric, nanos = canonical_metric(name), parsed_nanos(amount)
             if metric and nanos and largest.get(metric, (0, ""))[0] < nanos <= MAX_AMOUNT * NANOS:
@@ -140,7 +175,10 @@ def _set_charged(claim: Object) -> None:
 
 
 def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
-    for path in (_ASKED, _OBSERVED):
+    if dict_at(new, *_RUNNING) and not _is_of_a_cluster(new):
+        why = "a claim without spec.objectRef.cluster always spends its charge"
+        yield field_errors.forbidden("status.running", why)
+    for path in (_ASKED, _OBSERVED, _RUNNING):
         metrics = dict_at(new, *path)
         if len(metrics) <= MAX_CLAIMED_METRICS:
             before = metrics if _is_of_a_cluster(new) else dict_at(old, *path)
@@ -253,6 +291,7 @@ QUOTA_CLAIM = Resource(
             description="The binding on whose quotas the claim is also charged.",
         ),
         Column("Object", _object, description="The object that the claim stands for."),
+        Column("State", lambda claim, _header: state_of(claim), description=STATE_DOC),
         Column(
             "Expires",
             _expires,
@@ -260,6 +299,7 @@ QUOTA_CLAIM = Resource(
         ),
         Column("Asked", _amounts(*_ASKED), priority=1, description="What is asked for."),
         Column("Observed", _amounts(*_OBSERVED), priority=1, description="What really exists."),
+        Column("Running", _amounts(*_RUNNING), priority=1, description="What the object spends."),
         Column(
             "Cluster",
             text_cell("spec", "objectRef", "cluster"),

@@ -3,10 +3,11 @@
 A StatusCause has only a reason, a field and a message, and kube-apiserver drops anything else from a webhook's
 Status. So the message holds the amounts, as exact canonical quantities:
 
-    reason         field                   message
-    QuotaExceeded  namespace/name[metric]  requested=3,used=6,limited=8
-    BudgetSpent    namespace/name[metric]  spent=501500m,budget=500,requestable=true,renewsAt=2026-06-01T00:00:00Z
-    Objection                              a sentence: any other reason of the same refusal
+    reason          field                   message
+    QuotaExceeded   namespace/name[metric]  requested=3,used=6,limited=8
+    BudgetSpent     namespace/name[metric]  spent=501500m,budget=500,requestable=true,renewsAt=2026-06-01T00:00:00Z
+    BudgetTooSmall  namespace/name[metric]  requested=30k,budget=500
+    Objection                               a sentence: any other reason of the same refusal
 
 docs/quotas.md promises this form. The sentence may change at any time, except for the words `exceeded quota`.
 """
@@ -18,6 +19,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from apis.garden.v1beta1.amounts import shown_amount
+from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.metric_names import canonical_metric, format_of_limit
 from apis.meta.errors import Cause
@@ -28,6 +30,7 @@ from apis.meta.values import valueclass
 
 QUOTA_EXCEEDED: Final = "QuotaExceeded"
 BUDGET_SPENT: Final = "BudgetSpent"
+BUDGET_TOO_SMALL: Final = "BudgetTooSmall"
 OBJECTION: Final = "Objection"
 
 _FIELD: Final = re.compile(r"([^/]+)/([^\[]+)\[(.+)\]")
@@ -109,7 +112,28 @@ class ExhaustedBudget(_QuotaMetric):
         return f"the budget of {self.name} is spent ({use.amounts(' of ')}), and {renewal}: {way}"
 
 
-Shortage = ExceededLimit | ExhaustedBudget
+@valueclass
+class TooFastForBudget(_QuotaMetric):
+    """A budget that one write would spend whole within a minute. `requested` is in nanos, `budget` in nanos times hours."""
+
+    requested: int
+    budget: int
+
+    def cause(self) -> Cause:
+        pairs = self._pairs(requested=self.requested, budget=self.budget)
+        return Cause(BUDGET_TOO_SMALL, self.field, pairs)
+
+    def __str__(self) -> str:
+        requested, budget = (
+            shown_amount(self.metric, each, self.format) for each in (self.requested, self.budget)
+        )
+        return (
+            f"{self.name}={requested} would spend the whole budget of {budget}{unit_of(self.metric)} "
+            "within a minute: check the amount and its unit"
+        )
+
+
+Shortage = ExceededLimit | ExhaustedBudget | TooFastForBudget
 
 
 def shortages_of(causes: Iterable[Mapping[str, Any]]) -> list[Shortage]:
@@ -138,6 +162,9 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
     if reason == QUOTA_EXCEEDED:
         amounts = (nanos_of(pairs[key]) for key in ("requested", "used", "limited"))
         yield ExceededLimit(quota, name, format_of_limit(name, pairs["limited"]), *amounts)
+    elif reason == BUDGET_TOO_SMALL:
+        amounts = (nanos_of(pairs[key]) for key in ("requested", "budget"))
+        yield TooFastForBudget(quota, name, format_of_limit(name, pairs["budget"]), *amounts)
     elif reason == BUDGET_SPENT:
         yield ExhaustedBudget(
             quota,
@@ -153,8 +180,11 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
 def refusal_message(shortages: Sequence[Shortage], objections: Sequence[str] = ()) -> str:
     """Returns what follows "is forbidden: " in a refusal by quotas.
 
-    The quotas' namespaces, which mostly differ from the object's, follow their messages.
+    The quotas' namespaces, which mostly differ from the object's, follow their messages. A write that is too fast
+    for a budget gets only that reason: clients wait and retry on the words `exceeded quota`, which cannot help it.
     """
+    if mistakes := [each for each in shortages if isinstance(each, TooFastForBudget)]:
+        return "; ".join([*(f"{it} (quota {'/'.join(it.quota)})" for it in mistakes), *objections])
     quotas = sorted({each.quota for each in shortages})
     parts = [_quota_message([it for it in shortages if it.quota == quota]) for quota in quotas]
     if parts:

@@ -9,7 +9,7 @@ from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA
 from apis.garden.v1beta1.budget import UNITS_DOC
 from apis.garden.v1beta1.common import quota_reference
 from apis.garden.v1beta1.quota import SCOPES
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
+from apis.garden.v1beta1.quotaclaim import INACTIVE, PENDING, QUOTA_CLAIM, RUNNING, STATE_DOC
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, CROSS_SECRET_BINDING
 from apis.meta.resource import Resource
@@ -154,6 +154,7 @@ _OBJECT = Struct(
         "createdBy": String(doc="The user who created the Shoot."),
         "binding": String(doc="The name of the binding through which it is charged, if any."),
         "charged": _amounts("What it is charged, by metric."),
+        "state": String(doc=STATE_DOC, enum=(INACTIVE, PENDING, RUNNING)),
         "expires": String(doc="The time at which it is deleted.", format=Format.DATE_TIME),
         "objectRef": _field(QUOTA_CLAIM, "spec", "objectRef"),
         "shootRef": _field(QUOTA_CLAIM, "spec", "shootRef"),

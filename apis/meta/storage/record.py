@@ -32,7 +32,8 @@ class Header:
     This is the only type of the generic server that has fields of quotas, since every write reads them and they
     should be typed. Storage uses only the methods and constants below, so a new field changes no other generic code.
 
-    `charge`: the charge of a charged object; the exact sum for a quota or a ledger.
+    `charge`: the charge of a charged object; the exact sum for a quota or a ledger. Names that
+    begin with a sign are no metrics, but say what is spent (`admission.quota.spending`).
     `count`: the number of objects that a ledger counts.
     `prices`: the price list under which a charged object was admitted. It can be charged again even
     if its profile no longer lists a type.

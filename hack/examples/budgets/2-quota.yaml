@@ -6,7 +6,7 @@ metadata:
   namespace: garden-lab
 spec:
   scope: project
-  metrics: {cost: "10"}                   # at most 10 euros an hour at any time
+  metrics: {gpu: "4", cost: "10"}         # at most 4 GPUs and 10 euros an hour at any time
   budget:
     metrics: {gpu: "500", cost: "1000"}   # 500 GPU hours and 1,000 euros
     period: Month

@@ -141,7 +141,7 @@ def _services(now: datetime) -> Iterator[StoryRequest]:
         (DAYS, _pod("ml-training", "inference", 4, gpus=1)),
         (11, _pod("ml-training", "notebook-noor", 4, gpus=1)),
     ):
-        yield writes.create(_ago(now, age), METER_USER, writes.protected(claim))
+        yield from writes.run(_ago(now, age), None, METER_USER, writes.protected(claim))
 
 
 def _jobs(now: datetime) -> Iterator[StoryRequest]:
@@ -157,14 +157,14 @@ def _jobs(now: datetime) -> Iterator[StoryRequest]:
         ):
             start, end = day.replace(hour=7), day.replace(hour=7 + hours)
             kept = claim if end <= now else writes.protected(claim)
-            yield from writes.lifetime(start, end, METER_USER, kept)
+            yield from writes.run(start, end, METER_USER, kept)
 
 
 def _nodes(now: datetime) -> Iterator[StoryRequest]:
     for (project, cluster), (count, capacity) in NODES.items():
         for index in range(count):
             claim = writes.node(project, cluster, f"workers-{index}", capacity)
-            yield writes.create(_ago(now, 20), METER_USER, claim)
+            yield from writes.run(_ago(now, 20), None, METER_USER, claim)
 
 
 def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:

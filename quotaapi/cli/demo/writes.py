@@ -120,6 +120,14 @@ def metered(
     return _object("QuotaClaim", key.namespace, claim_name(cluster, resource, key), spec=spec)
 
 
+def run(start: datetime, end: datetime | None, user: str, claim: Object) -> Iterator[StoryRequest]:
+    """Yields the `lifetime` of a metered claim, and the status which says that its object runs."""
+    created, *deleted = lifetime(start, end, user, claim)
+    status = {"status": {"running": claim["spec"]["metrics"]}}
+    yield from (created, StoryRequest(start, user, "PATCH", f"{path_of(claim)}/status", status))
+    yield from deleted
+
+
 def protected(claim: Object) -> Object:
     """Returns a claim with the meter's finalizer. Claims of the past have none, which saves a write for each."""
     return {**claim, "metadata": {**claim["metadata"], "finalizers": [METER_FINALIZER]}}

@@ -23,6 +23,7 @@ from quotaapi.cli.verify.stored_objects import (
     StoredQuota,
     Sums,
     canonical,
+    rate_of,
     sums_of,
     text_of_sums,
 )
@@ -55,6 +56,8 @@ def check(state: VerifiedState, affected: Affected, findings: Findings) -> None:
         findings.checks += 1
         if not state.charged[key].balance.charge:
             findings.add(key, "charge", "one", "none")
+        if (spends := state.charged[key].spends) is not None:
+            findings.compare(key, "rate", spends, rate_of(state.charged[key].balance.charge))
     owners = [owner for key in affected.ledgers if (owner := parse_ledger_key(key))]
     for key in affected.bindings | {object_key(*o) for o in owners if o[0] != "quotas"}:
         _check_binding(state, key, findings)

@@ -1,7 +1,7 @@
 """Checks what ledgers have spent, and the history of it.
 
 At the first revision, the days of each project must add up to its ledger. Each later write of a ledger must add
-exactly its previous charge, times the time that has passed on the ledger, and store exactly the days that have
+exactly its previous rate, times the time that has passed on the ledger, and store exactly the days that have
 ended. A project and its quota's total must change at the same time, so that the total stays the sum of the projects.
 """
 

@@ -65,13 +65,15 @@ class LedgerBalance:
 class StoredCharge:
     """An object of a charged kind. `body` is a hash of the object, to recognise repricing.
 
-    `observed` is the part of a claim's charge that no limit applies to.
+    `observed` is the part of a claim's charge that no limit applies to. `spends` is what the object says that it
+    spends, or None if that is its charge.
     """
 
     bindings: tuple[str, ...]
     balance: LedgerBalance
     body: int
     observed: Sums
+    spends: Sums | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,7 +139,16 @@ def read_charged(kind: ChargedKind, record: Record) -> StoredCharge:
     balance = LedgerBalance(sums_of(record.header.charge), 1)
     obj = record.object()
     observed = _observed(obj) if kind.resource is QUOTA_CLAIM else _NOTHING
-    return StoredCharge(kind.bindings(obj), balance, hash(record.body), observed)
+    spends = _running(obj) if kind.resource is QUOTA_CLAIM else None
+    return StoredCharge(kind.bindings(obj), balance, hash(record.body), observed, spends)
+
+
+def _running(claim: Object) -> Sums | None:
+    """Returns what a claim of a cluster must spend: status.running, and then also the claim itself."""
+    if not (claim["spec"].get("objectRef") or {}).get("cluster"):
+        return None
+    running = +sums_of(_status(claim, "running"))
+    return running + Counter({CLAIM_COUNT: NANOS}) if running else running
 
 
 def _observed(claim: Object) -> Sums:
@@ -234,6 +245,14 @@ def canonical(metric: str) -> str:
 
 def sums_of(charge: Charge | None) -> Sums:
     return Counter({canonical(m): nanos_of(q) for m, q in (charge or {}).items()})
+
+
+def rate_of(charge: Sums) -> Sums:
+    """Returns what a stored charge spends: for `cpu`, that entry less `-cpu` plus `+cpu`."""
+    rate: Sums = Counter()
+    for name, nanos in charge.items():
+        rate[name.lstrip("+-")] += -nanos if name.startswith("-") else nanos
+    return +rate
 
 
 def text_of_sums(sums: Mapping[str, int]) -> str:

@@ -7,7 +7,7 @@ from datetime import date
 from typing import Any, Final
 
 from apis.meta.storage.record import Record
-from quotaapi.cli.verify.stored_objects import Sums, sums_of
+from quotaapi.cli.verify.stored_objects import Sums, rate_of, sums_of
 
 DAY: Final = 86_400_000
 """In milliseconds, like all times of spending."""
@@ -19,7 +19,7 @@ Days = dict[int, Sums]
 
 @dataclass(frozen=True, slots=True)
 class StoredSpending:
-    """The spending of a ledger until the time `at`. `charge` is its rate from then on."""
+    """The spending of a ledger until the time `at`. Its `charge` gives the rate from then on."""
 
     uid: str
     since: int
@@ -61,12 +61,12 @@ def date_of(day: int) -> date:
 
 def carried_to(before: StoredSpending, until: int) -> StoredSpending:
     """Returns the spending that a ledger must have at the time `until`, with all the days that have ended."""
-    at, ended = before.at, dict(before.ended)
+    at, ended, rate = before.at, dict(before.ended), rate_of(before.charge)
     day, month, total = Counter(before.day), Counter(before.month), Counter(before.total)
     while at < until:
         step = min(until - at, DAY - at % DAY)
         for sums in (day, month, total):
-            sums.update({metric: nanos * step for metric, nanos in before.charge.items()})
+            sums.update({metric: nanos * step for metric, nanos in rate.items()})
         at += step
         if at % DAY == 0:
             if day:

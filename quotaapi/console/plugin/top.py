@@ -89,7 +89,7 @@ def of_objects(objects: Sequence[ChargedObject], here: str) -> list[Ranking]:
                 # A column that says 1 for every cluster would only take room.
                 {name: text for name, text in each.item["charged"].items() if name != "shoots"},
                 each.item,
-                {"In cluster": each.in_cluster} if several else {},
+                {"In cluster": each.in_cluster if several else "", "State": each.not_running},
             )
             for each in group
         ]

@@ -9,6 +9,7 @@ from datetime import date
 
 from admission.charged_items import charged_item
 from admission.quota.spending import HOUR, Span, Spent
+from admission.quota.usage import without_adjustments
 from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.usagereport import revealed
 from apis.meta.storage.record import Record
@@ -55,7 +56,7 @@ def binding_item(record: Record) -> Object:
 
 
 def object_item(record: Record) -> Object:
-    return charged_item(record.object(), record.header.charge or {})
+    return charged_item(record.object(), without_adjustments(record.header.charge or {}))
 
 
 def _length(span: Span) -> int:

@@ -75,6 +75,15 @@ async def write(api: Api, chance: random.Random) -> Answer:
     if kind < 0.6:
         metrics = {chance.choice(("cpu", "example.com/seats")): f"{chance.randint(1, 10**6)}m"}
         obj = a_claim(name, metrics, namespace=project, binding=binding if name == "a" else None)
+    if kind < 0.45:
+        name = obj["metadata"]["name"] = f"pod-{name}"
+        obj["spec"]["objectRef"] = {"cluster": "east", "resource": "pods"}
+        if chance.random() < 0.6:
+            await api.create(obj)
+            # It stops, or runs with less or more than it is charged.
+            running = chance.choice((None, *[{"cpu": f"{chance.randint(1, 10**6)}m"}] * 2))
+            path = f"namespaces/{project}/quotaclaims/{name}/status"
+            return await api.request("PATCH", path, {"status": {"running": running}}, headers=MERGE)
     if chance.random() < 0.45:
         return await api.delete_object(obj)
     if (created := await api.create(obj)).status != 409:
@@ -181,6 +190,7 @@ async def test_spending_and_every_day_equal_an_independent_sum(
     # On a slow machine, a replica may lose the race for a ledger until the request times out.
     assert statuses.keys() <= {200, 201, 404, 409, 504}, statuses
     assert oracle.repricings
+    assert oracle.states == {True, False}
     assert oracle.times <= {
         millis_of(t) + s * SECOND for t in (START, *times) for s in (0, AHEAD_SECONDS)
     }

@@ -56,6 +56,7 @@ def charged_columns(
 
     def name(row: ChargedObject) -> Cell:
         about = [f"{row.type} in {row.place}" if row.place else row.type] if typed else []
+        about += [f"{row.not_running.lower()}, spends nothing"] if row.not_running else []
         about += ["being deleted"] if row.terminating else []
         if row.type != CLUSTER and not any(_is_shown(it, shown) for it in row.amounts):
             about += [_amount_text(it, row.amounts[it]) for it in _own_metrics(row.amounts)]

@@ -29,7 +29,7 @@ def test_a_budget_is_monthly_refuses_and_keeps_its_amounts_as_written() -> None:
 def test_a_quota_needs_limits_or_a_budget() -> None:
     quota = with_budget({"gpu": "0.5"})
     del quota["spec"]["metrics"]
-    assert QUOTA.warnings(settle(quota), None) == []
+    assert faults(quota) == []
 
     quota = a_quota()
     del quota["spec"]["metrics"]
@@ -60,8 +60,20 @@ def test_an_impossible_budget_is_refused(metrics: object, fault: str) -> None:
 
 def test_a_size_without_a_suffix_and_a_removed_metric_cause_warnings() -> None:
     new, old = settle(with_budget({"memory": "500"})), settle(with_budget({"gpu": "1"}))
+    new["spec"]["metrics"] = old["spec"]["metrics"] = {"memory": "8Gi"}
 
     assert QUOTA.warnings(new, old) == [
         "spec.budget.metrics[gpu]: was removed: any amount of it may be spent",
         "spec.budget.metrics[memory]: 500 is less than 1Mi: is a suffix such as Gi missing?",
     ]
+
+
+def test_a_budget_without_a_limit_causes_a_warning_when_it_comes_about() -> None:
+    limited, unlimited = (settle(with_budget({"gpus": "500"})) for _ in range(2))
+    limited["spec"]["metrics"], unlimited["spec"]["metrics"] = {"gpu": "8"}, {"cpu": "8"}
+
+    [warning] = QUOTA.warnings(unlimited, None)
+
+    assert warning.startswith("spec.budget.metrics[gpus]: has no limit in spec.metrics: one write")
+    assert warning in QUOTA.warnings(unlimited, limited)
+    assert QUOTA.warnings(unlimited, unlimited) == QUOTA.warnings(limited, None) == []

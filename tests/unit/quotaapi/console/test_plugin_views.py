@@ -156,14 +156,15 @@ def test_a_metered_object_is_shown_under_its_own_name_and_with_its_cluster_if_th
         ref = {"cluster": where, "resource": "pods", "namespace": namespace, "name": "web-0"}
         claim = a_claim(f"pods-{where}", objectRef=ref)
         claim["metadata"]["creationTimestamp"] = ""
+        claim["status"] = {"running": {"pods": "1"} if where == "east" else {}}
         return charged_item(claim, {"pods": "1"})
 
     pods = [of_report_item(pod(*it)) for it in (("east", "garden-dev"), ("west", "shop"))]
 
     assert shown(lambda view: top.print_rankings(view, top.of_objects(pods, "garden-dev"))) == [
-        "OBJECT IN CLUSTER PODS",
-        "pods/web-0 east 1",
-        "pods/shop/web-0 west 1",
+        "OBJECT IN CLUSTER STATE PODS",
+        "pods/web-0 east - 1",
+        "pods/shop/web-0 west Pending 1",
     ]
 
 

@@ -1,0 +1,113 @@
+"""A claim of a cluster is charged one amount and spends another."""
+
+from collections import Counter
+from datetime import timedelta
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from admission.quota.spending import HOUR
+from admission.quota.usage import add, adjustments, rate_of, without_adjustments
+from apis.garden.v1beta1.quotaclaim import state_of
+from apis.garden.v1beta1.refusal_causes import TooFastForBudget, shortages_of
+from apis.meta.errors import StatusError
+from apis.meta.types.quantity import NANOS
+from apis.meta.values import Object
+from tests.builders import a_binding, a_claim, a_quota
+from tests.fakes.leader_replica import QUOTA, USAGE
+from tests.fakes.quota_simulator import QuotaSimulator
+from tests.prepared import faults
+from tests.unit.admission.quota.test_spending import budgeted, cpus, resync, spending_in
+
+usages = st.dictionaries(st.sampled_from("abc"), st.integers(1, 5))
+
+
+def pod(asked: dict[str, str], running: dict[str, str] | None = None) -> Object:
+    claim = a_claim("pod", asked, objectRef={"cluster": "east", "resource": "pods"})
+    return claim | {"status": {"running": running or {}}}
+
+
+def with_quota(quota: Object) -> QuotaSimulator:
+    simulator = QuotaSimulator()
+    for obj in (quota, a_binding(quotas=["quota"])):
+        simulator.put(obj)
+    return simulator
+
+
+@given(st.lists(st.tuples(usages, usages)))
+def test_the_sum_of_stored_charges_has_both_sums(objects) -> None:
+    ledger: dict[str, int] = {}
+    for charge, spends in objects:
+        add(ledger, charge | adjustments(charge, spends))
+
+    assert without_adjustments(ledger) == sum((Counter(it) for it, _ in objects), Counter())
+    assert rate_of(ledger) == sum((Counter(it) for _, it in objects), Counter())
+
+
+def test_a_claim_holds_its_charge_and_spends_what_runs() -> None:
+    quota = budgeted("100")
+    quota["spec"]["metrics"] = {"cpu": "4"}
+    simulator = with_quota(quota)
+
+    for running in ("0", "4", "1", "6", "0"):
+        simulator.put(pod({"cpu": "4"}, {"cpu": running}))
+        status = simulator.get(QUOTA)["status"]
+        assert (status["used"], status["budget"]["metrics"]["cpu"]["rate"]) == (
+            {"cpu": "4"},
+            running,
+        )
+        assert resync(simulator) == []
+        simulator.now += timedelta(hours=1)
+
+    for key in (QUOTA, USAGE):
+        assert spending_in(simulator, key).total["cpu"] == 11 * NANOS * HOUR
+    simulator.delete("QuotaClaim", "garden-dev", "pod")
+    assert simulator.charge(QUOTA) == {}
+
+
+def test_what_waits_spends_nothing_on_the_quota_that_its_binding_moves_to() -> None:
+    simulator = with_quota(a_quota())
+    for obj in (a_binding(quotas=[]), pod({"cpu": "4"}), a_binding(quotas=["quota"])):
+        simulator.put(obj)
+    simulator.now += timedelta(days=2)
+
+    assert simulator.charge(QUOTA)["cpu"] == "4"
+    assert spending_in(simulator, QUOTA).total == {}
+
+
+def test_a_plain_claim_cannot_say_what_it_spends() -> None:
+    [fault] = faults(a_claim() | {"status": {"running": {"cpu": "1"}}})
+
+    assert fault.startswith("status.running: Forbidden")
+
+
+@pytest.mark.parametrize(
+    ("claim", "state"),
+    [
+        (a_claim(), ""),
+        (pod({"count/pods": "1", "pods": "1"}), "Pending"),
+        (pod({"count/pods": "1", "pods": "1"}, {"pods": "1"}), "Running"),
+        (pod({"count/pods": "1"}), "Inactive"),
+    ],
+)
+def test_the_state_says_whether_an_object_spends(claim: Object, state: str) -> None:
+    assert state_of(claim) == state
+
+
+def test_a_write_that_would_spend_a_budget_in_a_minute_is_no_exceeded_quota() -> None:
+    quota = budgeted("10")
+    quota["spec"]["metrics"] = {"cpu": "1000"}
+    simulator = with_quota(quota)
+    simulator.put(cpus(599, "fast"))
+
+    with pytest.raises(StatusError) as refused:
+        simulator.put(cpus(600))
+
+    assert refused.value.message.endswith(
+        "is forbidden: cpu=600 would spend the whole budget of 10 hours within a minute: "
+        "check the amount and its unit (quota garden-trial/quota)"
+    )
+    _limit, budget = shortages_of(refused.value.status()["details"]["causes"])
+    assert isinstance(budget, TooFastForBudget)
+    assert (budget.requested, budget.budget) == (600 * NANOS, 10 * NANOS)
