@@ -77,7 +77,7 @@ async def _show(session: Session, options: Options) -> int:
     if not options.output:
         await overview.show(session, View(), options.quota)
     elif options.quota:
-        _printed(options, await chosen_quotas(session, options.quota) or ())
+        _printed(options, [await session.within(options.quota[0]).get("quotas", options.quota[1])])
     else:
         _printed(options, await session.list("appliedquotas"))
     return 0
@@ -193,7 +193,13 @@ async def _decide(session: Session, options: Options) -> int:
     name, uid, message = options.name, options.uid, options.message
     if options.command == "approve":
         decided = await requests.approve(
-            session, name, _terms(options), uid=uid, message=message, yes=options.yes
+            session,
+            name,
+            _terms(options),
+            uid=uid,
+            message=message,
+            yes=options.yes,
+            quota=options.quota,
         )
     else:
         decided = await requests.deny(session, name, uid=uid, message=message)

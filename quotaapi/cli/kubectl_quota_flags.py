@@ -118,6 +118,9 @@ def _add_request_flags(
     )
     request.add_argument("--reason", required=True, metavar="TEXT", help="for the sponsor")
     approve.add_argument("-y", "--yes", action="store_true", help="do not ask; for scripts")
+    approve.add_argument(
+        "--quota", type=_quota, metavar=QUOTA, help="read the request from this quota's usage"
+    )
     approve.epilog = "What you leave out is granted as requested. An amount of 0 grants none."
     for add in (approve.add_argument, deny.add_argument):
         add("--uid", default="", help="fail if the request no longer has this metadata.uid")

@@ -15,6 +15,7 @@ from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.calls import if_allowed
+from quotaapi.console.limits import is_shared
 from quotaapi.console.names import key_of
 from quotaapi.console.reads import Caller, Listing, ListRead, Read, ReportsRead
 from quotaapi.console.usage_reports import applied_in, usage_path
@@ -77,6 +78,15 @@ async def reports(asker: Asker, quotas: Iterable[QuotaKey], **parameters: str) -
         if paths
         else []
     )
+
+
+async def from_report(asker: Asker, quota: QuotaKey) -> Object | None:
+    """Returns what its UsageReport shows of a Quota, for those who may read only that. None if they may not."""
+    for report in await reports(asker, [quota], include="projects"):
+        totals = [each["status"] for each in applied_in(report) if is_shared(each)]
+        metadata = {"namespace": quota[0], "name": quota[1]}
+        return {"metadata": metadata, "spec": report["spec"], "status": next(iter(totals), {})}
+    return None
 
 
 async def report_paths(asker: Asker, project: str = "") -> tuple[str, ...]:

@@ -8,7 +8,7 @@ from typing import Final
 from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA
 from apis.garden.v1beta1.budget import UNITS_DOC
 from apis.garden.v1beta1.common import quota_reference
-from apis.garden.v1beta1.quota import SCOPES
+from apis.garden.v1beta1.quota import QUOTA, SCOPES
 from apis.garden.v1beta1.quotaclaim import INACTIVE, PENDING, QUOTA_CLAIM, RUNNING, STATE_DOC
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, CROSS_SECRET_BINDING
@@ -30,7 +30,9 @@ from apis.meta.values import Object
 KIND: Final = "UsageReport"
 SUBRESOURCE: Final = "usage"
 
-LISTS: Final = ("projects", "requests", "bindings", "objects")
+DESCENDANTS: Final = "descendants"
+
+LISTS: Final = ("projects", "requests", "bindings", DESCENDANTS, "objects")
 """The lists of a report, in the order in which pages return them."""
 
 HISTORY: Final = "history"
@@ -146,6 +148,17 @@ _BINDING = Struct(
     },
 )
 
+_DESCENDANT = Struct(
+    doc="A child of the quota, or a child of one of those.",
+    fields={
+        "metadata": _METADATA,
+        "spec": _field(QUOTA, "spec"),
+        "status": _field(QUOTA, "status"),
+        "namespaces": Integer(doc="The number of namespaces to which it applies.", minimum=0),
+        "charged": _amounts("What those are charged together. Its parent counts the same."),
+    },
+)
+
 _OBJECT = Struct(
     doc="A Shoot or a QuotaClaim.",
     fields={
@@ -178,6 +191,7 @@ USAGE_REPORT: Final = Struct(
         ),
         "requests": ListOf(doc="The requests for more of the quota.", items=_REQUEST),
         "bindings": ListOf(doc="The bindings that name the quota.", items=_BINDING),
+        DESCENDANTS: ListOf(doc="The quotas into which it is divided.", items=_DESCENDANT),
         "objects": ListOf(doc="The objects that are charged on the quota.", items=_OBJECT),
         "continue": String(
             doc="Present if the lists go on in another page. Pass it as the parameter `continue`, with "

@@ -13,13 +13,14 @@ from quotaapi.console.plugin.member_view import binding_warnings, print_left
 from quotaapi.console.plugin.scope import chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.sponsor_view import Sponsored, print_quotas
+from quotaapi.console.plugin.tree import print_tree, read_trees
 from quotaapi.console.plugin.view import View, note
 
 
 async def show(session: Session, view: View, only: tuple[str, str] | None) -> None:
     """Prints what applies to the session's namespace, and then the other quotas that are stored in it.
 
-    For all namespaces, or for `only` one quota, it prints just the sponsor's view.
+    For all namespaces, or for `only` one quota, it prints just the sponsor's view. Divided quotas follow as trees.
     """
     quotas = await chosen_quotas(session, only)
     applied = None if only else await if_allowed(session.list("appliedquotas"))
@@ -43,6 +44,8 @@ async def show(session: Session, view: View, only: tuple[str, str] | None) -> No
     if applied and sponsored:
         view.line(f"\nThe quotas that {session.namespace} sponsors:")
     print_quotas(view, sponsored)
+    for tree in await read_trees(session, quotas or ()):
+        print_tree(view, tree, session.clock())
     if not applied and not sponsored:
         nothing = f"No quota applies in {place(session)}. {elsewhere(session)}"
         note(nothing if session.namespace else "There are no quotas in any namespace.")

@@ -22,7 +22,8 @@ from quotaapi.console.plugin.scope import warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import note
 from quotaapi.console.plugin.words import at_most, suggestion
-from quotaapi.kube.errors import NotFound
+from quotaapi.console.usage_reports import read_report, usage_path
+from quotaapi.kube.errors import Forbidden, NotFound
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,14 +127,21 @@ async def read_requests(
 
 
 async def approve(
-    session: Session, name: str, terms: Terms, *, uid: str, message: str, yes: bool
+    session: Session,
+    name: str,
+    terms: Terms,
+    *,
+    uid: str,
+    message: str,
+    yes: bool,
+    quota: tuple[str, str] | None = None,
 ) -> Object:
     """Shows a request and grants it. Raises KubeError, also if `uid` is given and is not the request's.
 
     A project can replace its request with a larger one of the same name at any time. A request's spec is
     immutable, so the decision carries the uid of the one that was shown.
     """
-    request = await session.find("quotarequests", name)
+    request = await _find(session, name, quota)
     if request is None:
         raise _missing(session, name)
     found = request["metadata"]["uid"]
@@ -151,6 +159,19 @@ async def deny(session: Session, name: str, *, uid: str, message: str) -> Object
     except NotFound as error:
         if error.details.get("name") == name:
             raise _missing(session, name) from error
+        raise
+
+
+async def _find(session: Session, name: str, quota: tuple[str, str] | None) -> Object | None:
+    """Reads a request: from the usage report of `quota`, if that is given. Raises KubeError."""
+    if quota is not None:
+        asked = {"include": "requests", "project": session.namespace}
+        report = await read_report(session.read, usage_path(*quota), asked)
+        return next((it for it in report["requests"] if it["metadata"]["name"] == name), None)
+    try:
+        return await session.find("quotarequests", name)
+    except Forbidden:
+        note("If the request is for one of your quotas, name that with --quota NAMESPACE/NAME.")
         raise
 
 

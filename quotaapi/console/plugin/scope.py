@@ -11,7 +11,8 @@ from quotaapi.console.object_reader import ObjectQuery, charged
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import note
 from quotaapi.console.plugin.words import suggestion
-from quotaapi.console.reader import QuotaKey
+from quotaapi.console.reader import QuotaKey, from_report
+from quotaapi.kube.errors import Forbidden
 
 ALL_OBJECTS: Final = (
     ObjectQuery("clusters", "shoots", limit=0),
@@ -24,12 +25,17 @@ async def chosen_quotas(
 ) -> list[Object] | None:
     """Returns the Quotas in the session's namespace, or `only` the one with that namespace and name.
 
-    Returns None if the user may not list them. Raises KubeError if the one cannot be read.
+    Returns None if the user may not list them. Raises KubeError if neither the one nor its usage can be read.
     """
     if only is None:
         return await if_allowed(session.list("quotas"))
     home = session.within(only[0])
-    if found := await home.find("quotas", only[1]):
+    try:
+        found = await home.find("quotas", only[1])
+    except Forbidden:
+        if (found := await from_report(session, only)) is None:
+            raise
+    if found:
         return [found]
     name, others = "/".join(only), await if_allowed(home.list("quotas")) or ()
     raise ConsoleError(f"There is no quota {name}.{suggestion(name, map(full_name, others))}")

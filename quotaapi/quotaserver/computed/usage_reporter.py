@@ -29,7 +29,7 @@ from apis.garden.storage_keys import (
 from apis.garden.v1beta1.appliedquota import with_currency
 from apis.garden.v1beta1.register import APPLIED_QUOTA, BY_PLURAL, QUOTA, QUOTA_REQUEST
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.garden.v1beta1.usagereport import HISTORY, KIND, LISTS, OBJECT_FIELDS
+from apis.garden.v1beta1.usagereport import DESCENDANTS, HISTORY, KIND, LISTS, OBJECT_FIELDS
 from apis.meta import errors
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
@@ -38,6 +38,7 @@ from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.registry import interpret
 from quotaapi.quotaserver.computed import usage_items
+from quotaapi.quotaserver.computed.descendants import Descendants
 from quotaapi.quotaserver.computed.history_reader import CachedLedger, HistoryReader
 from quotaapi.quotaserver.computed.usage_query import Position, UsageQuery
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
@@ -149,6 +150,7 @@ class UsageReporter:
             "projects": self._projects,
             "requests": self._requests,
             "bindings": self._bindings,
+            DESCENDANTS: self._descendants,
             "objects": self._objects,
         }
         lists: dict[str, list[Object]] = {name: [] for name in LISTS if name in query.include}
@@ -215,6 +217,11 @@ class UsageReporter:
         bindings = [] if users.quota.selects else [b for each in users.links.values() for b in each]
         async for position, record in _in_order(bindings, after):
             yield position, usage_items.binding_item(record), 0
+
+    async def _descendants(self, users: _Users, query: UsageQuery, after: Position) -> _Items:
+        descendants = Descendants(self._reader, self._views, users.record, query.project)
+        async for position, record in _in_order(descendants.records, after):
+            yield position, descendants.item(record), 0
 
     async def _objects(self, users: _Users, query: UsageQuery, after: Position) -> _Items:
         for project in sorted(name for name in users.links if (name,) >= after[:1]):

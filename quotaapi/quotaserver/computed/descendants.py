@@ -1,0 +1,46 @@
+"""Finds the children and grandchildren of a quota in the watch cache, for its UsageReport."""
+
+from collections import Counter, defaultdict
+
+from admission.quota.usage import Usage, add, decode, encode
+from admission.quota.view_cache import ViewCache
+from apis.garden.storage_keys import namespace_ledgers_prefix, split_object_key
+from apis.garden.v1beta1.quota import MAX_DEPTH, PARENT_INDEX, QUOTA, Scope
+from apis.garden.v1beta1.usagereport import revealed
+from apis.meta.storage.record import Record
+from apis.meta.values import Object
+from storage.interface import Reader
+
+
+class Descendants:
+    """The descendants of `root`, and their usage in `project`, or in all namespaces if that is empty.
+
+    `records` has each of them once and never `root`, even in a cycle.
+    """
+
+    def __init__(self, reader: Reader, views: ViewCache, root: Record, project: str) -> None:
+        found: dict[str, Record] = {}
+        level = [root]
+        for _ in range(1, MAX_DEPTH):
+            parents = (it.key for it in level if views.quota(it).scope is Scope.SHARED)
+            names = ["/".join(split_object_key(key)[1:]) for key in parents]
+            level = [
+                it for name in names for it in reader.by_index(QUOTA.plural, PARENT_INDEX, name)
+            ]
+            found |= {each.key: each for each in level if each.key != root.key}
+        self.records = list(found.values())
+        self._namespaces = Counter[str]()
+        self._charged: defaultdict[str, Usage] = defaultdict(dict)
+        ledgers = reader.cached(namespace_ledgers_prefix(project)) if found else None
+        for ledger in ledgers or ():
+            for quota in views.selection(ledger).quotas:
+                if quota.key in found:
+                    self._namespaces[quota.uid] += 1
+                    add(self._charged[quota.uid], decode(ledger.header.charge))
+
+    def item(self, record: Record) -> Object:
+        """Returns the report's item for one of `records`."""
+        quota = record.object()
+        uid = quota["metadata"]["uid"]
+        usage = {"namespaces": self._namespaces[uid], "charged": encode(self._charged[uid])}
+        return revealed(quota, "spec", "status") | usage

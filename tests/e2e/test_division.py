@@ -1,0 +1,236 @@
+"""The head of a department, with the roles of docs/install.md, behind a real kube-apiserver."""
+
+import re
+import shlex
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+
+from apis.group import GROUP
+from apis.meta.encoding.codec import decode_yaml, encode
+from quotaapi.cli.kubectl_quota import main as kubectl_quota
+from tests.builders import a_claim, a_core, a_quota, a_request
+from tests.documented import example
+from tests.e2e.cluster import Object, RealCluster
+from tests.e2e.people import person, refusal, wait_allowed
+
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
+
+GPU, QUOTAS, API = "requests.nvidia.com/gpu", f"quotas.{GROUP}", f"/apis/{GROUP}/v1beta1/namespaces"
+TEAMS = {"vision": "research", "speech": "research", "students": "research", "shop": "sales"}
+
+
+class Company:
+    """Two departments with 64 GPUs each. The shop of sales has the label of research's team `vision`, too."""
+
+    def __init__(self, cluster: RealCluster, platform: str) -> None:
+        self.cluster, self.platform, self.suffix = cluster, platform, uuid4().hex[:6]
+        self.home = self.named("research")
+        self.parent = f"{platform}/research"
+        cluster.apply(a_core("Namespace", self.home), *map(self._namespace, TEAMS))
+        for name in ("research", "sales"):
+            labels = {"department": self.named(name)}
+            cluster.apply(
+                a_quota(
+                    name=name,
+                    namespace=platform,
+                    scope="shared",
+                    metrics={GPU: "64"},
+                    selects=labels,
+                )
+            )
+        self.head = self._appoint()
+
+    def named(self, name: str) -> str:
+        return f"{name}-{self.suffix}"
+
+    def _namespace(self, team: str) -> Object:
+        namespace = a_core("Namespace", self.named(team))
+        labels = {"department": self.named(TEAMS[team]), "team": team.replace("shop", "vision")}
+        namespace["metadata"]["labels"] = labels
+        return namespace
+
+    def _appoint(self) -> Path:
+        role = decode_yaml(example("docs/install.md", "head").encode()).value
+        role["metadata"]["namespace"] = self.platform
+        self.cluster.apply(role)
+        commands = example("docs/install.md", "head-bindings")
+        commands = commands.replace("-n platform", f"-n {self.platform}")
+        commands = commands.replace("-n research", f"-n {self.home}")
+        for command in commands.replace("research-heads", self.home).splitlines():
+            self.cluster.kubectl(*shlex.split(command)[1:])
+        head = person(self.cluster, self.named("head"), self.home)
+        wait_allowed(self.cluster, head, "divide", f"{QUOTAS}/research", "-n", self.platform)
+        wait_allowed(self.cluster, head, "create", QUOTAS, "-n", self.home)
+        wait_allowed(
+            self.cluster, head, "update", f"quotarequests.{GROUP}", "--subresource=approval"
+        )
+        return head
+
+    def tries(
+        self, *arguments: str, sent: Object | None = None
+    ) -> subprocess.CompletedProcess[bytes]:
+        """Runs kubectl as the head."""
+        file = ("-f", "-") if sent else ()
+        stdin = encode(sent) if sent else b""
+        return self.cluster.kubectl(*arguments, *file, stdin=stdin, config=self.head, check=False)
+
+    def child(self, name: str, gpus: int, *, scope: str = "shared", parent: str = "") -> Object:
+        """Returns a child for the team of that name, or for all namespaces if there is no such team."""
+        return a_quota(
+            name=name,
+            namespace=self.home,
+            scope=scope,
+            metrics={GPU: str(gpus)},
+            selects={"team": name} if name in TEAMS else {},
+            parent=parent or self.parent,
+        )
+
+    def divide(self, *children: Object) -> str:
+        """Applies children as the head, waits until they are in force, and returns the warnings."""
+        done = self.tries("apply", sent={"apiVersion": "v1", "kind": "List", "items": children})
+        assert done.returncode == 0, done.stderr
+        names = (f"{QUOTAS}/{each['metadata']['name']}" for each in children)
+        assert self.tries("wait", "--for=condition=Ready", "-n", self.home, *names).returncode == 0
+        return done.stderr.decode()
+
+    def claims(self, team: str, gpus: int) -> str:
+        """Claims GPUs for a team. Returns the refusal, or "" if there is none."""
+        claim = a_claim(uuid4().hex, {GPU: str(gpus)}, namespace=self.named(team), binding=None)
+        done = self.cluster.kubectl("create", "-f", "-", stdin=encode(claim), check=False)
+        return refusal(done) if done.returncode else ""
+
+    def asks(self, team: str, namespace: str, quota: str, gpus: int) -> None:
+        request = a_request(namespace=self.named(team), quota=quota, metrics={GPU: str(gpus)})
+        request["spec"]["quotaRef"]["namespace"] = namespace
+        self.cluster.apply(request)
+
+
+@pytest.fixture
+def company(cluster: RealCluster, namespace: str) -> Iterator[Company]:
+    yield (made := Company(cluster, namespace))
+    cluster.kubectl("delete", "namespace", made.home, *map(made.named, TEAMS), "--wait=false")
+
+
+def test_a_head_divides_her_quota_and_reaches_nothing_beyond_it(
+    company: Company, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def plugin(*arguments: str) -> str:
+        code = kubectl_quota([*arguments, f"--kubeconfig={company.head}", "-n", company.home])
+        printed = re.sub(" +", " ", "".join(capsys.readouterr()))
+        assert code == 0, printed
+        return printed
+
+    students = company.child("students", 2, scope="project")
+    assert company.divide(company.child("vision", 40), students) == ""
+    assert f"{GPU}=82, but it has only 64" in company.divide(company.child("speech", 40))
+    assert company.claims("vision", 40) == company.claims("shop", 50) == ""
+    assert "exceeded quota: vision" in company.claims("vision", 1)
+    assert "exceeded quota: students" in company.claims("students", 3)
+
+    company.asks("students", company.home, "students", 4)
+    request = f"{company.named('students')}/request"
+    assert request in plugin("requests")
+    assert "granted" in plugin("approve", request, "--yes", f"--quota={company.home}/students")
+    assert company.claims("students", 6) == ""
+
+    tree = (
+        f"{company.parent} {GPU} 46 82 18 64\n"
+        f"├─{company.home}/speech {GPU} 0 - - 40\n"
+        f"├─{company.home}/students {GPU} 6 - - 2 for each of 1\n"
+        f"├─{company.home}/vision {GPU} 40 - - 40\n"
+    )
+    assert tree in plugin()
+    assert tree in plugin("show", f"--quota={company.parent}")
+
+    assert_she_cannot_raise_or_leave_her_quota(company)
+    assert_refusals_tell_nothing_of_others(company)
+    assert_her_selectors_reach_no_other_department(company)
+    assert not re.search("shop|sales", plugin() + plugin("top") + plugin("report"))
+
+
+def assert_she_cannot_raise_or_leave_her_quota(company: Company) -> None:
+    company.divide(company.child("speech", 10**6))
+    assert "exceeded quota: research" in company.claims("speech", 19)
+
+    def patch(namespace: str, name: str, spec: Object) -> str:
+        change = encode({"spec": spec}).decode()
+        return refusal(
+            company.tries("patch", "-n", namespace, QUOTAS, name, "--type=merge", "-p", change)
+        )
+
+    assert "Forbidden" in patch(company.platform, "research", {"metrics": {GPU: "99"}})
+    assert "immutable" in patch(company.home, "vision", {"parentRef": None})
+    assert "immutable" in patch(company.home, "vision", {"parentRef": {"name": "sales"}})
+    assert "Forbidden" in refusal(
+        company.tries("delete", "-n", company.platform, QUOTAS, "research")
+    )
+    root = company.child("root", 99)
+    del root["spec"]["parentRef"]
+    assert "in all namespaces" in refusal(company.tries("create", sent=root))
+    own = company.child("own", 99, parent=f"{company.home}/vision")
+    assert "own namespace" in refusal(company.tries("create", sent=own))
+
+
+def assert_refusals_tell_nothing_of_others(company: Company) -> None:
+    def as_child_of(name: str) -> str:
+        child = company.child("spy", 10**6, parent=f"{company.platform}/{name}")
+        return refusal(company.tries("create", sent=child)).replace(name, "NAME")
+
+    def decision_on(name: str) -> str:
+        path = f"{API}/{company.named('shop')}/quotarequests/{name}/approval"
+        too_much = {"decision": "Grant", "metrics": {GPU: "99"}}
+        return refusal(company.tries("replace", "--raw", path, sent=too_much)).replace(
+            f'"{name}"', ""
+        )
+
+    assert as_child_of("sales") == as_child_of("nothing")
+    assert "needs the verb divide" in as_child_of("sales")
+
+    each = company.child("shop", 60, scope="project", parent=f"{company.platform}/sales")
+    each["metadata"]["namespace"], each["spec"]["namespaceSelector"] = company.named("shop"), {}
+    company.cluster.apply(each)
+    company.cluster.kubectl(
+        "wait", "--for=condition=Ready", "-n", company.named("shop"), QUOTAS, "shop"
+    )
+    company.asks("shop", company.named("shop"), "shop", 7)
+    assert decision_on("request") == decision_on("nothing")
+    assert "cannot decide" in decision_on("request")
+    for path in (
+        f"{company.platform}/quotas/sales/usage",
+        f"{company.named('shop')}/quotarequests",
+    ):
+        assert "Forbidden" in refusal(company.tries("get", "--raw", f"{API}/{path}"))
+
+
+def assert_her_selectors_reach_no_other_department(company: Company) -> None:
+    crowd = [company.child(f"nothing-{number:02}", 0) for number in range(17)]
+    assert (
+        company.tries(
+            "create", sent={"apiVersion": "v1", "kind": "List", "items": crowd}
+        ).returncode
+        == 0
+    )
+    crowded = "--for=jsonpath={.status.conditions[?(@.type=='Ready')].reason}=TooManyQuotas"
+    assert (
+        company.tries("wait", crowded, "-n", company.home, f"{QUOTAS}/nothing-16").returncode == 0
+    )
+
+    assert "quotas select namespace" in company.claims("speech", 1)
+    assert company.claims("shop", 1) == ""
+    applied = company.cluster.get("aq", "-n", company.named("shop"))["items"]
+    assert sorted(each["spec"]["quotaRef"]["name"] for each in applied) == ["sales", "shop"]
+    parent = company.cluster.get(QUOTAS, "research", "-n", company.platform)
+    assert parent["status"]["used"] == {GPU: "46"}
+    readable = (
+        f"{company.home}/quotas",
+        f"{company.home}/quotas/nothing-00/usage",
+        f"{company.platform}/quotas/research/usage",
+    )
+    for path in readable:
+        seen = company.tries("get", "--raw", f"{API}/{path}").stdout.decode()
+        assert company.named("speech") in seen
+        assert not re.search("shop|sales", seen)
