@@ -57,8 +57,8 @@ class Accounts(Protocol):
 
 
 class NamespaceQuotas(Protocol):
-    async def project_quotas(self, namespace: str) -> Mapping[tuple[str, str], Object]:
-        """Returns the quotas of scope `project` that apply to a namespace, by (namespace, name)."""
+    async def requestable_quotas(self, namespace: str) -> Mapping[tuple[str, str], Object]:
+        """Returns the quotas that apply to a namespace and that a request can raise, by (namespace, name)."""
 
 
 class SelectorQuotas(Protocol):

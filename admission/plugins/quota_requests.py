@@ -35,14 +35,14 @@ class QuotaRequests:
     async def _check_reference(self, attributes: CreateAttributes) -> None:
         """Refuses in the same words whether the quota exists or not, which the project must not learn."""
         wanted = quota_of(attributes.obj)
-        known = await self._quotas.project_quotas(attributes.namespace)
+        known = await self._quotas.requestable_quotas(attributes.namespace)
         if wanted in known:
             faults = list(unlimited_errors(attributes.obj["spec"], known[wanted]))
         else:
             listed = ", ".join("/".join(quota) for quota in sorted(known)) or "none"
             detail = (
-                f"no such quota of scope project applies to this namespace (known: {listed}); "
-                "for more of a quota of scope shared or secret, ask its owner to raise the limit"
+                f"no such quota of scope project or shared applies to this namespace (known: {listed}); "
+                "for more of a quota of scope secret, ask its owner to raise the limit"
             )
             faults = [field_errors.not_found("spec.quotaRef", "/".join(wanted), detail)]
         if faults:

@@ -77,9 +77,9 @@ def _note_charge(
     if amounts := encode(without_adjustments(total)):
         annotations[_CHARGE] = _join(amounts)
     if record is not None:
-        for key in usages:
-            if (usage := committed.records.get(key)) and usage.header.grants:
-                _note_names(annotations, "grants", usage.header.grants)
+        for key in ledgers:
+            if (ledger := committed.records.get(key)) and ledger.header.grants:
+                _note_names(annotations, "grants", ledger.header.grants)
 
 
 def _note_names(annotations: dict[str, str], key: str, names: Collection[str]) -> None:

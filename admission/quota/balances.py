@@ -14,7 +14,7 @@ from typing import TypeVar, cast
 from admission.quota.budget_status import near_budgets
 from admission.quota.charge_targets import ChargeTarget, ChargeTargets
 from admission.quota.dependencies import Dependencies
-from admission.quota.grants import granted_budget, granted_hard, granted_lifetime
+from admission.quota.grants import granted_budget, granted_hard, granted_lifetime, granted_limits
 from admission.quota.ledgers import CountLedger, Ledger, NamespaceLedger
 from admission.quota.near_limit import NearMetric, describe
 from admission.quota.quota_ledgers import QuotaLedger, UsageLedger
@@ -51,35 +51,39 @@ class QuotaAccount:
         return (self.usage,) if self.total is None else (self.usage, self.total)
 
     @property
+    def limited(self) -> QuotaLedger | UsageLedger:
+        """The ledger that the limits and the budget apply to. It has their grants."""
+        return self.total or self.usage
+
+    @property
     def limits(self) -> tuple[QuotaLimit, ...]:
-        """The limits for this namespace, including its grants."""
-        return self.usage.limits if self.total is None else self.quota.limits
+        """The limits for this namespace, including grants."""
+        return granted_limits(self.quota.limits, self.limited.grants)
 
     @property
     def hard(self) -> Mapping[str, str]:
         """The limits as the API shows them."""
-        return granted_hard(self.quota.hard, self.limits, self.usage.grants)
+        return granted_hard(self.quota.hard, self.limits, self.limited.grants)
 
     @property
     def lifetime(self) -> QuotaLifetime | None:
         """The lifetime including grants, or None if the quota sets none."""
-        return granted_lifetime(self.quota.lifetime, self.usage.grants)
+        return granted_lifetime(self.quota.lifetime, self.limited.grants)
 
     @property
     def used(self) -> Usage:
         """The usage that counts against the limits."""
-        return self.usage.used if self.total is None else self.total.used
+        return self.limited.used
 
     @property
     def budget(self) -> QuotaBudget | None:
-        """The budget for this namespace, including its grants."""
-        budget = self.quota.budget
-        return granted_budget(budget, self.usage.grants) if self.total is None else budget
+        """The budget for this namespace, including grants."""
+        return granted_budget(self.quota.budget, self.limited.grants)
 
     @property
     def spending(self) -> Spending:
         """The spending that counts against the budget, as of now."""
-        return self.usage.spending if self.total is None else self.total.spending
+        return self.limited.spending
 
     def spending_with(self, added: Usage) -> Spending:
         """Returns the spending until now, with `used` raised by `added`."""
@@ -94,8 +98,10 @@ class QuotaAccount:
         quota = self.quota.namespace, self.quota.name
         found: list[Shortage] = [*exceeded(quota, self.limits, self.used, asked)]
         if (budget := self.budget) is not None:
-            kept, is_project = asked | (prolonged or {}), self.total is None
-            found += spent_budgets(quota, budget, self.spending, kept, requestable=is_project)
+            kept = asked | (prolonged or {})
+            found += spent_budgets(
+                quota, budget, self.spending, kept, requestable=self.quota.scope.is_requestable
+            )
             found += too_fast(quota, budget, asked)
         return found
 

@@ -1,12 +1,14 @@
-"""Grants: what one namespace may use of a `project` quota on top of the quota's own limits.
+"""Grants: what may be used of a quota on top of its own limits and budget.
 
-A grant is part of a QuotaRequest's status. It takes effect through the header of the namespace's
-QuotaUsage, which every charge on the quota writes or guards anyway. So a decision and the new limit are
-one transaction, and no create reads a QuotaRequest.
+A grant is part of a QuotaRequest's status. It takes effect through the header of the ledger that the limits
+apply to: the namespace's QuotaUsage for scope `project`, and the Quota itself for scope `shared`. Every charge
+on the quota writes or guards that ledger anyway. So a decision and the new limit are one transaction, and no
+create reads a QuotaRequest.
 """
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import Final
 
 from admission.quota.usage import QuotaLimit
 from admission.quota.views import QuotaBudget, QuotaLifetime
@@ -16,6 +18,9 @@ from apis.garden.v1beta1.quotarequest import is_granted
 from apis.meta.storage.record import Grant, Grants
 from apis.meta.types.quantity import nanos_of, text_of
 from apis.meta.values import Object
+
+MAX_GRANTS: Final = 100
+"""The most grants in one ledger. Every charge on the ledger writes them again."""
 
 
 def grant_of(request: Object | None) -> Grant | None:
@@ -44,14 +49,14 @@ def _canonical(amounts: Mapping[str, str]) -> dict[str, str]:
 
 
 def granted_limits(limits: tuple[QuotaLimit, ...], grants: Grants | None) -> tuple[QuotaLimit, ...]:
-    """Returns the limits of a namespace: the quota's own, and what is granted on top."""
+    """Returns the limits of a ledger: the quota's own, and what is granted on top."""
     if not grants:
         return limits
     return tuple(replace(limit, nanos=limit.nanos + _sum(grants, limit.metric)) for limit in limits)
 
 
 def granted_budget(budget: QuotaBudget | None, grants: Grants | None) -> QuotaBudget | None:
-    """Returns the budget of a namespace: the quota's own, and what is granted on top."""
+    """Returns the budget of a ledger: the quota's own, and what is granted on top."""
     if budget is None or not grants:
         return budget
     limits = (replace(x, nanos=x.nanos + _sum(grants, x.metric, "budget")) for x in budget.limits)
@@ -61,7 +66,7 @@ def granted_budget(budget: QuotaBudget | None, grants: Grants | None) -> QuotaBu
 def granted_hard(
     hard: Mapping[str, str], limits: Sequence[QuotaLimit], grants: Grants | None
 ) -> dict[str, str]:
-    """Returns `status.hard` of a QuotaUsage. A limit without grants keeps its text in `hard`."""
+    """Returns `status.hard` of a ledger. A limit without grants keeps its text in `hard`."""
     if not grants:
         return dict(hard)
     return {

@@ -14,7 +14,7 @@ from admission.quota.spending_ledgers import (
     total_header,
     total_spending,
 )
-from admission.quota.usage import QuotaLimit, encode, shown
+from admission.quota.usage import encode, shown
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import QuotaView
 from apis.garden.storage_keys import split_object_key
@@ -49,16 +49,17 @@ class QuotaLedger(SpendingLedger):
 
     def writes(self) -> Sequence[Write]:
         obj, view, spending = self._quota.object(), self._view, self.spending
-        fill_status(obj, obj.get("status"), view, spending, self._dependencies.clock)
+        fill_status(obj, obj.get("status"), view, self.grants, spending, self._dependencies.clock)
         body = encode_body(obj)
         self._views.wrote(body, view)
-        return [Put(self.key, body, total_header(spending, view))]
+        return [Put(self.key, body, total_header(spending, view, self.grants))]
 
 
 def fill_status(
     obj: Object,
     stored: Object | None,
     view: QuotaView,
+    grants: Grants,
     spending: Spending,
     clock: Callable[[], datetime],
 ) -> None:
@@ -67,14 +68,13 @@ def fill_status(
     `spending` also has the usage. The conditions of controllers stay as they are.
     """
     status = dict(obj.get("status") or {})
-    status["hard"] = dict(view.hard)
     status["used"] = shown(view.limits, spending.used)
     status["observedGeneration"] = obj["metadata"].get("generation", 1)
-    _show_thresholds(status, stored, view, {}, spending, clock)
+    _show_limits(status, stored, view, grants, spending, clock)
     obj["status"] = status
 
 
-def _show_thresholds(
+def _show_limits(
     status: Object,
     stored: Object | None,
     quota: QuotaView,
@@ -82,14 +82,16 @@ def _show_thresholds(
     spending: Spending,
     clock: Callable[[], datetime],
 ) -> None:
-    """Sets the budget and the condition NearLimit in `status`."""
+    """Sets the limits, the budget and the condition NearLimit in `status`."""
+    limits = granted_limits(quota.limits, grants)
+    status["hard"] = granted_hard(quota.hard, limits, grants)
     budget, percent = granted_budget(quota.budget, grants), quota.warn_at
     if budget is None:
         status.pop("budget", None)
     else:
         status["budget"] = budget_status(budget, spending, percent)
-    limits = near(granted_limits(quota.limits, grants), spending.used, percent)
-    reached: list[NearMetric | BudgetUse] = [*near_budgets(budget, spending, percent), *limits]
+    near_limits = near(limits, spending.used, percent)
+    reached: list[NearMetric | BudgetUse] = [*near_budgets(budget, spending, percent), *near_limits]
     set_near_limit(status, stored, reached, percent, clock)
 
 
@@ -111,16 +113,10 @@ class UsageLedger(ProjectLedger):
     ) -> None:
         self._is_new = record is None or is_left_behind(record, quota)
         super().__init__(key, record, idle, now_millis, quota.uid)
-        self.grants: Grants = self._header.grants or {}
         self._quota = quota
         self._dependencies = dependencies
         if self._is_new:
             self.used = {}
-
-    @property
-    def limits(self) -> tuple[QuotaLimit, ...]:
-        """The limits of a `project` quota in this namespace."""
-        return granted_limits(self._quota.limits, self.grants)
 
     @property
     def is_idle(self) -> bool:
@@ -177,9 +173,7 @@ def usage_status(
     """Returns the status of a QuotaUsage. `stored` is the one before the write."""
     status: Object = {"used": shown(quota.limits, spending.used)}
     if not quota.scope.has_total:
-        limits = granted_limits(quota.limits, grants)
-        status["hard"] = granted_hard(quota.hard, limits, grants)
-        _show_thresholds(status, stored, quota, grants, spending, clock)
+        _show_limits(status, stored, quota, grants, spending, clock)
     return status
 
 

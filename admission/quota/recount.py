@@ -3,9 +3,10 @@
     a binding's ledger     the charges of the objects that name it, and their number
     a namespace's ledger   the charges of all its objects, and their number
     a quota's references   the number of bindings that name it, and of grants on top of it
-    a QuotaUsage           the totals of the bindings of a namespace that name the quota, and its grants
+    a QuotaUsage           the totals of the bindings of a namespace that name the quota
     a Quota with a total   the totals of all bindings that name it
 
+The ledger that a quota's limits apply to also has the grants.
 For a quota with a selector, the namespaces whose selections have it take the place of the bindings.
 
 A change of a binding's quotas moves the sum in the binding's ledger, and a change of a selection moves the
@@ -45,7 +46,7 @@ from apis.garden.storage_keys import (
 )
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.meta.storage.record import Grant, InconsistentRecord, Record
+from apis.meta.storage.record import Grant, Grants, InconsistentRecord, Record
 from apis.meta.types.quantity import NANOS, nanos_of
 
 _BINDINGS = frozenset(BINDING_PLURALS.values())
@@ -72,8 +73,8 @@ class Recount:
         self._bindings: dict[str, tuple[str, ...]] = {}
         self._quotas: dict[str, Record] = {}
         self._usages: dict[str, Record] = {}
-        self._grants: dict[str, tuple[str, dict[str, Grant]]] = {}
-        """Key of a QuotaUsage -> its quota, and the grants by QuotaRequest."""
+        self._grants: dict[str, dict[str, Grant]] = {}
+        """Key of a quota -> its grants, by `namespace/name` of the QuotaRequest."""
         self._ledgers: dict[str, Record] = {}
         self._namespace_totals: dict[str, _Total] = {}
         self._namespace_ledgers: dict[str, Record] = {}
@@ -118,10 +119,8 @@ class Recount:
         request = record.object()
         grant = grant_of(request)
         if grant is not None:
-            metadata, quota = request["metadata"], quota_of(request)
-            key = usage_key(metadata["namespace"], *quota)
-            _, grants = self._grants.setdefault(key, (object_key("quotas", *quota), {}))
-            grants[metadata["name"]] = grant
+            grants = self._grants.setdefault(object_key("quotas", *quota_of(request)), {})
+            grants["/".join(split_object_key(record.key)[1:])] = grant
 
     def findings(self) -> Iterator[LedgerDiscrepancy | None]:
         """Yields one item per ledger, None if it is right, so that the caller can let other tasks run in between.
@@ -160,7 +159,7 @@ class Recount:
     def _of_references(self) -> Iterator[LedgerDiscrepancy | None]:
         counts = Counter(chain.from_iterable(self._bindings.values()))
         expected = {quota: _Total(count=count) for quota, count in counts.items()}
-        for quota, grants in self._grants.values():
+        for quota, grants in self._grants.items():
             total = expected.setdefault(quota, _Total())
             total.count += len(grants)
             if (view := self._view(quota)) is not None and view.selects:
@@ -173,9 +172,14 @@ class Recount:
             yield self._counted(LedgerKind.REFERENCES, key, total, quota)
 
     def _of_quotas(self) -> Iterator[LedgerDiscrepancy | None]:
-        usages: dict[str, tuple[str, Usage]] = {
-            key: (q, {}) for key, (q, _) in self._grants.items()
-        }
+        usages: dict[str, tuple[str, Usage]] = {}
+        usage_grants: dict[str, dict[str, Grant]] = {}
+        for quota, grants in self._grants.items():
+            if (view := self._view(quota)) is None or not view.scope.has_total:
+                for request, grant in grants.items():
+                    key = usage_key(request.partition("/")[0], *split_object_key(quota)[1:])
+                    usages[key] = quota, {}
+                    usage_grants.setdefault(key, {})[request] = grant
         quota_totals: dict[str, Usage] = {}
         for quota, namespace, total in self._charged_totals():
             if total is not None:
@@ -186,7 +190,7 @@ class Recount:
         yield from self._of_references()
         for key in sorted(self._usages.keys() | usages.keys()):
             quota, used = usages.get(key, ("", {}))
-            yield self._usage(key, quota, used)
+            yield self._usage(key, quota, used, usage_grants.get(key, {}))
         for key, record in self._quotas.items():
             yield self._quota(record, quota_totals.get(key, {}))
 
@@ -203,12 +207,13 @@ class Recount:
             kind, key, mod_revision_of(record), total.used, total.count, quota, True, found
         )
 
-    def _usage(self, key: str, quota: str, expected: Usage) -> LedgerDiscrepancy | None:
+    def _usage(
+        self, key: str, quota: str, expected: Usage, grants: Grants
+    ) -> LedgerDiscrepancy | None:
         record = self._usages.get(key)
         if record is not None and not quota and self._awaits_removal(record):
             return None
         used = decode(record.header.charge) if record is not None else {}
-        grants = self._grants.get(key, ("", {}))[1]
         stored_grants = (record.header.grants or {}) if record is not None else {}
         status = (record.object().get("status") or {}) if record is not None else {}
         listed = status.get("used") or {}
@@ -249,13 +254,14 @@ class Recount:
         obj = record.object()
         before = dict(obj.get("status") or {})
         spending = total_spending(record.header, view.uid, 0).with_used(expected)
-        fill_status(obj, obj.get("status"), view, spending, any_time)
-        if used == expected and before == obj["status"]:
+        grants = self._grants.get(record.key, {})
+        fill_status(obj, obj.get("status"), view, grants, spending, any_time)
+        if (used, record.header.grants or {}) == (expected, grants) and before == obj["status"]:
             return None
         found = f"{encode(used)}, shown {before.get('used')}"
         mod_revision = record.mod_revision
         return LedgerDiscrepancy(
-            LedgerKind.QUOTA, record.key, mod_revision, expected, 0, record.key, True, found
+            LedgerKind.QUOTA, record.key, mod_revision, expected, 0, record.key, True, found, grants
         )
 
     def _view(self, quota: str) -> QuotaView | None:

@@ -10,7 +10,7 @@ from admission.quota.usage import decode, encode
 from admission.quota.views import QuotaView
 from apis.garden.storage_keys import idle_spending_key, resource_prefix
 from apis.garden.v1beta1.quotausage import QUOTA_USAGE
-from apis.meta.storage.record import NO_HEADER, Header, Record
+from apis.meta.storage.record import NO_HEADER, Grants, Header, Record
 from apis.meta.storage.transaction import Delete, Put, Write
 
 _USAGES = resource_prefix(QUOTA_USAGE.plural)
@@ -29,10 +29,10 @@ def total_spending(header: Header, uid: str, now_millis: int) -> Spending:
     return spending_of(header) or Spending(uid, now_millis, now_millis, decode(header.charge))
 
 
-def total_header(spending: Spending, quota: QuotaView) -> Header:
+def total_header(spending: Spending, quota: QuotaView, grants: Grants) -> Header:
     """Returns the header of a quota with a total. It has no daily sums, since the projects' ledgers keep them."""
     kept = spending.without_days().trimmed(quota.restricts)
-    return Header(charge=encode(spending.used), spending=kept.encode())
+    return Header(charge=encode(spending.used), grants=grants or None, spending=kept.encode())
 
 
 class SpendingLedger(Ledger):
@@ -46,6 +46,7 @@ class SpendingLedger(Ledger):
     ) -> None:
         super().__init__(key, record, dict(stored.used))
         self.now_millis = max(now_millis, stored.at)
+        self.grants: Grants = self._header.grants or {}
         self._uid = uid
         self._spending = stored
 

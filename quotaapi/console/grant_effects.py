@@ -135,9 +135,8 @@ def _increase(
     growth = max(0, after.nanos - own.used_nanos)
     unit = "" if own.metric == COST else " in hours"
     subject = metric_word(own.name) + (f" budget{unit}" if is_budget else "")
-    return Increase(
-        subject, f"{added} more: {old} to {new}", used, [_room(it, growth) for it in others]
-    )
+    text = f"{added} more: {old} to {new}{' in total, for all namespaces' if own.shared else ''}"
+    return Increase(subject, text, used, [_room(it, growth) for it in others])
 
 
 def _room(other: AppliedLimit, growth: int) -> Room:

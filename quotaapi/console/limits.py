@@ -46,8 +46,12 @@ class _Restriction:
 
     @property
     def shared(self) -> bool:
-        """Reports whether other projects use it too. No request can raise it then."""
+        """Reports whether other projects use it too."""
         return is_shared(self.quota)
+
+    @property
+    def requestable(self) -> bool:
+        return is_requestable(self.quota)
 
     @property
     def project(self) -> str:
@@ -193,9 +197,14 @@ def is_shared(quota: Object) -> bool:
     return bool(quota["spec"]["scope"] != Scope.PROJECT)
 
 
+def is_requestable(quota: Object) -> bool:
+    """Reports whether a QuotaRequest can raise a Quota or AppliedQuota."""
+    return Scope(quota["spec"]["scope"]).is_requestable
+
+
 def as_whole(quota: Object, currency: str = "") -> Object:
     """Returns a Quota as an AppliedQuota of no namespace. It has usage only if it is shared."""
-    status = {**dict_at(quota, "status"), "hard": dict_at(quota, "spec", "metrics")}
+    status = {"hard": dict_at(quota, "spec", "metrics"), **dict_at(quota, "status")}
     return with_currency({"spec": applied_spec(quota), "status": status}, currency)
 
 

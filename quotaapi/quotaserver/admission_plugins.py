@@ -28,6 +28,7 @@ from admission.plugins.protected_finalizers import ProtectedFinalizers
 from admission.plugins.quota_requests import QuotaRequests
 from admission.plugins.reference_manager import ReferenceManager
 from admission.plugins.resource_quota import ResourceQuota
+from admission.plugins.shared_grants import SharedGrants
 from admission.plugins.storage_limits import StorageLimits
 from admission.plugins.unknown_types import UnknownTypeWarnings
 from admission.plugins.unmetered_metrics import UnmeteredMetricWarnings
@@ -112,6 +113,7 @@ def build_plugins(
         NamespaceLifecycle(access.namespaces),
         ReferenceManager(access.references, newest, newest),
         ClaimOwners(newest),
+        SharedGrants(newest, access.references, access.namespaces),
         ranges,
         UnknownTypeWarnings(newest),
         OmittedQuotaWarnings(newest),

@@ -32,6 +32,7 @@ REQUIRED_PLUGINS: Final[Mapping[str, str]] = {
     "QuotaAdmission": "it stores every object together with its charge",
     "QuotaRequests": "requests could be granted without the right to approve them",
     "ReferenceManager": "projects could use the quotas and secrets of others",
+    "SharedGrants": "one project could take away what others rely on",
 }
 """The plugins that cannot be disabled, each with the reason."""
 

@@ -151,7 +151,7 @@ class NewestRecords:
                 found.append(lifetime)
         return found
 
-    async def project_quotas(self, namespace: str) -> Mapping[tuple[str, str], Object]:
+    async def requestable_quotas(self, namespace: str) -> Mapping[tuple[str, str], Object]:
         keys: set[str] = set()
         for plural in BINDING_PLURALS.values():
             page = await self._reader.list(resource_prefix(plural, namespace), ListOptions())
@@ -164,7 +164,7 @@ class NewestRecords:
         return {
             (obj["metadata"]["namespace"], obj["metadata"]["name"]): obj
             for obj in objects
-            if obj["spec"]["scope"] == Scope.PROJECT
+            if Scope(obj["spec"]["scope"]).is_requestable
         }
 
     async def _quotas_of(self, namespace: str, kind: str, name: str) -> Sequence[Record]:

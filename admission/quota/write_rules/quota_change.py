@@ -122,8 +122,9 @@ class QuotaChange(ObjectChange):
                 balances.now_millis
             )
             stored = self._old.get("status") if self._old is not None else None
-            fill_status(obj, stored, view, spending, balances.dependencies.clock)
-            header = total_header(spending, view)
+            grants = header.grants or {}
+            fill_status(obj, stored, view, grants, spending, balances.dependencies.clock)
+            header = total_header(spending, view, grants)
         if view.selects:
             before = ready_condition(self._old)
             state = PROGRESSING if self._changes_selector or before is None else before

@@ -84,6 +84,7 @@ class LedgerCorrection:
         elif finding.kind is LedgerKind.QUOTA:
             quota_ledger = balances.quota_ledger(self.key)
             quota_ledger.used, quota_ledger.touched = dict(finding.used), True
+            quota_ledger.grants = finding.grants
         else:
             self._correct_usage(balances)
 

@@ -1,8 +1,9 @@
-"""Writes of QuotaRequests: a grant raises the limits of its namespace in the transaction of the decision.
+"""Writes of QuotaRequests: a grant raises the limits in the transaction of the decision.
 
-While it lasts, the grant is in the header of the QuotaUsage (`admission.quota.grants`), which then exists even if
-nothing is used, and it counts as a reference to the quota, which is removed only after its grants have
-ended (`protection.py`). A lowered limit evicts nothing.
+While it lasts, the grant is in the header of a ledger (`admission.quota.grants`); a QuotaUsage then exists even
+if nothing is used. The grant counts as a reference to the quota, which is removed only after its grants have
+ended (`protection.py`). It does not depend on the selector, so it stays if its namespace leaves the quota.
+A lowered limit evicts nothing.
 """
 
 from collections.abc import Iterator, Mapping
@@ -12,7 +13,8 @@ from admission.interface import ObjectWrite
 from admission.quota.balances import Balances
 from admission.quota.charge_targets import references_of, usage_key
 from admission.quota.dependencies import NO_KEYS, RequiredKeys
-from admission.quota.grants import grant_of
+from admission.quota.grants import MAX_GRANTS, grant_of
+from admission.quota.spending_ledgers import SpendingLedger
 from admission.quota.views import QuotaView
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.protection import GRANTS
@@ -21,7 +23,7 @@ from apis.garden.v1beta1.budget import Period
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quotarequest import unlimited_errors
 from apis.meta import field_errors
-from apis.meta.storage.record import InconsistentRecord, Record
+from apis.meta.storage.record import InconsistentRecord
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import format_rfc3339, next_month, parse_rfc3339
@@ -47,7 +49,7 @@ class RequestChange(ObjectChange):
     def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
         if self._before == self._after:
             return NO_KEYS
-        return RequiredKeys(frozenset((self._usage, self._references)), frozenset((self._quota,)))
+        return RequiredKeys(frozenset((self._usage, self._references, self._quota)))
 
     def apply(self, balances: Balances, *, enter: bool) -> None:
         balances.read(self.key)
@@ -69,19 +71,22 @@ class RequestChange(ObjectChange):
             _, namespace, name = split_object_key(self._quota)
             cause = field_errors.object_not_found(f"{QUOTA_REF}.name", "Quota", name, namespace)
             raise self._attributes.invalid(cause)
-        if faults := tuple(self._faults(quota, balances.read(self._quota))):
+        if faults := tuple(self._faults(quota, balances)):
             raise self._attributes.invalid(*faults)
         return quota
 
-    def _faults(self, quota: QuotaView, record: Record | None) -> Iterator[field_errors.FieldError]:
+    def _faults(self, quota: QuotaView, balances: Balances) -> Iterator[field_errors.FieldError]:
         """Yields the reasons why the request cannot be granted on this quota."""
         where = f"quota {quota.namespace}/{quota.name}"
-        if quota.scope.has_total:
-            detail = f"{where} is shared by all projects: only a quota of scope project can be raised for one"
+        if not quota.scope.is_requestable:
+            detail = f"{where} has scope {quota.scope.value}: only its owner can raise it"
             yield field_errors.forbidden(QUOTA_REF, detail)
         elif quota.terminating:
             yield field_errors.forbidden(QUOTA_REF, f"{where} is being deleted")
-        elif self._obj is not None and record is not None:
+        elif self._before is None and len(self._ledger(balances, quota).grants) >= MAX_GRANTS:
+            detail = f"{where} has {MAX_GRANTS} grants already: take some back, and raise the quota itself"
+            yield field_errors.forbidden(QUOTA_REF, detail)
+        elif self._obj is not None and (record := balances.read(self._quota)) is not None:
             yield from unlimited_errors(self._obj["status"].get("granted") or {}, record.object())
 
     def _recurring(self, quota: QuotaView, now: datetime) -> Iterator[str]:
@@ -95,16 +100,23 @@ class RequestChange(ObjectChange):
                 f"for this month only, grant it until {format_rfc3339(renewal)}"
             )
 
+    def _ledger(self, balances: Balances, quota: QuotaView) -> SpendingLedger:
+        if quota.scope.has_total:
+            return balances.quota_ledger(self._quota)
+        return balances.usage_ledger(self._usage, quota)
+
     def _enter(self, balances: Balances, quota: QuotaView) -> None:
-        usage = balances.usage_ledger(self._usage, quota)
+        ledger = self._ledger(balances, quota)
         references = balances.count_ledger(self._references)
-        name = self._attributes.name
+        name = f"{self._attributes.namespace}/{self._attributes.name}"
         step = (self._before is None) - (self._after is None)
         references.add_count(step)
         if quota.selects and step:
             balances.post((references,), {GRANTS: step * NANOS})
         if self._after is None:
-            usage.grants = {other: grant for other, grant in usage.grants.items() if other != name}
+            ledger.grants = {
+                other: grant for other, grant in ledger.grants.items() if other != name
+            }
         else:
-            usage.grants = dict(sorted({**usage.grants, name: self._after}.items()))
-        usage.touched = True
+            ledger.grants = dict(sorted({**ledger.grants, name: self._after}.items()))
+        ledger.touched = True

@@ -58,6 +58,11 @@ class Scope(StrEnum):
         """Reports whether the limits apply to the sum over all namespaces, and not to each namespace."""
         return self is not Scope.PROJECT
 
+    @property
+    def is_requestable(self) -> bool:
+        """Reports whether a QuotaRequest can raise the limits and the budget."""
+        return self is not Scope.SECRET
+
 
 SCOPES = tuple(scope.value for scope in Scope)
 
@@ -153,7 +158,7 @@ _STATUS = Struct(
     doc="The current usage. The server updates it in the transaction that creates, changes or "
     "deletes a cluster or a claim.",
     fields={
-        "hard": metric_quantities("The limits in force, as in `spec.metrics`."),
+        "hard": metric_quantities("The limits of `spec.metrics`, plus what QuotaRequests grant."),
         "used": metric_quantities(
             "The usage of all namespaces, for scope `secret` or `shared`. For scope `project`, see the "
             "QuotaUsage in each project's namespace."

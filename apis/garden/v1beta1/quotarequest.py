@@ -1,4 +1,4 @@
-"""QuotaRequest: a project asks for more than its share of a quota, and a sponsor decides."""
+"""QuotaRequest: a project asks for more of a quota, and a sponsor decides."""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -69,7 +69,8 @@ _SPEC = Struct(
     doc="What is requested. It cannot be changed: delete the request and create another one.",
     fields={
         "quotaRef": quota_reference(
-            "The quota: one of scope `project` that a binding of this namespace names."
+            "A quota that applies to this namespace. With scope `project`, a grant raises the limits of this "
+            "namespace. With scope `shared`, it raises the total for all namespaces that the quota selects."
         ),
         **_amounts("requested"),
         "reason": String(
@@ -184,7 +185,7 @@ QUOTA_REQUEST = Resource(
     short_names=("qreq",),
     schema=Schema(
         Struct(
-            doc="A project's request for more than its share of a quota, for some time or for good. Who "
+            doc="A project's request for more of a quota, for some time or for good. Who "
             "may `approve` the quota decides, by PUT or PATCH of the subresource `approval`.",
             fields={"spec": _SPEC, "status": _STATUS},
             required=("spec",),

@@ -18,7 +18,7 @@ Grant = Mapping[str, Any]
 """What a QuotaRequest grants: `metrics` and optionally `budget` (as Charges), and `days`, all on top of the quota's own."""
 
 Grants = Mapping[str, Grant]
-"""Name of a QuotaRequest -> its grant."""
+"""`namespace/name` of a QuotaRequest -> its grant."""
 
 
 class InconsistentRecord(ValueError):
@@ -37,7 +37,7 @@ class Header:
     `count`: the number of objects that a ledger counts.
     `prices`: the price list under which a charged object was admitted. It can be charged again even
     if its profile no longer lists a type.
-    `grants`: what is granted to a namespace on top of a quota, in its QuotaUsage.
+    `grants`: what is granted on top of a quota, in the ledger that its limits apply to.
     `spending`: what the ledger of a quota has used over time (`admission.quota.spending`).
     """
 

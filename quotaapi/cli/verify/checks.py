@@ -117,8 +117,10 @@ def _check_quota(state: VerifiedState, key: str, findings: Findings) -> None:
     _check_shown(key, expected, quota.used, findings)
     if quota.used.keys() != quota.hard.keys():
         findings.add(key, "metrics of status.used", sorted(quota.hard), sorted(quota.used))
-    findings.compare(key, "status.hard", sums_of(quota.hard), sums_of(quota.shown_hard))
-    reason = _near_limit(sums_of(quota.hard), quota.warn_at, expected, quota.budget_states)
+    _check_grants(key, state.grants_of[key], quota.granted, findings)
+    hard = _limits_in(state, quota, key)
+    findings.compare(key, "status.hard", hard, sums_of(quota.shown_hard))
+    reason = _near_limit(hard, quota.warn_at, expected, quota.budget_states)
     _check_near_limit(key, reason, quota.near_limit, findings)
 
 
@@ -137,7 +139,8 @@ def _check_usages(
     findings.checks += 1
     quota, namespace = quota_in_namespace
     expected = state.by_quota_in_namespace[quota_in_namespace]
-    granted = state.grants_of[quota_in_namespace]
+    limits = state.quotas.get(quota)
+    granted = {} if limits and limits.has_total else state.grants_of[quota_in_namespace]
     # The QuotaUsage of a deleted quota stays as long as the namespace's ledger lists that quota.
     void = {each for each in state.selections.get(namespace, ()) if not state.exists(each)}
     stored = state.usages_of[quota_in_namespace]
@@ -146,13 +149,11 @@ def _check_usages(
         wanted = "one" if expected.count or granted else "none"
         found = ", ".join(sorted(keys)) or "none"
         findings.add(f"{quota} in {namespace}", "QuotaUsage", wanted, found)
-    limits = state.quotas.get(quota)
     for key in keys:
         usage = state.usages[key]
         findings.compare(key, "charge", expected.charge, usage.charge)
         _check_shown(key, expected.charge, usage.used, findings)
-        if usage.granted != granted:
-            findings.add(key, "grants", _text_of_grants(granted), _text_of_grants(usage.granted))
+        _check_grants(key, granted, usage.granted, findings)
         if limits is None or key not in written:
             continue
         if usage.used.keys() != limits.hard.keys():
@@ -163,8 +164,8 @@ def _check_usages(
         _check_near_limit(key, reason, usage.near_limit, findings)
 
 
-def _limits_in(state: VerifiedState, quota: StoredQuota, of: QuotaInNamespace) -> Sums:
-    """Returns the limits of a namespace on a `project` quota: the quota's own and the grants."""
+def _limits_in(state: VerifiedState, quota: StoredQuota, of: str | QuotaInNamespace) -> Sums:
+    """Returns the limits of a total, or of a namespace on a `project` quota: the quota's own and the grants."""
     hard = sums_of(quota.hard)
     for terms in state.grants_of[of].values():
         for metric in hard:
@@ -190,6 +191,16 @@ def _check_near_limit(key: str, expected: str, found: str, findings: Findings) -
         findings.add(key, "condition NearLimit", expected or "not True", found or "not True")
 
 
+def _check_grants(
+    key: str,
+    expected: Mapping[str, GrantedTerms],
+    found: Mapping[str, GrantedTerms],
+    findings: Findings,
+) -> None:
+    if found != expected:
+        findings.add(key, "grants", _text_of_grants(expected), _text_of_grants(found))
+
+
 def _text_of_grants(grants: Mapping[str, GrantedTerms]) -> str:
     return "; ".join(f"{name}: {grants[name]}" for name in sorted(grants)) or "none"
 
@@ -211,7 +222,7 @@ def check_growth(state: VerifiedState, affected: Affected, findings: Findings) -
         quota = state.quotas.get(key)
         if quota is not None and quota.has_total:
             grown = _Grown(before, state.by_quota[key].charge, _exempt(affected, key))
-            _check_grown(key, sums_of(quota.hard), grown, findings)
+            _check_grown(key, _limits_in(state, quota, key), grown, findings)
     for (key, namespace), before in affected.quotas_in_namespaces.items():
         quota = state.quotas.get(key)
         if quota is not None and not quota.has_total:

@@ -81,8 +81,8 @@ class VerifiedState:
         self.usages: dict[str, StoredUsage] = {}
         self.ledgers: dict[str, LedgerBalance] = {}
         self.grants: dict[str, StoredGrant] = {}
-        self.grants_of: dict[QuotaInNamespace, dict[str, GrantedTerms]] = defaultdict(dict)
-        """What is granted, by QuotaRequest."""
+        self.grants_of: dict[str | QuotaInNamespace, dict[str, GrantedTerms]] = defaultdict(dict)
+        """What is granted on a quota, in all namespaces or in one, by QuotaRequest."""
         self.usages_of: dict[QuotaInNamespace, set[str]] = defaultdict(set)
         self.by_binding: dict[str, LedgerBalance] = defaultdict(LedgerBalance)
         self.by_namespace: dict[str, LedgerBalance] = defaultdict(LedgerBalance)
@@ -242,11 +242,13 @@ class VerifiedState:
             if grant is not None:
                 self._affected.references.add(grant.quota)
                 self.references[grant.quota] += sign
+                self._touch_quota(grant.quota)
                 self._touch_quota_in_namespace(grant.quota, namespace)
         if old is not None:
-            del self.grants_of[old.quota, namespace][old.name]
+            del self.grants_of[old.quota][old.name], self.grants_of[old.quota, namespace][old.name]
         if new is not None:
             self.grants[key] = new
+            self.grants_of[new.quota][new.name] = new.terms
             self.grants_of[new.quota, namespace][new.name] = new.terms
 
     def _change_ledger(self, key: str, record: Record | None) -> None:

@@ -94,6 +94,7 @@ class StoredQuota:
     near_limit: str
     budget_states: frozenset[str]
     charge: Sums
+    granted: Mapping[str, "GrantedTerms"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +129,7 @@ class StoredUsage:
 
 @dataclass(frozen=True, slots=True)
 class StoredGrant:
-    """A granted QuotaRequest, with the key of its `quota`."""
+    """A granted QuotaRequest, with the key of its `quota`. `name` is `namespace/name`."""
 
     quota: str
     name: str
@@ -185,6 +186,7 @@ def read_quota(record: Record) -> StoredQuota:
         near_limit=_near_limit(obj),
         budget_states=_budget_states(obj),
         charge=sums_of(record.header.charge),
+        granted=_granted(record),
     )
 
 
@@ -199,13 +201,15 @@ def read_usage(record: Record) -> StoredUsage:
         near_limit=_near_limit(obj),
         budget_states=_budget_states(obj),
         charge=sums_of(record.header.charge),
-        granted={
-            name: GrantedTerms(
-                sums_of(grant["metrics"]), grant["days"], sums_of(grant.get("budget"))
-            )
-            for name, grant in (record.header.grants or {}).items()
-        },
+        granted=_granted(record),
     )
+
+
+def _granted(ledger: Record) -> dict[str, GrantedTerms]:
+    return {
+        name: GrantedTerms(sums_of(grant["metrics"]), grant["days"], sums_of(grant.get("budget")))
+        for name, grant in (ledger.header.grants or {}).items()
+    }
 
 
 def read_grant(record: Record) -> StoredGrant | None:
@@ -220,7 +224,7 @@ def read_grant(record: Record) -> StoredGrant | None:
         granted.get("additionalLifetimeDays", 0),
         sums_of(granted.get("budget", {}).get("metrics")),
     )
-    return StoredGrant(quota, obj["metadata"]["name"], terms)
+    return StoredGrant(quota, "{namespace}/{name}".format_map(obj["metadata"]), terms)
 
 
 def _status(obj: Object, name: str) -> Any:

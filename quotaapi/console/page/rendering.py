@@ -18,7 +18,12 @@ from quotaapi.console.calls import ConsoleError, WriteUnconfirmed
 from quotaapi.console.display import relative_time, visible, why_not_ready
 from quotaapi.console.faults import faults
 from quotaapi.console.grant_effects import more_text
-from quotaapi.console.limits import applied_budgets, declared_budgets, first_to_run_out
+from quotaapi.console.limits import (
+    applied_budgets,
+    declared_budgets,
+    first_to_run_out,
+    is_requestable,
+)
 from quotaapi.console.names import full_name, metric_word, quota_name_of, worded
 from quotaapi.console.page.home import find_home
 from quotaapi.console.page.models.fitting import machine_facts
@@ -117,5 +122,7 @@ _TEMPLATES.filters.update(
     why_not_ready=why_not_ready,
     worded=metric_word,
 )
-_TEMPLATES.tests.update(metric=lambda name: canonical_metric(name) is not None)
+_TEMPLATES.tests.update(
+    metric=lambda name: canonical_metric(name) is not None, requestable=is_requestable
+)
 _TEMPLATES.globals.update(MAX_MACHINES=MAX_MACHINES)

@@ -7,7 +7,6 @@ from datetime import datetime
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric
-from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.quotadecision import DENY, GRANT
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.meta.types.names import dns1123_subdomain
@@ -16,6 +15,7 @@ from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import NAME_RULE, ConsoleError, if_allowed, new_object
+from quotaapi.console.limits import is_requestable
 from quotaapi.console.names import canonical, full_name, metric_word, quota_name_of
 from quotaapi.console.plugin.confirmation import confirm
 from quotaapi.console.plugin.scope import warn_of_unread
@@ -81,9 +81,9 @@ def check_names(quota: tuple[str, str], terms: Terms, applied: Sequence[Object] 
         hint = suggestion(name, by_name) or " Choose the project with -n NAMESPACE."
         raise ConsoleError(f"The quota {name} does not apply to this namespace.{hint}")
     spec = by_name[name]["spec"]
-    if spec["scope"] != Scope.PROJECT:
+    if not is_requestable(by_name[name]):
         raise ConsoleError(
-            f"{name} is shared with other projects, so no request can raise it. "
+            f"{name} is the total of an account, so no request can raise it. "
             f"Ask {spec.get('contact') or 'its sponsor'} for a higher limit."
         )
     limits, budgets = dict_at(spec, "metrics"), budget_metrics(spec)

@@ -82,7 +82,7 @@ async def test_who_raised_a_limit_when_and_what_it_admitted(tmp_path) -> None:
         ("create", 201, {"quotas": quotas, "charge": charge}),
         ("create", 403, {"exceeded": "garden-trial/share[cpu],garden-trial/total[cpu]"}),
         ("create", 201, {}),
-        ("create", 201, {"quotas": quotas, "charge": charge, "grants": "more"}),
+        ("create", 201, {"quotas": quotas, "charge": charge, "grants": "garden-dev/more"}),
         ("patch", 200, {}),
         ("deletecollection", 200, {"quotas": quotas, "charge": returned}),
     ]

@@ -179,7 +179,7 @@ class BalancesMachine(RuleBasedStateMachine):
             canonical_metric(metric)
             for metric in (stored.object()["spec"]["metrics"] if stored is not None else ())
         }
-        possible = stored is not None and QUOTAS[quota] == "project"
+        possible = stored is not None and stored.object()["spec"]["scope"] != "secret"
         possible = possible and {canonical_metric(metric) for metric in metrics} <= limited
         if phase != "Granted":
             assert self.attempt(request)
@@ -248,10 +248,13 @@ class BalancesMachine(RuleBasedStateMachine):
         namespace = shoot["metadata"]["namespace"]
         for key in (*self.quotas_of(binding), *self.selected_quotas(namespace)):
             quota = self.simulator.get(key)
-            used = parts[key, namespace] if quota["spec"]["scope"] == "project" else whole[key]
+            is_project = quota["spec"]["scope"] == "project"
+            used = parts[key, namespace] if is_project else whole[key]
+            askers = [namespace] if is_project else NAMESPACES
+            grants = [grant for asker in askers for grant in self.grants()[key, asker]]
             limits = by_canonical_name(quota["spec"]["metrics"])
             for metric, limit in limits.items():
-                limit += sum(grant.get(metric, 0) for grant in self.grants()[key, namespace])
+                limit += sum(grant.get(metric, 0) for grant in grants)
                 grown = new.get(metric, 0) - before.get(metric, 0)
                 if grown > 0 and used.get(metric, 0) + grown > limit:
                     return False
@@ -275,7 +278,9 @@ class BalancesMachine(RuleBasedStateMachine):
             if not self.is_left_behind(u)
         }
         granted: dict[tuple[str, str], Usage] = {
-            at: {} for at, grants in self.grants().items() if grants
+            at: {}
+            for at, grants in self.grants().items()
+            if grants and self.simulator.get(at[0])["spec"]["scope"] == "project"
         }
         assert usages == granted | {at: sums for at, sums in parts.items() if sums}
         stored = {

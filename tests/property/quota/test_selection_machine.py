@@ -75,8 +75,18 @@ class SelectionMachine(BalancesMachine):
 
     @rule(name=SELECTING)
     def delete_selecting_quota(self, name: str) -> None:
-        if object_key("quotas", "garden-trial", name) in self.pure.records:
-            assert self.removed("Quota", "garden-trial", name)
+        if (key := object_key("quotas", "garden-trial", name)) in self.pure.records:
+            has_grants = any(quota == key for quota, _ in self.grants())
+            assert self.removed("Quota", "garden-trial", name) == (not has_grants)
+
+    @rule(
+        namespace=st.sampled_from(NAMESPACES),
+        name=st.sampled_from(("r1", "r2")),
+        quota=SELECTING,
+        metrics=st.just({"shoots": "1"}) | LIMITS.filter(bool),
+    )
+    def grant(self, namespace: str, name: str, quota: str, metrics: dict[str, str]) -> None:
+        self.write_request(namespace, name, quota, metrics, "Granted")
 
     @rule(namespace=st.sampled_from(NAMESPACES), labels=LABELS, anew=st.booleans())
     def write_namespace(self, namespace: str, labels: Mapping[str, str], anew: bool) -> None:

@@ -20,6 +20,7 @@ from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError
+from quotaapi.console.limits import as_whole
 from quotaapi.console.names import canonical, key_of, quota_name_of
 from quotaapi.console.page.models.history import (
     MAX_SERIES,
@@ -75,7 +76,9 @@ async def of_quota(visit: Visit, quota: Object) -> HistoryPanel | None:
     metrics, metric = _metrics(visit, [spec], [recent])
     history, left_out = await _in_range(visit, usage_path(*key), metric, recent)
     whose = "" if shared else " per project, without grants"
-    levels = _levels(metric, spec, spec["metrics"], budget_metrics(spec), whose)
+    status = as_whole(quota)["status"]
+    budgets = {name: each["hard"] for name, each in budget_metrics(status).items()}
+    levels = _levels(metric, spec, status["hard"], budgets or budget_metrics(spec), whose)
     shown = chart(history, metric, levels, shared=shared)
     name = "/".join(key)
     return HistoryPanel(shown, _range(visit), metrics, name, {name: recent}, left_out)

@@ -15,7 +15,7 @@ from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, new_object, path_of
 from quotaapi.console.grant_effects import companions, halved, increases, more_text
-from quotaapi.console.limits import applied_limits
+from quotaapi.console.limits import applied_limits, is_shared
 from quotaapi.console.names import metric_word, quota_name_of
 from quotaapi.console.page.models.form_fields import Form, name_suffix, terms, terms_form
 from quotaapi.console.page.readers import listings
@@ -80,6 +80,9 @@ async def decide(visit: Visit) -> Screen:
     quotas = await reader.quotas_for_decision(visit, request)
     is_sponsor = await visit.may("approve", "quotas", *quota_of(request))
     asked, half = request["spec"], halved(request["spec"])
+    is_relied_on = is_granted(request) and any(
+        is_shared(each) for each in quotas.applied if quota_of(each) == quota_of(request)
+    )
     return Screen(
         "request",
         request=request,
@@ -92,7 +95,8 @@ async def decide(visit: Visit) -> Screen:
         confirmation=fingerprint(decision),
         is_sponsor=is_sponsor,
         may_decide=is_sponsor and await visit.may("update", "quotarequests/approval", *here),
-        may_withdraw=await visit.may("delete", "quotarequests", *here),
+        may_withdraw=(is_sponsor or not is_relied_on)
+        and await visit.may("delete", "quotarequests", *here),
     )
 
 

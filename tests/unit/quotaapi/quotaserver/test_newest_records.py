@@ -61,7 +61,7 @@ async def test_project_quotas_are_those_that_bindings_name() -> None:
     for name in ("share", "other"):
         await storage.put(a_quota(name=name, scope="project"))
 
-    found = await newest_of(storage).project_quotas("garden-dev")
+    found = await newest_of(storage).requestable_quotas("garden-dev")
 
     assert found.keys() == {("garden-trial", "share")}
 

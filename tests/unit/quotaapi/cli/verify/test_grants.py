@@ -21,8 +21,8 @@ def found(records: dict[str, Record]) -> list[tuple[str, str, str]]:
 @pytest.mark.parametrize(
     ("stored", "shown"),
     [
-        ({"metrics": {"cpu": "4"}, "days": 30}, "more: cpu=4,+30d"),
-        ({"metrics": {"cpu": "5"}, "days": 3}, "more: cpu=5,+3d"),
+        ({"metrics": {"cpu": "4"}, "days": 30}, "garden-dev/more: cpu=4,+30d"),
+        ({"metrics": {"cpu": "5"}, "days": 3}, "garden-dev/more: cpu=5,+3d"),
     ],
 )
 def test_a_grant_that_was_not_decided_is_reported(stored: Grant, shown: str) -> None:
@@ -36,6 +36,8 @@ def test_a_grant_that_was_not_decided_is_reported(stored: Grant, shown: str) -> 
     assert found(records) == []
 
     usage = records[USAGE]
-    records[USAGE] = replace(usage, header=replace(usage.header, grants={"more": stored}))
+    records[USAGE] = replace(
+        usage, header=replace(usage.header, grants={"garden-dev/more": stored})
+    )
 
-    assert found(records) == [("grants", "more: cpu=4,+3d", shown)]
+    assert found(records) == [("grants", "garden-dev/more: cpu=4,+3d", shown)]

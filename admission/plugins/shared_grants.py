@@ -1,0 +1,41 @@
+"""Keeps a project from deleting a grant that other namespaces rely on.
+
+It also applies to controllers. Otherwise a member could have the garbage collector delete the request.
+"""
+
+from admission.attributes import Attributes, DeleteAttributes
+from admission.cluster_lookups import NamespaceLookup, NamespacePhase, Rights
+from admission.plugins.lookups import Accounts
+from apis.garden.storage_keys import object_key
+from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST, is_granted
+from apis.group import GROUP
+from apis.meta.field_errors import go_quote
+from apis.meta.resource import Resource
+
+
+class SharedGrants:
+    """Requires `approve` to delete a granted request for a `shared` quota, unless its namespace is being deleted."""
+
+    def __init__(self, quotas: Accounts, rights: Rights, namespaces: NamespaceLookup) -> None:
+        self._quotas = quotas
+        self._rights = rights
+        self._namespaces = namespaces
+
+    def handles(self, resource: Resource, operation: str) -> bool:
+        return resource is QUOTA_REQUEST and operation == DeleteAttributes.operation
+
+    async def validate(self, attributes: Attributes) -> None:
+        if attributes.old is None or not is_granted(attributes.old):
+            return
+        quota = quota_of(attributes.old)
+        found = await self._quotas.quotas([object_key("quotas", *quota)])
+        if found and not found[0].scope.has_total:
+            return
+        if await self._namespaces.phase(attributes.namespace) in (NamespacePhase.TERMINATING, None):
+            return
+        if not await self._rights.may(attributes.user, "approve", GROUP, "quotas", *quota):
+            raise attributes.forbidden(
+                f"User {go_quote(attributes.user.name)} cannot delete a grant that all namespaces of "
+                f"quota {'/'.join(quota)} rely on: this needs the verb approve on the quota"
+            )
