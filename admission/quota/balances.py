@@ -95,13 +95,11 @@ class QuotaAccount:
 
         Budgets also refuse to keep the charge `prolonged` for longer.
         """
-        quota = self.quota.namespace, self.quota.name
-        found: list[Shortage] = [*exceeded(quota, self.limits, self.used, asked)]
+        quota, recourse = (self.quota.namespace, self.quota.name), self.quota.recourse
+        found: list[Shortage] = [*exceeded(quota, self.limits, self.used, asked, recourse)]
         if (budget := self.budget) is not None:
             kept = asked | (prolonged or {})
-            found += spent_budgets(
-                quota, budget, self.spending, kept, requestable=self.quota.scope.is_requestable
-            )
+            found += spent_budgets(quota, budget, self.spending, kept, recourse)
             found += too_fast(quota, budget, asked)
         return found
 

@@ -7,9 +7,11 @@ from admission.quota.spending import HOUR, Spending, moment_of
 from admission.quota.usage import QuotaLimit, Usage
 from admission.quota.views import QuotaBudget
 from apis.garden.v1beta1.refusal_causes import (
+    NO_RECOURSE,
     OBJECTION,
     ExceededLimit,
     ExhaustedBudget,
+    Recourse,
     Shortage,
     TooFastForBudget,
     refusal_message,
@@ -18,7 +20,11 @@ from apis.meta import errors
 
 
 def exceeded(
-    quota: tuple[str, str], limits: Sequence[QuotaLimit], used: Usage, asked: Usage
+    quota: tuple[str, str],
+    limits: Sequence[QuotaLimit],
+    used: Usage,
+    asked: Usage,
+    recourse: Recourse = NO_RECOURSE,
 ) -> list[ExceededLimit]:
     """Returns the limits that `asked` would exceed. `quota` is the namespace and name of their quota.
 
@@ -26,7 +32,7 @@ def exceeded(
     is allowed.
     """
     return [
-        ExceededLimit(quota, limit.shown, limit.format, grown, before, limit.nanos)
+        ExceededLimit(quota, limit.shown, limit.format, grown, before, limit.nanos, recourse)
         for limit in limits
         if (grown := asked.get(limit.metric, 0)) > 0
         and (before := used.get(limit.metric, 0)) + grown > limit.nanos
@@ -38,8 +44,7 @@ def spent_budgets(
     budget: QuotaBudget,
     spending: Spending,
     asked: Usage,
-    *,
-    requestable: bool,
+    recourse: Recourse,
 ) -> list[ExhaustedBudget]:
     """Returns the budgets that are spent, of the metrics that `asked` raises.
 
@@ -48,7 +53,7 @@ def spent_budgets(
     totals, renewal = spending.spent(budget.period), spending.renews_at(budget.period)
     renews_at = None if renewal is None else moment_of(renewal)
     return [
-        ExhaustedBudget(quota, each.shown, each.format, spent, each.nanos, requestable, renews_at)
+        ExhaustedBudget(quota, each.shown, each.format, spent, each.nanos, renews_at, recourse)
         for each in budget.limits
         if asked.get(each.metric, 0) > 0
         and (spent := totals.get(each.metric, 0) // HOUR) >= each.nanos
@@ -70,5 +75,5 @@ def refusal(
     """Returns a 403 with a cause for each shortage and each objection."""
     causes = [each.cause() for each in sorted(shortages, key=lambda each: each.quota)]
     causes += [errors.Cause(OBJECTION, "", text) for text in objections]
-    why = refusal_message(shortages, objections)
+    why = refusal_message(shortages, objections, attributes.namespace)
     return errors.forbidden(attributes.resource, attributes.name, why, causes=causes)

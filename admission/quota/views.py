@@ -7,6 +7,7 @@ from admission.quota.usage import QuotaLimit, limits_of
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.budget import Period, WhenSpent
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
+from apis.garden.v1beta1.refusal_causes import Recourse
 from apis.garden.v1beta1.secretbindings import allows_missing, secret_of
 from apis.meta.storage.record import Record
 from apis.meta.values import Object, valueclass
@@ -51,6 +52,7 @@ class QuotaView:
     lifetime: QuotaLifetime | None
     warn_at: int
     terminating: bool
+    recourse: Recourse
 
     def restricts(self, metric: str) -> bool:
         """Reports whether the quota has a limit or a budget on a metric, given by its canonical name."""
@@ -87,6 +89,7 @@ def quota_view(key: str, obj: Object) -> QuotaView:
         lifetime=lifetime_of(obj),
         warn_at=spec.get("warnAtPercent", DEFAULT_WARN_AT_PERCENT),
         terminating="deletionTimestamp" in metadata,
+        recourse=Recourse(Scope(spec["scope"]).is_requestable, spec.get("contact", "")),
     )
 
 

@@ -158,6 +158,37 @@ def test_a_sponsor_sees_that_the_total_lacks_room_and_grants_half(site, home, pr
     assert page.clicks <= MAX_CLICKS
 
 
+def test_a_team_asks_for_more_of_a_shared_quota_and_cannot_withdraw_the_grant(
+    site, home, capsys
+) -> None:
+    site.cluster.add_namespace(team := f"s{home}", labels={"team": team})
+    site.have(
+        a_quota(
+            name="all",
+            namespace=home,
+            scope="shared",
+            metrics={"pods": "5"},
+            selects={"team": team},
+        )
+    )
+    page = member(site, team)
+    page.press(f"Ask for more of {home}/all")
+    page.fill({"pods": "2", "Reason": "a workshop"})
+    page.press("Send the request")
+    (name,) = (each["metadata"]["name"] for each in items(site, team, "quotarequests"))
+
+    assert site.plugin(site.user(f"sponsor@{home}"), "approve", name, "-n", team, "--yes") == 0
+
+    assert "2 more: 5 to 7 in total, for all namespaces" in capsys.readouterr().err
+    assert "pods 7 left" in member(site, team).text()
+    assert f"{team}/{name}" in Reader(site.url, site.user(SPONSOR), f"/quotas/{home}/all").text()
+    user = site.user(f"edit@{team}")
+    assert "Withdraw" not in Reader(site.url, user, f"/requests/{team}/{name}").text()
+    page = Reader(site.url, user, f"/requests/{team}/{name}/withdraw")
+    page.press("Withdraw the request")
+    assert "this needs the verb approve" in page.text()
+
+
 def test_a_sponsor_without_rights_in_the_project_reads_the_same_in_page_and_plugin(
     site, home, project, capsys
 ) -> None:

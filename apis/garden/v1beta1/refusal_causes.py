@@ -4,8 +4,8 @@ A StatusCause has only a reason, a field and a message, and kube-apiserver drops
 Status. So the message holds the amounts, as exact canonical quantities:
 
     reason          field                   message
-    QuotaExceeded   namespace/name[metric]  requested=3,used=6,limited=8
-    BudgetSpent     namespace/name[metric]  spent=501500m,budget=500,requestable=true,renewsAt=2026-06-01T00:00:00Z
+    QuotaExceeded   namespace/name[metric]  requested=3,used=6,limited=8,requestable=true,contact=ada@example.com
+    BudgetSpent     namespace/name[metric]  spent=501500m,budget=500,renewsAt=2026-06-01T00:00:00Z,requestable=true
     BudgetTooSmall  namespace/name[metric]  requested=30k,budget=500
     Objection                               a sentence: any other reason of the same refusal
 
@@ -17,12 +17,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import Any, Final
+from urllib.parse import quote, unquote
 
 from apis.garden.v1beta1.amounts import shown_amount
 from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.metric_names import canonical_metric, format_of_limit
 from apis.meta.errors import Cause
+from apis.meta.field_errors import go_quote
 from apis.meta.types.quantity import Format, nanos_of, text_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import text_at
@@ -34,6 +36,22 @@ BUDGET_TOO_SMALL: Final = "BudgetTooSmall"
 OBJECTION: Final = "Objection"
 
 _FIELD: Final = re.compile(r"([^/]+)/([^\[]+)\[(.+)\]")
+
+
+@valueclass
+class Recourse:
+    """How to get more of a quota: whether a QuotaRequest can raise it, and its `spec.contact`, which is free text."""
+
+    requestable: bool = False
+    contact: str = ""
+
+    def pairs(self) -> str:
+        """Returns the end of a cause's message."""
+        contact = self.contact and f",contact={quote(self.contact, safe='@')}"
+        return f"{',requestable=true' if self.requestable else ''}{contact}"
+
+
+NO_RECOURSE: Final = Recourse()
 
 
 @valueclass
@@ -67,6 +85,7 @@ class ExceededLimit(_QuotaMetric):
     requested: int
     used: int
     limited: int
+    recourse: Recourse = NO_RECOURSE
 
     @property
     def excess(self) -> int:
@@ -74,7 +93,11 @@ class ExceededLimit(_QuotaMetric):
 
     def cause(self) -> Cause:
         pairs = self._pairs(requested=self.requested, used=self.used, limited=self.limited)
-        return Cause(QUOTA_EXCEEDED, self.field, pairs)
+        return Cause(QUOTA_EXCEEDED, self.field, pairs + self.recourse.pairs())
+
+    def flag(self) -> str:
+        """Returns the flag of `kubectl quota request` that asks for what is missing."""
+        return f"--metric {self.name}={text_of(self.excess, self.format)}"
 
     def row(self) -> tuple[str, ...]:
         """Returns the limit as `exceeded_message` takes it."""
@@ -86,30 +109,30 @@ class ExceededLimit(_QuotaMetric):
 class ExhaustedBudget(_QuotaMetric):
     """A budget that is spent. Amounts are nanos of the metric times hours.
 
-    `requestable` says whether a QuotaRequest can raise it. `renews_at` is None if it never renews.
+    `renews_at` is None if it never renews.
     """
 
     spent: int
     budget: int
-    requestable: bool
     renews_at: datetime | None
+    recourse: Recourse = NO_RECOURSE
 
     def cause(self) -> Cause:
         pairs = self._pairs(spent=self.spent, budget=self.budget)
-        pairs += f",requestable={str(self.requestable).lower()}"
         if self.renews_at is not None:
             pairs += f",renewsAt={format_rfc3339(self.renews_at)}"
-        return Cause(BUDGET_SPENT, self.field, pairs)
+        return Cause(BUDGET_SPENT, self.field, pairs + self.recourse.pairs())
+
+    def flag(self) -> str:
+        """Returns the flag of `kubectl quota request`. Only the user knows how much longer the work will take."""
+        return f"--budget {self.name}=AMOUNT"
 
     def __str__(self) -> str:
         renewal = "it never renews"
         if self.renews_at is not None:
             renewal = f"it renews at {format_rfc3339(self.renews_at)}"
-        way = "ask the sponsor to raise it"
-        if self.requestable:
-            way = "ask for more budget with a QuotaRequest"
         use = BudgetUse(self.name, self.format == "BinarySI", self.budget, self.spent, 0, None)
-        return f"the budget of {self.name} is spent ({use.amounts(' of ')}), and {renewal}: {way}"
+        return f"the budget of {self.name} is spent ({use.amounts(' of ')}), and {renewal}"
 
 
 @valueclass
@@ -159,9 +182,11 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
         return
     quota, name = (field[1], field[2]), field[3]
     pairs = dict(each.partition("=")[::2] for each in text_at(cause, "message").split(","))
+    recourse = Recourse(pairs.get("requestable") == "true", unquote(pairs.get("contact", "")))
     if reason == QUOTA_EXCEEDED:
-        amounts = (nanos_of(pairs[key]) for key in ("requested", "used", "limited"))
-        yield ExceededLimit(quota, name, format_of_limit(name, pairs["limited"]), *amounts)
+        requested, used, limited = (nanos_of(pairs[k]) for k in ("requested", "used", "limited"))
+        form = format_of_limit(name, pairs["limited"])
+        yield ExceededLimit(quota, name, form, requested, used, limited, recourse)
     elif reason == BUDGET_TOO_SMALL:
         amounts = (nanos_of(pairs[key]) for key in ("requested", "budget"))
         yield TooFastForBudget(quota, name, format_of_limit(name, pairs["budget"]), *amounts)
@@ -172,16 +197,19 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
             format_of_limit(name, pairs["budget"]),
             spent=nanos_of(pairs["spent"]),
             budget=nanos_of(pairs["budget"]),
-            requestable=pairs["requestable"] == "true",
+            recourse=recourse,
             renews_at=parse_rfc3339(pairs["renewsAt"]) if "renewsAt" in pairs else None,
         )
 
 
-def refusal_message(shortages: Sequence[Shortage], objections: Sequence[str] = ()) -> str:
+def refusal_message(
+    shortages: Sequence[Shortage], objections: Sequence[str] = (), namespace: str = ""
+) -> str:
     """Returns what follows "is forbidden: " in a refusal by quotas.
 
     The quotas' namespaces, which mostly differ from the object's, follow their messages. A write that is too fast
     for a budget gets only that reason: clients wait and retry on the words `exceeded quota`, which cannot help it.
+    With the `namespace` that is charged, the message ends with how to get more.
     """
     if mistakes := [each for each in shortages if isinstance(each, TooFastForBudget)]:
         return "; ".join([*(f"{it} (quota {'/'.join(it.quota)})" for it in mistakes), *objections])
@@ -190,7 +218,22 @@ def refusal_message(shortages: Sequence[Shortage], objections: Sequence[str] = (
     if parts:
         named = ", ".join(map("/".join, quotas))
         parts[-1] += f" (quota{'s' if len(quotas) > 1 else ''} {named})"
-    return "; ".join([*parts, *objections])
+    ways = [way for quota in quotas if namespace for way in _ways_out(quota, shortages, namespace)]
+    return "; ".join([*parts, *objections, *ways])
+
+
+def _ways_out(
+    quota: tuple[str, str], shortages: Sequence[Shortage], namespace: str
+) -> Iterator[str]:
+    own = [it for it in shortages if it.quota == quota and not isinstance(it, TooFastForBudget)]
+    name, recourse = "/".join(quota), own[0].recourse
+    if recourse.contact:
+        yield f"the contact for {name} is {go_quote(recourse.contact)}"
+    if recourse.requestable:
+        flags = " ".join(each.flag() for each in own)
+        yield f"ask for more with `kubectl quota request NAME -n {namespace} --quota {name} {flags} --reason TEXT`"
+    else:
+        yield f"only its sponsor can raise {name}"
 
 
 def _quota_message(shortages: Sequence[Shortage]) -> str:

@@ -132,7 +132,11 @@ async def test_amounts_are_shown_in_the_format_of_their_limit(
 
     assert await used(api) == {"example.com/cache": asked}
     [cause] = refused.body["details"]["causes"]
-    assert cause["message"] == f"requested={asked},used={asked},limited={limit}"
+    assert cause["message"].split(",")[:3] == [
+        f"requested={asked}",
+        f"used={asked}",
+        f"limited={limit}",
+    ]
 
 
 @pytest.mark.parametrize(

@@ -22,6 +22,7 @@ class TestMetering:
         large = await metered.create_pod("large", team, "11", dry_run=True)
         assert large.status == 403
         assert "is forbidden: exceeded quota: quota, requested: requests.cpu=11," in large.message
+        assert f"`kubectl quota request NAME -n {team} --quota " in large.message
         assert (await metered.create_pod("small", team, dry_run=True)).status == 201
         assert await metered.api.items("QuotaClaim", team) == []
 

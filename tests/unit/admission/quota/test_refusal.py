@@ -52,7 +52,8 @@ def test_a_refusal_names_every_quota_and_metric_with_a_cause_for_each() -> None:
         'shoots.garden.sapcloud.io "first" is forbidden: '
         "exceeded quota: share, requested: cpu=16, used: cpu=0, limited: cpu=10; "
         "exceeded quota: total, requested: cpus=16,memory=10Gi, used: cpus=8,memory=15Gi, "
-        "limited: cpus=20,memory=20Gi (quotas trial/share, trial/total)"
+        "limited: cpus=20,memory=20Gi (quotas trial/share, trial/total); "
+        "only its sponsor can raise trial/share; only its sponsor can raise trial/total"
     )
     assert (error.details or {})["causes"] == [
         {

@@ -10,12 +10,14 @@ from hypothesis import strategies as st
 from apis.garden.v1beta1.refusal_causes import (
     ExceededLimit,
     ExhaustedBudget,
+    Recourse,
     Shortage,
     objections_of,
     refusal_message,
     shortages_of,
 )
 from apis.meta.types.quantity import NANOS
+from quotaapi.cli.kubectl_quota_flags import parse
 
 JUNE = datetime(2026, 6, 1, tzinfo=UTC)
 
@@ -25,8 +27,9 @@ _metric = (
     st.sampled_from(["cpus", "memory", "cost", "requests.nvidia.com/gpu", "example.com/cache"]),
     st.sampled_from(["BinarySI", "DecimalSI"]),
 )
-_shortages = st.builds(ExceededLimit, *_metric, _nanos, _nanos, _nanos) | st.builds(
-    ExhaustedBudget, *_metric, _nanos, _nanos, st.booleans(), st.sampled_from([None, JUNE])
+_recourses = st.builds(Recourse, st.booleans(), st.text())
+_shortages = st.builds(ExceededLimit, *_metric, _nanos, _nanos, _nanos, _recourses) | st.builds(
+    ExhaustedBudget, *_metric, _nanos, _nanos, st.sampled_from([None, JUNE]), _recourses
 )
 
 
@@ -44,10 +47,28 @@ def test_a_client_builds_the_sentence_from_the_causes() -> None:
         {"reason": "Objection", "field": "", "message": "it is too big"},
     ]
 
-    assert refusal_message(shortages_of(causes), objections_of(causes)) == (
+    assert refusal_message(shortages_of(causes), objections_of(causes), "dev") == (
         "exceeded quota: b, the budget of gpu is spent (501.5 of 500 hours), and it renews at "
-        "2026-06-01T00:00:00Z: ask for more budget with a QuotaRequest (quota a/b); it is too big"
+        "2026-06-01T00:00:00Z (quota a/b); it is too big; ask for more with "
+        "`kubectl quota request NAME -n dev --quota a/b --budget gpu=AMOUNT --reason TEXT`"
     )
+
+
+def test_a_refusal_quotes_the_contact_and_names_a_command_for_exactly_what_is_missing() -> None:
+    recourse, gib = Recourse(requestable=True, contact="Ada\n\x1b[2J"), 2**30 * NANOS
+    shortages = [
+        ExceededLimit(
+            ("a", "b"), "requests.memory", "BinarySI", 3 * gib + NANOS, 6 * gib, 8 * gib, recourse
+        ),
+        ExceededLimit(("a", "b"), "pods", "DecimalSI", NANOS, 4 * NANOS, 2 * NANOS, recourse),
+    ]
+
+    message = refusal_message(shortages, namespace="dev")
+
+    assert r'; the contact for a/b is "Ada\n\x1b[2J"; ' in message
+    flags = parse(message.split("`")[1].replace("NAME", "more").split()[2:])
+    assert (flags.namespace, flags.quota) == ("dev", ("a", "b"))
+    assert dict(flags.metric) == {"requests.memory": str(2**30 + 1), "pods": "3"}
 
 
 @pytest.mark.parametrize("message", ["", "no room", "requested=x,used=1,limited=1", None])
