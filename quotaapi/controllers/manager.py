@@ -63,8 +63,8 @@ async def run_controllers(server: QuotaServer) -> None:
     )
     context, recorder = _context(server, leader.fencing_token), None
     tasks: list[LeaderTask] = []
-    if (cluster := server.generic.serving.access.cluster) is not None:
-        recorder = EventRecorder(cluster, server.generic.clock, monotonic=time.monotonic)
+    if (cluster := server.generic.serving.delegated) is not None:
+        recorder = EventRecorder(cluster.client, server.generic.clock, monotonic=time.monotonic)
         namespaces, seconds = (
             server.generic.serving.access.namespaces,
             server.config.resync_interval_seconds,

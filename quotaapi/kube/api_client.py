@@ -151,7 +151,7 @@ class KubeClient:
             if isinstance(error, aiohttp.ConnectionTimeoutError):
                 message = f"no connection within {CONNECT_SECONDS:g} s"
             raise KubeUnavailable(message, response_lost=request.unanswered > 0) from None
-        if not response.ok:
+        if not 200 <= response.status < 300:
             raise error_of(response)
         return response
 

@@ -1,13 +1,14 @@
 """Tracks whether kube-apiserver responds. Every request contributes, and /readyz reports the result."""
 
 import logging
-from collections.abc import Coroutine, Mapping
-from typing import Any, Final
+from collections.abc import Awaitable
+from typing import Final
 
 from apis.meta import errors
+from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.errors import KubeUnavailable, Refused
-from quotaapi.kube.kube_api import ClusterUnavailable, KubeResponse, undecided
+from quotaapi.kube.errors import KubeUnavailable, NotFound, Refused
+from quotaapi.kube.kube_api import RETRY_SECONDS, UNAVAILABLE, ClusterUnavailable, KubeResponse
 
 _log = logging.getLogger(__name__)
 
@@ -42,24 +43,40 @@ class MonitoredKubeApi:
         self._client = client
         self._health = health
 
-    async def get(self, path: str, *, accept: str = "application/json") -> KubeResponse:
-        return await self._record(self._client.request("GET", path, accept=accept))
+    async def find(self, path: str, *, accept: str = "application/json") -> Object | None:
+        try:
+            return await self._ask(self._client.request("GET", path, accept=accept))
+        except NotFound:
+            return None
+        except Refused as error:
+            raise _undecided(str(error)) from error
 
-    async def post(self, path: str, body: Mapping[str, Any]) -> KubeResponse:
-        return await self._record(self._client.request("POST", path, body))
+    async def review(self, path: str, body: Object) -> Object:
+        try:
+            status = (await self._ask(self._client.request("POST", path, body))).get("status")
+        except Refused as error:
+            raise _undecided(str(error)) from error
+        if not isinstance(status, dict):
+            raise _undecided("the review has no status")
+        return status
 
-    def unusable(self, response: KubeResponse) -> errors.StatusError:
-        self._health.failed(response.message)
-        _log.warning("kube-apiserver did not decide: %s", response.message)
-        return undecided()
-
-    async def _record(self, request: Coroutine[Any, Any, KubeResponse]) -> KubeResponse:
+    async def _ask(self, request: Awaitable[KubeResponse]) -> Object:
+        """Returns the body of the response. Raises Refused, or a StatusError 503."""
         try:
             response = await request
         except KubeUnavailable as error:
             self._health.failed(str(error))
             raise ClusterUnavailable from error
-        except Refused as error:
-            response = KubeResponse(error.status, error.body)
+        except Refused:
+            self._health.succeeded()
+            raise
         self._health.succeeded()
-        return response
+        if not isinstance(response.body, dict):
+            raise _undecided("the response is not an object")
+        return response.body
+
+
+def _undecided(cause: str) -> errors.StatusError:
+    """Logs the cause and returns a 503. Unlike ClusterUnavailable, it does not let earlier decisions stay valid."""
+    _log.warning("kube-apiserver did not decide: %s", cause)
+    return errors.service_unavailable(UNAVAILABLE, RETRY_SECONDS)

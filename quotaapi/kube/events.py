@@ -9,14 +9,17 @@ import hashlib
 import logging
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from cachetools import TTLCache
 
 from apis.meta.backoff import Backoff
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object, valueclass
-from quotaapi.kube.kube_api import ClusterUnavailable, KubeApi
+from quotaapi.kube.errors import Conflict, KubeUnavailable, Refused
+
+if TYPE_CHECKING:  # A stand-alone server does not load the `kubernetes` library.
+    from quotaapi.kube.api_client import KubeClient
 
 COMPONENT: Final = "quotaapi"
 
@@ -94,13 +97,13 @@ class EventRecorder:
 
     def __init__(
         self,
-        api: KubeApi,
+        client: "KubeClient",
         clock: Callable[[], datetime],
         *,
         monotonic: Callable[[], float],
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
-        self._api = api
+        self._client = client
         self._clock = clock
         self._sleep = sleep
         self._queue: asyncio.Queue[ClusterEvent] = asyncio.Queue(QUEUED_EVENTS)
@@ -145,17 +148,19 @@ class EventRecorder:
         """Sends an event, and returns whether the cluster responded."""
         path = f"/api/v1/namespaces/{event.involved['namespace']}/events"
         try:
-            response = await self._api.post(path, event.body(self._clock()))
-        except ClusterUnavailable as error:
+            await self._client.request("POST", path, event.body(self._clock()))
+        except KubeUnavailable as error:
             if not self._is_unavailable:
-                _log.warning("cannot create events in the cluster, retrying: %s", error.__cause__)
+                _log.warning("cannot create events in the cluster, retrying: %s", error)
             self._is_unavailable = True
             return False
-        self._is_unavailable = False
-        self._backoff.reset()
-        if not response.ok and response.status != 409:
+        except Conflict:
+            pass  # An earlier attempt or leader has created it.
+        except Refused as error:
             # For example without the permission, or in a namespace that is being deleted.
             level = logging.DEBUG if self._is_refused else logging.WARNING
-            _log.log(level, "the cluster refused event %s: %s", event.name, response.message)
+            _log.log(level, "the cluster refused event %s: %s", event.name, error)
             self._is_refused = True
+        self._is_unavailable = False
+        self._backoff.reset()
         return True

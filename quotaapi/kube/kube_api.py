@@ -1,4 +1,4 @@
-"""Requests to kube-apiserver as the rest of the server sees them: the responses, the errors, a Protocol.
+"""Requests to kube-apiserver as the rest of the server sees them: responses, and the Protocol `KubeApi`.
 
 This module does not load the `kubernetes` library, which a stand-alone server does not need.
 """
@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Protocol
 
 from apis.meta import errors
+from apis.meta.values import Object
 
 METADATA_ONLY: Final = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1"
 
@@ -36,10 +37,6 @@ class KubeResponse:
     size: int = field(default=0, compare=False)
 
     @property
-    def ok(self) -> bool:
-        return 200 <= self.status < 300
-
-    @property
     def message(self) -> str:
         """The status code and the message of a Status, for logs."""
         text = self.body.get("message", "") if isinstance(self.body, Mapping) else ""
@@ -54,19 +51,14 @@ class ClusterUnavailable(errors.StatusError):
 
 
 class KubeApi(Protocol):
-    """Requests to kube-apiserver. `get` and `post` raise ClusterUnavailable if it does not respond."""
+    """The requests to kube-apiserver that a client's request waits for.
 
-    async def get(self, path: str, *, accept: str = "application/json") -> KubeResponse: ...
+    Both methods raise a StatusError 503 if they get no answer: ClusterUnavailable if kube-apiserver does not
+    respond, and a plain one if it refuses, usually because this server lacks a permission.
+    """
 
-    async def post(self, path: str, body: Mapping[str, Any]) -> KubeResponse: ...
+    async def find(self, path: str, *, accept: str = "application/json") -> Object | None:
+        """Returns the object at `path`, or None if it does not exist."""
 
-    def unusable(self, response: KubeResponse) -> errors.StatusError:
-        """Returns the error for a response that does not answer the question. Usually this server
-        lacks a permission in the cluster."""
-        ...
-
-
-def undecided() -> errors.StatusError:
-    """Returns a 503 for a response that does not answer the question. Unlike ClusterUnavailable, it
-    does not let earlier decisions stay valid."""
-    return errors.service_unavailable(UNAVAILABLE, RETRY_SECONDS)
+    async def review(self, path: str, body: Object) -> Object:
+        """Creates a review, such as a TokenReview, and returns its `status`."""

@@ -6,9 +6,9 @@ from contextlib import asynccontextmanager
 from datetime import datetime, timedelta
 from typing import Any
 
-from apis.meta import errors
+from quotaapi.kube.errors import KubeUnavailable, error_of
 from quotaapi.kube.events import EventRecorder
-from quotaapi.kube.kube_api import ClusterUnavailable, KubeResponse
+from quotaapi.kube.kube_api import KubeResponse
 from tests.waiting import until
 
 
@@ -23,20 +23,15 @@ class EventSink:
         self.created: list[tuple[str, str]] = []
         self.pauses: list[float] = []
 
-    async def get(self, path: str, *, accept: str = "") -> KubeResponse:
-        raise AssertionError(path, accept)
-
-    async def post(self, path: str, body: Mapping[str, Any]) -> KubeResponse:
+    async def request(self, _method: str, path: str, body: Mapping[str, Any]) -> None:
         assert path == f"/api/v1/namespaces/{body['metadata']['namespace']}/events"
         self.asked += 1
         if self.away:
             self.away -= 1
-            raise ClusterUnavailable
+            raise KubeUnavailable("no response")
         self.created.append((body["involvedObject"]["name"], body["reason"]))
-        return KubeResponse(self.status, {})
-
-    def unusable(self, response: KubeResponse) -> errors.StatusError:
-        raise AssertionError(response)
+        if self.status != 201:
+            raise error_of(KubeResponse(self.status, {}))
 
     async def _sleep(self, seconds: float) -> None:
         self.pauses.append(seconds)
@@ -44,7 +39,8 @@ class EventSink:
         await asyncio.sleep(0)
 
     def recorder(self) -> EventRecorder:
-        return EventRecorder(self, lambda: self.now, monotonic=lambda: 0.0, sleep=self._sleep)
+        client: Any = self
+        return EventRecorder(client, lambda: self.now, monotonic=lambda: 0.0, sleep=self._sleep)
 
     @asynccontextmanager
     async def running(self, recorder: EventRecorder, creating: int) -> AsyncIterator[None]:

@@ -48,7 +48,7 @@ async def client(config: Path, clock: Clock) -> AsyncIterator[KubeClient]:
 async def test_objects_are_plain_dictionaries(client) -> None:
     answer = await client.request("GET", f"{NAMESPACES}/garden")
 
-    assert (answer.ok, answer.body["metadata"]["name"]) == (True, "garden")
+    assert (answer.status, answer.body["metadata"]["name"]) == (200, "garden")
 
 
 async def test_a_missing_object_raises_not_found(client) -> None:
@@ -86,7 +86,7 @@ async def test_a_closed_keep_alive_connection_is_replaced(client, cluster) -> No
     cluster.go()
     cluster.come()
 
-    assert (await client.request("GET", NAMESPACES)).ok
+    assert (await client.request("GET", NAMESPACES)).status == 200
 
 
 async def test_rejected_credentials_are_read_again(client, cluster, config, clock) -> None:
@@ -95,7 +95,7 @@ async def test_rejected_credentials_are_read_again(client, cluster, config, cloc
     cluster.accepts = {"Bearer rotated"}
     clock.now = RELOAD_SECONDS
 
-    assert (await client.request("GET", NAMESPACES)).ok
+    assert (await client.request("GET", NAMESPACES)).status == 200
 
 
 async def test_credentials_that_stay_rejected_are_not_read_for_every_request(

@@ -14,6 +14,7 @@ from typing import Any, Final
 from admission.policy.registration.configuration_source import ParamKind, Params, unknown_param_kind
 from apis.meta import errors
 from apis.meta.types.names import dns1123_label
+from apis.meta.unstructured import list_at
 from apis.meta.values import Object
 from quotaapi.apiserver.admission_sources.cluster_collection import ClusterCollection
 from quotaapi.kube.api_client import KubeClient
@@ -98,12 +99,8 @@ class ClusterParams:
 
     async def _discover(self, kind: ParamKind) -> Object | None:
         """Returns a kind's APIResource, or None. Subresources have the same kind, but cannot be watched."""
-        response = await self._api.get(_root(kind))
-        if response.status == 404:
-            return None
-        if not response.ok:
-            raise self._api.unusable(response)
-        same = (each for each in response.body.get("resources") or () if each["kind"] == kind.kind)
+        resources = list_at(await self._api.find(_root(kind)), "resources")
+        same = (each for each in resources if each["kind"] == kind.kind)
         return next((each for each in same if "watch" in (each["verbs"] or ())), None)
 
 

@@ -108,12 +108,8 @@ class ClusterNamespaces:
         return await self._lookups.get(name, lambda: self._look_up(name))
 
     async def _look_up(self, name: str) -> Namespace | None:
-        response = await self._api.get(f"{PATH}/{name}")
-        if response.status == 404:
-            return None
-        if not response.ok or not isinstance(response.body, Mapping):
-            raise self._api.unusable(response)
-        return _namespace(response.body)
+        found = await self._api.find(f"{PATH}/{name}")
+        return None if found is None else _namespace(found)
 
     def _changed(self, key: Key, _before: Namespace | None) -> None:
         found = self.informer.values.get(key)

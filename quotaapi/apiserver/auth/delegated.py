@@ -139,8 +139,6 @@ class DelegatedAuth:
                 "authentication configuration": info.informer.run,
                 "namespaces": namespaces.informer.run,
             },
-            # Tracked separately: a cluster that refuses events because of a rate limit is still available.
-            cluster=MonitoredKubeApi(clients.main, KubeApiserverHealth()),
         )
 
     def _authenticators(

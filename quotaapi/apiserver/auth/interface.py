@@ -10,7 +10,6 @@ from multidict import MultiMapping
 from admission.cluster_lookups import NamespaceLookup, ReferenceChecker
 from apis.meta.user import ANONYMOUS, UserInfo
 from apis.meta.values import valueclass
-from quotaapi.kube.kube_api import KubeApi
 
 AUTHENTICATED = "system:authenticated"
 UNAUTHENTICATED = "system:unauthenticated"
@@ -134,5 +133,3 @@ class AccessControl:
     """Checks for /readyz by name. Each returns its failure, or an empty string."""
     running: Mapping[str, Callable[[], Coroutine[Any, Any, None]]] = field(default_factory=dict)
     """Tasks by name, which the server runs as long as it serves."""
-    cluster: KubeApi | None = None
-    """The cluster in which controllers create events, or None for a stand-alone server."""

@@ -1,11 +1,12 @@
 """Authorization by kube-apiserver: a SubjectAccessReview for every request and every reference."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final
 
 from apis.meta.types.names import dns1123_label, dns1123_subdomain
 from apis.meta.user import UserInfo
+from apis.meta.values import Object
 from quotaapi.apiserver.auth.interface import MASTERS, AuthorizationAttributes, Decision
 from quotaapi.kube.kube_api import METADATA_ONLY, KubeApi
 from quotaapi.kube.review_cache import TTL_SECONDS, ReviewCache
@@ -81,10 +82,7 @@ class SubjectAccessReviewAuthorizer:
         return await self._decisions.get(review, lambda: self._review(review))
 
     async def _review(self, review: Review) -> Decision:
-        response = await self._api.post(PATH, _body_of(review))
-        status = response.body.get("status") if isinstance(response.body, Mapping) else None
-        if not response.ok or not isinstance(status, Mapping):
-            raise self._api.unusable(response)
+        status = await self._api.review(PATH, _body_of(review))
         allowed = status.get("allowed") is True and status.get("denied") is not True
         return Decision(allowed=allowed, reason=status.get("reason") or "")
 
@@ -125,12 +123,7 @@ class ClusterReferenceChecker:
 
     async def _exists(self, namespace: str, name: str) -> bool:
         path = f"/api/v1/namespaces/{namespace}/secrets/{name}"
-        response = await self._api.get(path, accept=METADATA_ONLY)
-        if response.status == 404:
-            return False
-        if not response.ok:
-            raise self._api.unusable(response)
-        return True
+        return await self._api.find(path, accept=METADATA_ONLY) is not None
 
 
 def _ttl_seconds(review: Review) -> float:
@@ -153,7 +146,7 @@ def _target(attributes: AuthorizationAttributes) -> Target:
     )
 
 
-def _body_of(review: Review) -> Mapping[str, Any]:
+def _body_of(review: Review) -> Object:
     spec: dict[str, Any] = {"user": review.user}
     if review.groups:
         spec["groups"] = list(review.groups)

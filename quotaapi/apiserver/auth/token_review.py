@@ -47,10 +47,7 @@ class TokenReviewAuthenticator:
             "kind": "TokenReview",
             "spec": {"token": token},
         }
-        response = await self._api.post(PATH, body)
-        status = response.body.get("status") if isinstance(response.body, Mapping) else None
-        if not response.ok or not isinstance(status, Mapping):
-            raise self._api.unusable(response)
+        status = await self._api.review(PATH, body)
         return _user(status) if status.get("authenticated") is True else None
 
 

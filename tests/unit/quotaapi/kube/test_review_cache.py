@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from apis.meta.errors import StatusError
-from quotaapi.kube.kube_api import ClusterUnavailable, undecided
+from apis.meta.errors import StatusError, service_unavailable
+from quotaapi.kube.kube_api import ClusterUnavailable
 from quotaapi.kube.review_cache import ReviewCache
 from tests.fakes.clock import Clock
 
@@ -79,7 +79,7 @@ async def test_an_unusable_response_does_not_extend_the_last_decision() -> None:
     async with asyncio.TaskGroup() as tasks:
         kept = decisions(tasks, clock)
         await kept.get("a", ask)
-        ask.fault, clock.now = undecided(), 10.0
+        ask.fault, clock.now = service_unavailable("refused"), 10.0
 
         with pytest.raises(StatusError):
             await kept.get("a", ask)

@@ -21,7 +21,9 @@ from quotaapi.apiserver.auth.subject_access_review import (
 )
 from quotaapi.apiserver.auth.token_review import TokenReviewAuthenticator
 from quotaapi.apiserver.endpoints.request.request_info import parse
-from quotaapi.kube.kube_api import KubeResponse, undecided
+from quotaapi.kube.availability import KubeApiserverHealth, MonitoredKubeApi
+from quotaapi.kube.errors import error_of
+from quotaapi.kube.kube_api import ClusterUnavailable, KubeResponse
 from tests.fakes.clock import Clock
 
 ALICE = UserInfo("alice", ("dev",))
@@ -30,23 +32,38 @@ UNUSED: Any = None
 """The client of an informer that never runs."""
 
 
-class KubeApi:
-    """`quotaapi.kube.kube_api.KubeApi` with an answer of the test's."""
+class KubeApi(MonitoredKubeApi):
+    """The real `KubeApi` on a client with an answer of the test's."""
 
     def __init__(self, status: Mapping[str, Any] | None = None, *, code: int = 201) -> None:
+        client: Any = self
+        super().__init__(client, KubeApiserverHealth())
         self.answer = KubeResponse(code, {"status": status})
         self.asked: list[Any] = []
 
-    async def get(self, path: str, *, accept: str = "application/json") -> KubeResponse:
-        self.asked.append(path)
+    async def request(self, _method: str, path: str, body: Any = None, **_: Any) -> KubeResponse:
+        self.asked.append(body["spec"] if body else path)
+        if self.answer.status >= 400:
+            raise error_of(self.answer)
         return self.answer
 
-    async def post(self, path: str, body: Mapping[str, Any]) -> KubeResponse:
-        self.asked.append(body["spec"])
-        return self.answer
 
-    def unusable(self, answer: KubeResponse) -> StatusError:
-        return undecided()
+@pytest.mark.parametrize("code", [201, 403, 404, 500])
+async def test_a_review_without_an_answer_is_a_503_and_only_an_outage_extends_decisions(
+    code,
+) -> None:
+    with pytest.raises(StatusError) as raised:
+        await KubeApi(code=code).review("/reviews", {"spec": {}})
+
+    assert raised.value.code == 503
+    assert isinstance(raised.value, ClusterUnavailable) == (code == 500)
+
+
+async def test_an_object_that_may_not_be_read_is_not_taken_for_missing() -> None:
+    with pytest.raises(StatusError) as raised:
+        await KubeApi(code=403).find("/api/v1/namespaces/ns")
+
+    assert raised.value.code == 503
 
 
 @pytest.mark.parametrize("allowed", [True, False])
