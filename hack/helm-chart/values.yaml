@@ -67,7 +67,7 @@ apiServerPorts: [443, 6443]
 webhookPorts: [443, 8443, 9443]
 
 # Check all balances every four minutes with `quotaapi verify`.
-audit: true
+verify: true
 
 meter:
   # Run [the meter](#the-meter), which charges the objects of this cluster as the Meters say.

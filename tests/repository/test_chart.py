@@ -156,10 +156,12 @@ def test_the_servers_get_the_currency() -> None:
     assert "--currency=EUR" in server["spec"]["template"]["spec"]["containers"][0]["args"]
 
 
-def test_servers_and_audit_use_the_given_etcd() -> None:
+def test_servers_and_verification_use_the_given_etcd() -> None:
     objects = rendered({**OWN_ETCD, "extraArgs": ["--v=3"]})
     server = objects["Deployment", "quotaapi"]["spec"]["template"]["spec"]
-    audit = objects["CronJob", "quotaapi-audit"]["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    verify = objects["CronJob", "quotaapi-verify"]["spec"]["jobTemplate"]["spec"]["template"][
+        "spec"
+    ]
     connection = [
         "--etcd-servers=https://a:2379,https://b:2380",
         "--etcd-cafile=/etcd-tls/ca.crt",
@@ -169,8 +171,8 @@ def test_servers_and_audit_use_the_given_etcd() -> None:
 
     assert ("StatefulSet", "quotaapi-etcd") not in objects
     assert server["containers"][0]["args"][-5:] == [*connection, "--v=3"]
-    assert audit["containers"][0]["args"][-4:] == connection
-    for pod in (server, audit):
+    assert verify["containers"][0]["args"][-4:] == connection
+    for pod in (server, verify):
         assert "client" in [v["secret"]["secretName"] for v in pod["volumes"] if "secret" in v]
         assert "/etcd-tls" in [m["mountPath"] for m in pod["containers"][0]["volumeMounts"]]
     egress = objects["NetworkPolicy", "quotaapi"]["spec"]["egress"]

@@ -151,9 +151,9 @@ groups:
       severity: warning
     annotations:
       summary: The clock of a replica of quotaapi is or was wrong. Budgets and the history of spending may stand still.
-  - alert: QuotaapiAuditViolations
+  - alert: QuotaapiVerificationFailed
     # kube-state-metrics has this metric, of the CronJob that runs `quotaapi verify`.
-    expr: max by (namespace, job_name) (kube_job_status_failed{job_name=~"quotaapi-audit.*"}) > 0
+    expr: max by (namespace, job_name) (kube_job_status_failed{job_name=~"quotaapi-verify.*"}) > 0
     labels:
       severity: critical
     annotations:

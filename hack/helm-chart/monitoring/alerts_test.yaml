@@ -215,7 +215,7 @@ tests:
   input_series:
   - series: 'quotaapi_ledger_drift_total{job="quotaapi", instance="a"}'
     values: '0x10 2x60'
-  - series: 'kube_job_status_failed{namespace="quotaapi", job_name="quotaapi-audit-29500000", reason="BackoffLimitExceeded"}'
+  - series: 'kube_job_status_failed{namespace="quotaapi", job_name="quotaapi-verify-29500000", reason="BackoffLimitExceeded"}'
     values: '_x10 1x60'
   - series: 'kube_job_status_failed{namespace="quotaapi", job_name="another", reason="BackoffLimitExceeded"}'
     values: '1x70'
@@ -233,12 +233,12 @@ tests:
     alertname: QuotaapiLedgerDrift
     exp_alerts: []
   - eval_time: 12m
-    alertname: QuotaapiAuditViolations
+    alertname: QuotaapiVerificationFailed
     exp_alerts:
-    - exp_labels: {severity: critical, namespace: quotaapi, job_name: quotaapi-audit-29500000}
+    - exp_labels: {severity: critical, namespace: quotaapi, job_name: quotaapi-verify-29500000}
       exp_annotations:
         summary: >-
-          Job quotaapi/quotaapi-audit-29500000 has failed. `quotaapi verify` found wrong balances, or could not read etcd's
+          Job quotaapi/quotaapi-verify-29500000 has failed. `quotaapi verify` found wrong balances, or could not read etcd's
           history; the log of the Job says which.
 
 - name: a ledger is ahead of the clock of a replica

@@ -188,7 +188,7 @@ spec:
         matchExpressions:
         - key: app.kubernetes.io/name
           operator: In
-          values: [quotaapi, quotaapi-audit, quotaapi-backup, quotaapi-etcd]
+          values: [quotaapi, quotaapi-verify, quotaapi-backup, quotaapi-etcd]
     ports:
     - port: 2379
       protocol: TCP

@@ -1,9 +1,9 @@
-{{- if .Values.audit }}
+{{- if .Values.verify }}
 # Checks all balances at every revision (docs/operations.md, "Verifying the balances"). There is an alert for failed jobs.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: quotaapi-audit
+  name: quotaapi-verify
   namespace: {{ .Release.Namespace }}
 spec:
   # The servers compact revisions that are older than five minutes.
@@ -28,12 +28,12 @@ spec:
         metadata:
           labels:
             # Not quotaapi, since the Service would select it.
-            app.kubernetes.io/name: quotaapi-audit
+            app.kubernetes.io/name: quotaapi-verify
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
           containers:
-          - name: audit
+          - name: verify
             image: {{ include "quotaapi.image" . }}
             args:
             - verify
