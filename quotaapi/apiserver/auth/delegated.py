@@ -1,14 +1,7 @@
-"""Access control that is delegated to a kube-apiserver, as in every aggregated API server.
-
-As with other aggregated servers, there can be separate kubeconfigs for authentication (the ConfigMap
-with the authorities, TokenReview) and for authorization (SubjectAccessReview). The main one is used to
-look up namespaces and secrets.
-"""
+"""Access control that is delegated to a kube-apiserver, as in every aggregated API server."""
 
 import time
 from collections.abc import Callable, Coroutine
-from contextlib import AsyncExitStack
-from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
@@ -55,37 +48,13 @@ class AnonymousAuthenticator:
 Spawn = Callable[[Coroutine[Any, Any, None]], object]
 
 
-@dataclass(frozen=True, slots=True)
-class Clients:
-    """Clients of one kube-apiserver, with possibly different credentials."""
-
-    main: KubeClient
-    authentication: KubeClient
-    authorization: KubeClient
-
-
-async def connect(config: Config, at_exit: AsyncExitStack) -> Clients:
-    """Creates one client for each kubeconfig, which `at_exit` closes. Raises ClusterAccessError."""
-    main = config.kubeconfig  # None for the pod's service account
-    paths = (
-        main,
-        config.authentication_kubeconfig or main,
-        config.authorization_kubeconfig or main,
-    )
-    clients = {}
-    for path in dict.fromkeys(paths):
-        clients[path] = await KubeClient.connect(path, time.monotonic)
-        at_exit.push_async_callback(clients[path].close)
-    return Clients(*(clients[path] for path in paths))
-
-
 class DelegatedAuth:
     """Access control by a cluster. Other parts that read the cluster share `client`, `health` and `namespaces`."""
 
     def __init__(
         self,
         config: Config,
-        clients: Clients,
+        client: KubeClient,
         clock: Callable[[], datetime],
         spawn: Spawn,
         trust_in_tls: Callable[[bytes], None],
@@ -99,35 +68,26 @@ class DelegatedAuth:
         self._cluster = NO_AUTHORITIES
         self._client_ca = Authorities()
         self._peers = PeerVerifier(clock)
-        self.client = clients.main
+        self.client = client
         self.health = KubeApiserverHealth()
-        self.namespaces = ClusterNamespaces(
-            self.client,
-            MonitoredKubeApi(self.client, self.health),
-            monotonic=time.monotonic,
-            spawn=spawn,
-        )
-        self.access = self._access_control(clients, spawn)
+        api = MonitoredKubeApi(client, self.health)
+        self.namespaces = ClusterNamespaces(client, api, monotonic=time.monotonic, spawn=spawn)
+        self.access = self._access_control(api, spawn)
 
     def trust(self, client_ca: Authorities) -> None:
         """Replaces the CAs of --client-ca-file. Raises OSError if TLS rejects them."""
         self._client_ca = client_ca
         self._trust()
 
-    def _access_control(self, clients: Clients, spawn: Spawn) -> AccessControl:
+    def _access_control(self, api: MonitoredKubeApi, spawn: Spawn) -> AccessControl:
         health, namespaces = self.health, self.namespaces
         timing: dict[str, Any] = {"monotonic": time.monotonic, "spawn": spawn}
-        info = ClusterAuthenticationWatcher(clients.authentication, health, self._set_cluster)
-        authentication = MonitoredKubeApi(clients.authentication, health)
-        authorization = MonitoredKubeApi(clients.authorization, health)
-        main = MonitoredKubeApi(clients.main, health)
-        authorizer = SubjectAccessReviewAuthorizer(authorization, **timing)
+        info = ClusterAuthenticationWatcher(self.client, health, self._set_cluster)
+        authorizer = SubjectAccessReviewAuthorizer(api, **timing)
         return AccessControl(
-            authenticators=self._authenticators(
-                info, TokenReviewAuthenticator(authentication, **timing)
-            ),
+            authenticators=self._authenticators(info, TokenReviewAuthenticator(api, **timing)),
             authorizer=authorizer,
-            references=ClusterReferenceChecker(authorizer, main, **timing),
+            references=ClusterReferenceChecker(authorizer, api, **timing),
             namespaces=namespaces,
             identify=self._peers.of_request,
             checks={

@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import time
 from collections.abc import Callable, Coroutine
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
@@ -112,12 +113,14 @@ async def _delegated(
 ) -> SecureServing:
     # Imported here: the kubernetes client takes 40 MB, and more time to load than everything else together.
     # A stand-alone server does not need it.
-    from quotaapi.apiserver.auth.delegated import DelegatedAuth, connect
+    from quotaapi.apiserver.auth.delegated import DelegatedAuth
+    from quotaapi.kube.api_client import KubeClient
 
-    clients = await connect(config, at_exit)
+    client = await KubeClient.connect(config.kubeconfig, time.monotonic)
+    at_exit.push_async_callback(client.close)
     client_cas = DynamicClientCA([config.client_ca_file] if config.client_ca_file else [])
     certificate = DynamicServingCertificate(*_cluster_pair(config, clock))
-    delegated = DelegatedAuth(config, clients, clock, cluster_tasks.spawn, certificate.trust)
+    delegated = DelegatedAuth(config, client, clock, cluster_tasks.spawn, certificate.trust)
     delegated.trust(client_cas.current)
     return SecureServing(delegated.access, certificate, client_cas, delegated.trust, delegated)
 

@@ -27,8 +27,6 @@ class Config:
     client_ca_file: Path | None = None
     token_auth_file: Path | None = None
     kubeconfig: Path | None = None
-    authentication_kubeconfig: Path | None = None
-    authorization_kubeconfig: Path | None = None
     stand_alone: bool = False
     in_cluster: bool = False
     etcd_servers: tuple[str, ...] = ()
@@ -90,13 +88,6 @@ def validate(config: Config) -> None:
         raise ConfigError("--etcd-prefix must start with a slash and must not be empty")
     if not 0 <= config.secure_port <= 65535:
         raise ConfigError(f"--secure-port {config.secure_port} is not between 0 and 65535")
-    if not config.delegated and (
-        config.authentication_kubeconfig or config.authorization_kubeconfig
-    ):
-        raise ConfigError(
-            "--authentication-kubeconfig and --authorization-kubeconfig require --kubeconfig, "
-            "which is used to look up namespaces and secrets"
-        )
     if config.delegated and config.admission_manifests_dir is not None:
         raise ConfigError(
             "--admission-manifests-dir is for a stand-alone server: behind kube-apiserver, create the "

@@ -51,16 +51,13 @@ def config_of(options: argparse.Namespace, *, in_pod: bool = False) -> QuotaConf
     """Builds and validates the configuration. `in_pod` says that a service account is available. Raises ConfigError."""
     given = dict(vars(options))
     if given.get("stand_alone", False):
-        kubeconfigs = [name for name in given if name.endswith("kubeconfig")]
-        if kubeconfigs:
-            option = kubeconfigs[0].replace("_", "-")
-            raise ConfigError(f"--stand-alone and --{option} are mutually exclusive")
+        if "kubeconfig" in given:
+            raise ConfigError("--stand-alone and --kubeconfig are mutually exclusive")
     elif "kubeconfig" not in given:
         given["in_cluster"] = in_pod
     verbosity = given.pop("v", 0)
     if verbosity >= _LOG_DEBUG:
         given.setdefault("log_level", "DEBUG")
-    given.pop("audit_log_format", None)  # there is only one
     given["log_requests"] = verbosity >= _LOG_REQUESTS or given.get("log_level") == "DEBUG"
     if "etcd_servers" not in given:
         given.setdefault("etcd_max_txn_ops", MAX_TXN_OPERATIONS)
@@ -108,14 +105,6 @@ def _add_cluster_flags(add: _Add) -> None:
         "--kubeconfig", type=Path, metavar="FILE",
         help="how to reach the kube-apiserver that authenticates and authorizes requests (default: "
         "the pod's service account; outside a pod the server stands alone)",
-    )  # fmt: skip
-    add(
-        "--authentication-kubeconfig", type=Path, metavar="FILE",
-        help="use this kubeconfig for TokenReviews (default: --kubeconfig)",
-    )  # fmt: skip
-    add(
-        "--authorization-kubeconfig", type=Path, metavar="FILE",
-        help="use this kubeconfig for SubjectAccessReviews (default: --kubeconfig)",
     )  # fmt: skip
     add(
         "--stand-alone", action="store_true",
@@ -271,10 +260,6 @@ def _add_audit_flags(add: _Add) -> None:
         help="record requests as this audit.k8s.io/v1 Policy says; requires --audit-log-path",
     )  # fmt: skip
     add("--audit-log-path", metavar="FILE", help="the audit log; - is standard output")
-    add(
-        "--audit-log-format", choices=("json",),
-        help="audit.k8s.io/v1 Events, one per line (default json)",
-    )  # fmt: skip
     add(
         "--audit-log-maxsize", type=positive, metavar="MIB",
         help="replace the audit log when it has this size (default 100)",

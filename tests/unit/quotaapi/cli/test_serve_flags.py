@@ -141,8 +141,6 @@ def test_in_a_pod_the_service_account_is_used_unless_stand_alone_is_set() -> Non
     "flags",
     [
         ["--stand-alone", "--kubeconfig", "k"],
-        ["--authentication-kubeconfig", "k"],
-        ["--authorization-kubeconfig", "k"],
         ["--bind-address", "localhost"],
         ["--tls-cert-file", "x"],
         ["--etcd-keyfile", "x"],
