@@ -5,18 +5,14 @@ import asyncio
 import os
 import sys
 from collections.abc import Sequence
-from contextlib import AsyncExitStack
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
 from apis.meta.storage.transaction import Unavailable
-from quotaapi.cli.etcd_flags import add_etcd_flags, check_etcd_flags, etcd_tls
+from quotaapi.cli.etcd_flags import add_etcd_flags, check_etcd_flags, etcd_client
 from quotaapi.cli.parser import CommandParser, positive
-from quotaapi.cli.verify.revisions import Unreadable
-from quotaapi.cli.verify.sources import embedded_endpoint
 from storage.etcd import snapshot
-from storage.etcd.client import Client
 from storage.etcd.releases import EmbeddedEtcdError
 
 _ABOUT_BACKUP: Final = (
@@ -39,7 +35,7 @@ def run(command: str, arguments: Sequence[str]) -> int:
             _backup(_backup_options(arguments))
         else:
             _restore(_restore_options(arguments))
-    except (snapshot.SnapshotError, EmbeddedEtcdError, Unreadable, Unavailable, OSError) as error:
+    except (snapshot.SnapshotError, EmbeddedEtcdError, Unavailable, OSError) as error:
         print(f"quotaapi {command}: {error}", file=sys.stderr)
         return 1
     return 0
@@ -67,13 +63,7 @@ def _backup(options: argparse.Namespace) -> None:
 
 
 async def _save(options: argparse.Namespace, file: Path) -> int:
-    async with AsyncExitStack() as at_exit:
-        if options.etcd_servers:
-            client = Client(options.etcd_servers.split(","), tls=etcd_tls(options))
-        else:
-            endpoint = await at_exit.enter_async_context(embedded_endpoint(options.data_dir))
-            client = Client([endpoint])
-        at_exit.push_async_callback(client.close)
+    async with etcd_client(options) as client:
         return await snapshot.save(client, file)
 
 

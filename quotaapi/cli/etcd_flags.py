@@ -1,10 +1,13 @@
-"""The options by which commands find an etcd."""
+"""The options by which commands find an etcd, and the connection to it."""
 
 import argparse
-import ssl
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 
-from storage.etcd.client import tls_context
+from storage.etcd.client import Client, tls_context
+from storage.etcd.embedded import EmbeddedEtcd, data_directory, running_endpoint
+from storage.etcd.releases import EmbeddedEtcdError
 
 
 def _without_credentials(urls: str) -> str:
@@ -54,12 +57,28 @@ def check_etcd_flags(parser: argparse.ArgumentParser, options: argparse.Namespac
         parser.error("--etcd-certfile and --etcd-keyfile belong together: set both or neither")
 
 
-def etcd_tls(options: argparse.Namespace) -> ssl.SSLContext | None:
-    """Returns the TLS settings, or None if no option names a certificate. Raises OSError."""
-    if not (options.etcd_cafile or options.etcd_certfile):
-        return None
-    return tls_context(
-        ca_file=options.etcd_cafile,
-        cert_file=options.etcd_certfile,
-        key_file=options.etcd_keyfile,
-    )
+@asynccontextmanager
+async def etcd_client(options: argparse.Namespace) -> AsyncIterator[Client]:
+    """Yields a client of the etcd that the options name. Raises EmbeddedEtcdError or OSError.
+
+    An embedded etcd is started for the block if no server runs it.
+    """
+    directory, tls = (options.data_dir / "etcd").absolute(), None
+    async with AsyncExitStack() as at_exit:
+        if options.etcd_servers:
+            endpoints = options.etcd_servers.split(",")
+            ca, cert, key = options.etcd_cafile, options.etcd_certfile, options.etcd_keyfile
+            if ca or cert:
+                tls = tls_context(ca_file=ca, cert_file=cert, key_file=key)
+        elif running := running_endpoint(directory):
+            endpoints = [running]
+        elif (data_directory(directory) / "member").is_dir():
+            etcd = EmbeddedEtcd(directory)
+            await etcd.start()
+            at_exit.push_async_callback(etcd.stop)
+            endpoints = [etcd.endpoint]
+        else:
+            raise EmbeddedEtcdError(f"{options.data_dir} has no data of an embedded etcd")
+        client = Client(endpoints, tls=tls)
+        at_exit.push_async_callback(client.close)
+        yield client

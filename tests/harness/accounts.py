@@ -3,7 +3,7 @@
 import asyncio
 
 from apis.garden.storage_keys import parse_object_key, resource_prefix
-from quotaapi.cli.verify.sources import open_backend
+from tests.harness.backend import open_backend
 
 
 def charges(etcd_url: str, prefix: str = "/registry") -> dict[str, dict[str, str]]:

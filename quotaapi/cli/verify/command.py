@@ -3,24 +3,22 @@
 import argparse
 import asyncio
 import sys
-from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Sequence
 from dataclasses import asdict
 from datetime import UTC, datetime
 
 from apis.meta.encoding.codec import encode
 from apis.meta.storage.transaction import Unavailable
-from quotaapi.cli.etcd_flags import add_etcd_flags, check_etcd_flags, etcd_tls
+from quotaapi.cli.etcd_flags import add_etcd_flags, check_etcd_flags, etcd_client
 from quotaapi.cli.parser import CommandParser, non_negative
-from quotaapi.cli.verify.revisions import RevisionRange, Unreadable, verify
-from quotaapi.cli.verify.sources import (
-    embedded_endpoint,
+from quotaapi.cli.verify.checkpoint import (
     load_checkpoint,
-    open_backend,
     save_checkpoint,
 )
+from quotaapi.cli.verify.revisions import RevisionRange, Unreadable, verify
 from quotaapi.cli.verify.stored_objects import LedgerViolation
 from quotaapi.cli.verify.verifier import Verifier
+from storage.etcd.releases import EmbeddedEtcdError
 from storage.etcd.store import EtcdStore
 from storage.interface import StorageError
 
@@ -82,32 +80,18 @@ async def _run(options: argparse.Namespace) -> int:
             violations.append(violation)
 
     try:
-        async with _open(options) as store:
+        async with etcd_client(options) as client:
+            store = EtcdStore(client, prefix=options.etcd_prefix)
             first = await load_checkpoint(store) if options.continued else options.from_revision
             span = await verify(store, RevisionRange(first, options.to_revision), verifier, report)
             if options.continued:
                 await save_checkpoint(store, span.last)
-    except (Unreadable, StorageError, Unavailable, OSError) as error:
+    except (Unreadable, EmbeddedEtcdError, StorageError, Unavailable, OSError) as error:
         where = options.etcd_servers or f"the etcd of {options.data_dir.absolute()}"
         print(f"quotaapi verify: {options.etcd_prefix} in {where}: {error}", file=sys.stderr)
         return 2
     _print(span, verifier, violations, as_json=options.json)
     return 1 if violations else 0
-
-
-@asynccontextmanager
-async def _open(options: argparse.Namespace) -> AsyncIterator[EtcdStore]:
-    prefix = options.etcd_prefix
-    if options.etcd_servers:
-        endpoints = options.etcd_servers.split(",")
-        async with open_backend(endpoints, prefix=prefix, tls=etcd_tls(options)) as store:
-            yield store
-        return
-    async with (
-        embedded_endpoint(options.data_dir) as endpoint,
-        open_backend([endpoint], prefix=prefix) as store,
-    ):
-        yield store
 
 
 def _print(

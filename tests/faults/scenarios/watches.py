@@ -5,13 +5,13 @@ import random
 from contextlib import aclosing
 
 from apis.garden.storage_keys import parse_object_key, resource_prefix
-from quotaapi.cli.verify.sources import open_backend
 from storage.interface import RawEvent
 from tests.builders import a_shoot
 from tests.faults.informer import Change, Informer, caught_up
 from tests.faults.rig import ROOMY, Bounds, one_etcd, rig
 from tests.faults.scenarios.storage import compact
 from tests.harness.api import Api
+from tests.harness.backend import open_backend
 from tests.waiting import until
 
 

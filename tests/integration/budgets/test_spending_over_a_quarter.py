@@ -14,9 +14,9 @@ import pytest
 from admission.quota.history import days_of, open_spans, stored_spans
 from admission.quota.spending import DAY, SECOND, Span, Spending, millis_of, spending_of
 from apis.garden.storage_keys import HISTORY, parse_object_key
-from quotaapi.cli.verify.sources import open_backend
 from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
 from tests.harness.api import Answer, Api
+from tests.harness.backend import open_backend
 from tests.harness.etcd import assert_exact
 from tests.harness.server import ServerProcess
 from tests.harness.set_clock import SetClock

@@ -13,12 +13,12 @@ import pytest
 import requests
 
 from quotaapi.cli.verify.revisions import RevisionRange, verify
-from quotaapi.cli.verify.sources import open_backend
 from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
 from quotaapi.cli.verify.verifier import Verifier
 from quotaapi.controllers.leader_election import TTL_SECONDS
 from tests.builders import MACHINES, a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api
+from tests.harness.backend import open_backend
 from tests.harness.burst import burst, split
 from tests.harness.etcd import assert_exact, counters
 from tests.harness.server import ServerProcess
