@@ -7,6 +7,7 @@ from admission.attributes import CreateAttributes, UpdateAttributes, WriteAttrib
 from admission.cluster_lookups import Rights
 from admission.plugins.lookups import SHOOTS, Lifetimes
 from admission.quota.views import QuotaLifetime
+from admission.shoots.budget_expiration import annotations_of
 from admission.shoots.lifetimes import (
     LIFETIMES,
     ExceededLifetime,
@@ -41,7 +42,7 @@ class ExpirationAnnotation:
         if isinstance(attributes, CreateAttributes):
             verdict = await self._on_create(attributes)
         elif is_terminating(attributes.old):
-            after, before = _annotations(attributes.obj), _annotations(attributes.old)
+            after, before = annotations_of(attributes.obj), annotations_of(attributes.old)
             verdict = on_terminating_update(after, before)
         else:
             verdict = await self._on_update(attributes)
@@ -51,13 +52,13 @@ class ExpirationAnnotation:
         if verdict.annotations:
             # A new dict: an update may share its annotations with the old object.
             obj = attributes.obj
-            obj["metadata"]["annotations"] = {**_annotations(obj), **verdict.annotations}
+            obj["metadata"]["annotations"] = {**annotations_of(obj), **verdict.annotations}
         await self._keep_deadlines(attributes)
 
     async def _keep_deadlines(self, attributes: WriteAttributes) -> None:
         """Keeps the deadlines that spent budgets have set. Only their sponsors may postpone them."""
-        given, metadata = _annotations(attributes.obj), attributes.obj["metadata"]
-        stored = _annotations(attributes.old) if isinstance(attributes, UpdateAttributes) else {}
+        given, metadata = annotations_of(attributes.obj), attributes.obj["metadata"]
+        stored = annotations_of(attributes.old) if isinstance(attributes, UpdateAttributes) else {}
         annotations, postponed = with_deadlines(given, stored)
         if faults := await self._unsponsored(attributes, postponed):
             raise attributes.invalid(*faults)
@@ -72,11 +73,11 @@ class ExpirationAnnotation:
         lifetimes = await self._lifetimes_of(obj, attributes.namespace)
         # Quota admission checks that these still hold when the shoot is stored.
         attributes.relied_on[LIFETIMES] = tuple(lifetimes)
-        return on_create(_annotations(obj), created=self._created(obj), lifetimes=lifetimes)
+        return on_create(annotations_of(obj), created=self._created(obj), lifetimes=lifetimes)
 
     async def _on_update(self, attributes: UpdateAttributes) -> ExpirationDecision:
         old = attributes.old
-        after, before = _annotations(attributes.obj), _annotations(old)
+        after, before = annotations_of(attributes.obj), annotations_of(old)
         if all(after.get(name) == before.get(name) for name in (EXPIRATION, CREATION_TIME)):
             return ExpirationDecision()
         # The binding is immutable, so the stored shoot names the one that counts.
@@ -105,7 +106,3 @@ class ExpirationAnnotation:
         """Returns the creation time that the registry has set."""
         stamped = obj["metadata"].get("creationTimestamp")
         return parse_rfc3339(stamped) if stamped else self._clock()
-
-
-def _annotations(obj: Object) -> dict[str, str]:
-    return obj["metadata"].get("annotations") or {}

@@ -81,7 +81,6 @@ class LeaderElector:
         monotonic: Callable[[], float],
         jitter: Callable[[], float],
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
-        ttl_seconds: int = TTL_SECONDS,
         unfit: Callable[[], str] = str,
     ) -> None:
         self._leases = leases
@@ -91,7 +90,6 @@ class LeaderElector:
         self._monotonic = monotonic
         self._jitter = jitter
         self._sleep = sleep
-        self._ttl_seconds = ttl_seconds
         self._fencing_token: FencingToken | None = None
         self._lease_expires = 0.0
 
@@ -126,12 +124,12 @@ class LeaderElector:
             if self._unfit() or await self._leases.holder(KEY):
                 return None
             asked_at = self._monotonic()
-            lease = await self._leases.grant(self._ttl_seconds)
+            lease = await self._leases.grant(TTL_SECONDS)
             body = codec.encode({"holder": self._name})
             revision = await self._leases.take(KEY, lease, body)
             if revision and await self._confirm({KEY: revision}):
                 self._fencing_token = FencingToken(KEY, revision)
-                self._lease_expires = asked_at + self._ttl_seconds
+                self._lease_expires = asked_at + TTL_SECONDS
                 return lease
         except FAILURES as error:
             _log.debug("cannot take part in the election: %s", error)
@@ -166,7 +164,7 @@ class LeaderElector:
 
     async def _hold(self, lease: str) -> None:
         """Renews the lease. Returns when the lease or the key is lost."""
-        pause_seconds = self._ttl_seconds / 3
+        pause_seconds = TTL_SECONDS / 3
         while True:
             await self._sleep(pause_seconds * (0.8 + 0.2 * self._jitter()))
             if cause := self._unfit():
@@ -184,10 +182,10 @@ class LeaderElector:
                 _log.warning("cannot renew the leader's lease: %s", error)
                 if self._monotonic() >= self._lease_expires:
                     return
-                pause_seconds = self._ttl_seconds / 15
+                pause_seconds = TTL_SECONDS / 15
             else:
                 self._lease_expires = asked_at + left_seconds
-                pause_seconds = self._ttl_seconds / 3
+                pause_seconds = TTL_SECONDS / 3
 
     async def _revoke(self, lease: str) -> None:
         """Lets others take over at once. If etcd cannot be reached, they wait until the lease expires."""

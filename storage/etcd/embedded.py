@@ -17,7 +17,7 @@ import logging
 import os
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from signal import SIGKILL
@@ -55,6 +55,7 @@ if os.getppid() == int(parent):
 # etcd 3.4 and 3.5 expect `name:port` in every URL, even in that of a socket.
 _CLIENT_SOCKET = "client.sock:0"
 _PEER_SOCKET = "peer.sock:0"
+_START_SECONDS = 30.0
 _LOG_BYTES = 16 << 20
 _LOG_CHECK_SECONDS = 60.0
 _FIRST_PAUSE_SECONDS = 0.1
@@ -82,17 +83,11 @@ class EmbeddedEtcd:
         directory: Path,
         *,
         environment: Mapping[str, str] = os.environ,
-        start_seconds: float = 30.0,
         stop_seconds: float = 5.0,
-        quota_backend_bytes: int = QUOTA_BACKEND_BYTES,
-        monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
         self._directory = directory.absolute()
         self._environment = environment
-        self._start_seconds = start_seconds
         self._stop_seconds = stop_seconds
-        self._quota_backend_bytes = quota_backend_bytes
-        self._monotonic = monotonic
         self._lock: IO[str] | None = None
         self._process: asyncio.subprocess.Process | None = None
         self._stopping = False
@@ -135,11 +130,11 @@ class EmbeddedEtcd:
         """Restarts etcd whenever it ends, until `stop`. Cancelling this leaves etcd running."""
         backoff = Backoff(_FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
         while True:
-            started = self._monotonic()
+            started = time.monotonic()
             code = await self._wait_for_end()
             if self._is_stopping():
                 return
-            if self._monotonic() - started > _SETTLED_SECONDS:
+            if time.monotonic() - started > _SETTLED_SECONDS:
                 backoff.reset()
             _log.warning("etcd ended (%s), restarting: %s", code, self._log_tail())
             await asyncio.sleep(backoff.next())
@@ -177,7 +172,7 @@ class EmbeddedEtcd:
         _log.warning("ending the etcd that a killed server left on %s", self._directory)
         with suppress(ValueError, OSError):  # it has ended meanwhile, or the error below applies
             os.killpg(int(pid_file.read_text()), SIGKILL)
-        if not await _is_released(pid_file, within_seconds=self._start_seconds):
+        if not await _is_released(pid_file, within_seconds=_START_SECONDS):
             raise EmbeddedEtcdError(f"the etcd whose process ID is in {pid_file} does not end")
 
     def _acquire_lock(self) -> IO[str]:
@@ -199,7 +194,7 @@ class EmbeddedEtcd:
             f"--advertise-client-urls={client}",
             f"--listen-peer-urls={peer}",
             f"--max-txn-ops={MAX_TXN_OPERATIONS}",
-            f"--quota-backend-bytes={self._quota_backend_bytes}",
+            f"--quota-backend-bytes={QUOTA_BACKEND_BYTES}",
             # The server compacts the history itself.
             "--auto-compaction-retention=0",
             # etcd keeps this many entries in memory, and each is a whole group of writes.
@@ -233,7 +228,7 @@ class EmbeddedEtcd:
         client = Client([self.endpoint], timeout_seconds=1.0)
         request = wire.encode(wire.range_request(b"\0", keys_only=True))
         try:
-            async with asyncio.timeout(self._start_seconds):
+            async with asyncio.timeout(_START_SECONDS):
                 while process is not None and process.returncode is None:
                     with suppress(TransactionError):
                         await client.read("/kv/range", request)

@@ -21,6 +21,7 @@ Version = tuple[int, ...]
 
 _OLDEST = (3, 4)
 _VERSION_SECONDS = 30.0
+_RETRY_SECONDS = 5.0
 # The first entry of the bucket `cluster`. The zero byte ends its header; JSON cannot contain one.
 _CLUSTER_VERSION = re.compile(rb"\x00clusterVersion(\d)\.(\d+)\.0")
 
@@ -62,13 +63,13 @@ def warn_if_it_loses_writes(version: Version, remedy: str) -> None:
         )
 
 
-async def check_external_release(client: Client, *, retry_seconds: float = 5.0) -> None:
+async def check_external_release(client: Client) -> None:
     """Waits until a member of an external etcd answers, and warns if its release loses writes."""
     while True:
         try:
             status = await client.read("/maintenance/status", b"{}")
         except (TransactionError, StorageError):  # the health check reports this
-            await asyncio.sleep(retry_seconds)
+            await asyncio.sleep(_RETRY_SECONDS)
         else:
             version = parse_version(status.get("version", ""))
             warn_if_it_loses_writes(version, "upgrade it to 3.4.21, 3.5.5 or a later patch release")

@@ -16,6 +16,7 @@ from typing import Final
 from apis.group import GROUP
 from apis.meta.encoding import codec
 from apis.meta.unstructured import at
+from apis.meta.values import Object
 from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
 from quotaapi.cli.parser import CommandParser, unreadable_files
 from quotaapi.cli.register import certificate_check
@@ -24,7 +25,6 @@ from quotaapi.cli.register.etcd_secret import current_or_new_etcd_secret
 from quotaapi.cli.register.objects import (
     NAME,
     SERVING_SECRET,
-    Object,
     ServiceLocation,
     describe,
     etcd_secret,

@@ -11,7 +11,8 @@ from datetime import datetime
 from typing import Final
 
 from apis.meta.unstructured import dict_at
-from quotaapi.cli.register.objects import ETCD, Object, ServiceLocation, etcd_secret
+from apis.meta.values import Object
+from quotaapi.cli.register.objects import ETCD, ServiceLocation, etcd_secret
 from quotaapi.cli.register.serving_secret import RegistrationFailed
 from quotaapi.https.mutual_certificate import current_or_new_files
 

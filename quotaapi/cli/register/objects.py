@@ -6,10 +6,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from apis.group import GROUP, VERSION
+from apis.meta.values import Object
 from quotaapi.cli.register.roles import roles
 from quotaapi.https.service_certificate import ServiceCertificate
-
-Object = dict[str, Any]
 
 NAME: Final = "quotaapi"
 LABELS: Final = {"app.kubernetes.io/name": NAME}

@@ -5,7 +5,6 @@ A kind that states neither can be read by holders of `view` and written only by 
 """
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from admission.policy.registration.configuration_source import PLURALS
 from apis.garden.v1beta1.quota import DIVIDE
@@ -21,8 +20,7 @@ from apis.garden.v1beta1.register import (
 )
 from apis.group import GROUP
 from apis.meta.resource import Resource, Writers
-
-Object = dict[str, Any]
+from apis.meta.values import Object
 
 _RBAC = "rbac.authorization.k8s.io"
 _READ = ("get", "list", "watch")

@@ -10,9 +10,8 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
-from quotaapi.apiserver.certificates.authorities import ServerCertificate
+from apis.meta.values import Object
 from quotaapi.cli.register.objects import (
-    Object,
     ServiceLocation,
     describe,
     path_of,
@@ -25,6 +24,7 @@ from quotaapi.https.service_certificate import (
     is_issued_here,
     is_usable,
     issue_service_certificate,
+    names_of,
     unexpired_authorities,
 )
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
@@ -66,7 +66,7 @@ async def renew(client: KubeClient, location: ServiceLocation, now: datetime) ->
     found = _decoded(stored)
     if not is_issued_here(found):
         return f"{describe(secret)} unchanged: its certificate is not from `quotaapi register`"
-    names = ServerCertificate.all_of(found.cert)[0].names
+    names = names_of(found)
     if is_usable(found, names, now):
         return f"{describe(secret)} unchanged: it does not expire soon"
     made = issue_service_certificate(names, now)
