@@ -15,7 +15,7 @@ class Rights(Protocol):
     ) -> bool:
         """Returns whether the user may `verb` this object, which need not exist.
 
-        A subresource is named as in RBAC: `shoots/status`.
+        A subresource is named as in RBAC: `pods/status`.
         """
 
 

@@ -3,7 +3,8 @@
 A project's ledger has the sum of its present day (`spending.py`). The first write on a later day stores the
 days that have ended as one record of the history, in the same transaction: the ledger's own day, and one
 span for all days without a write. Days on which nothing was spent are left out. So there is at most one record
-for each day with a write, no write is periodic, and a record never changes.
+for each day with a write, no write is periodic, and a record never changes. A controller that closed each day would write
+every ledger at midnight, and miss days while it is down. Days for which a transaction has no room stay in the ledger.
 
 The key of a record is the quota's name, the project, and the record's last day. Any days of one project
 are therefore one range of keys, and a month of all projects is one short range for each. The key has no uid: the

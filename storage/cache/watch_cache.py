@@ -28,7 +28,7 @@ WINDOW_EVENTS = 10_000
 """The number of events kept per resource, unless they are large."""
 
 BYTES_PER_EVENT = 8 * 1024
-"""All windows together hold at most `window` times this many bytes. An ordinary write of a shoot takes
+"""All windows together hold at most `window` times this many bytes. An ordinary write takes
 less, with the events of its quota."""
 
 _MIN_WINDOW_BYTES = 1024 * 1024

@@ -19,7 +19,7 @@ from storage.restore_detection import RestoreDetector, SeenWrite
 
 PROGRESS_KEY = INTERNAL + "progress"
 _PAGE_KEYS = 500
-"""The most keys in one answer: about 1 MB of Shoots, which is decoded without yielding."""
+"""The most keys in one answer: about 1 MB of ordinary objects, which is decoded without yielding."""
 
 
 def seen_write(key: str, answer: wire.Message) -> SeenWrite:

@@ -20,7 +20,7 @@ _ANY: Final = "*"
 class RuleWithOperations:
     """A rule that matches requests. In every field, `*` stands for all values.
 
-    Resources have the form `<plural>/<subresource>`: `shoots/`, `shoots/status`, `*/` or `*/*`. If `names` is empty,
+    Resources have the form `<plural>/<subresource>`: `pods/`, `pods/status`, `*/` or `*/*`. If `names` is empty,
     the rule matches objects of any name.
     """
 

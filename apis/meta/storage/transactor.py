@@ -21,7 +21,7 @@ class Transactor(Protocol):
     A writer locks its object (`lock_object`), reads the newest values, decides, and commits. A batch of
     admissions also locks the other keys on which its decisions depend (`try_lock`).
 
-    *The lock order* is: charged object (such as a Shoot) < binding < profile < quota < ledger, and by key
+    *The lock order* is: charged object < binding < profile < quota < ledger, and by key
     within a kind. A task that holds a key may wait only for keys that come later, and no task waits for
     a key while it holds the result of `try_lock`. So tasks cannot wait for each other in a cycle. If
     `try_lock` fails, the batch tries again when keys are released (`on_release`).

@@ -15,7 +15,7 @@ and N concurrent patches would pass admission N²/2 times.
 A quota's usage changes with every batch, so a write of a busy quota would never get past steps 3 and 4. Such changes
 do not count (`Resource.stable_part`).
 
-A project could keep an expired shoot or grant by writing it during every call of a webhook. So a controller's write
+A user could keep an expired object by writing it during every call of a webhook. So a controller's write
 stops asking the plugins once they have allowed it a few times. Its own conditions and the final admission still apply.
 
 The record of step 1 may be outdated, and no transaction guards a refusal. So a refusal is confirmed with etcd.

@@ -14,7 +14,7 @@ NAME = "metadata.name"
 NAMESPACE = "metadata.namespace"
 
 _SHARED: Final = 256
-"""How many sets of facts are shared. A project's objects mostly differ only in name; sharing saves 0.9 KB a shoot."""
+"""How many sets of facts are shared. A namespace's objects mostly differ only in name; sharing saves 0.9 KB each."""
 _FEW_LABELS: Final = 16
 """Larger sets of labels are not shared, so that the cache is bounded in bytes."""
 

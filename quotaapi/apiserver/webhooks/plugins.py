@@ -18,7 +18,7 @@ class MutatingAdmissionWebhook:
 
     If one changes the object, the `built_in` mutating plugins run again, and a second round calls the webhooks with
     `reinvocationPolicy: IfNeeded` whose object has changed since their call. Unlike in kube-apiserver, the built-in
-    plugins also follow the second round, so that no webhook has the last word on a shoot's creator or lifetime.
+    plugins also follow the second round, so that no webhook has the last word on the fields that they set.
     """
 
     def __init__(

@@ -2,6 +2,8 @@
 
 kube-apiserver has to trust a new certificate before servers use it. So the APIService is always changed first; if the
 command fails in between, nothing is broken, and the next run issues another certificate.
+
+A CronJob renews it, and not the leader, so that servers need no right to change a Secret or the APIService.
 """
 
 from base64 import b64decode, b64encode

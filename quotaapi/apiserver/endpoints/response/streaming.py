@@ -1,6 +1,6 @@
 """Writes long response bodies as fast as their clients read them.
 
-A list of 20,000 shoots is 33 MB, and a client may read it in a second, in a minute or never. So a long body is produced
+A list of 20,000 objects can be 33 MB, and a client may read it in a second, in a minute or never. So a long body is produced
 in parts, each after the previous one has been written. `StreamResponse.write` waits while the connection's buffers are
 full. A client that does not read costs those buffers and one part, plus 256 KiB if the response is compressed.
 

@@ -41,7 +41,7 @@ class Recording:
 
 @valueclass
 class GroupResources:
-    """Matches resources by patterns: `shoots`, `shoots/status`, `shoots/*`, `*/status` or `*`. No pattern matches
+    """Matches resources by patterns: `pods`, `pods/status`, `pods/*`, `*/status` or `*`. No pattern matches
     all.
     """
 
