@@ -97,7 +97,7 @@ class FinalAdmission(Protocol):
         The caller has locked the object and has done everything else: metadata,
         defaults, schema, plugins. Returns None for a dry run that would succeed.
 
-        Raises StatusError (refused, or 504 after ten seconds), Conflict if the object itself was
+        Raises StatusError (refused, or 504 after ten seconds), TransactionConflict if the object itself was
         written by another replica (the caller starts over on the fresh one), Unavailable,
         OutcomeUnknown, TooLarge. Must not be cancelled: callers run in a task of the server's own.
         """

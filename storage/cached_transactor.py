@@ -10,7 +10,13 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from cachetools import TTLCache
 
 from apis.meta.storage.record import Record
-from apis.meta.storage.transaction import Committed, Conflict, Snapshot, Transaction, Unavailable
+from apis.meta.storage.transaction import (
+    Committed,
+    Snapshot,
+    Transaction,
+    TransactionConflict,
+    Unavailable,
+)
 from storage.coalesced_reads import CoalescedReads
 from storage.interface import Backend
 from storage.locks import Locks
@@ -93,7 +99,7 @@ class CachedTransactor(Locks):
     async def commit(self, transaction: Transaction) -> Committed:
         try:
             committed = await self._commit(transaction)
-        except Conflict as conflict:
+        except TransactionConflict as conflict:
             for snapshot in conflict.current.values():
                 self._live_reads.pop(snapshot.key, None)
                 self._uncached_writes.learn(conflict.revision, snapshot)

@@ -16,7 +16,7 @@ from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.charge_path import UnresolvedError
 from admission.quota.write_rules.object_counts import count_objects
 from apis.meta import errors, metrics
-from apis.meta.storage.transaction import Committed, Conflict, Snapshot, TooLarge
+from apis.meta.storage.transaction import Committed, Snapshot, TooLarge, TransactionConflict
 from apis.meta.storage.transactor import Lock, Transactor
 
 log = logging.getLogger(__name__)
@@ -136,7 +136,7 @@ class BatchProcessor:
                 return True
             started = clock()
             self._settle(batch, await self._transactor.commit(transaction))
-        except Conflict as lost:
+        except TransactionConflict as lost:
             _CONFLICTS.inc()
             self._remember_conflict(lost)
             return False
@@ -152,7 +152,7 @@ class BatchProcessor:
     def _pause_seconds(self) -> float:
         return min(self._commit_seconds, MAX_PAUSE_SECONDS) * (1 + self._jitter())
 
-    def _remember_conflict(self, lost: Conflict) -> None:
+    def _remember_conflict(self, lost: TransactionConflict) -> None:
         instant = asyncio.get_running_loop().time()
         if len(self._back_off_until) > 1000:
             self._back_off_until = {k: t for k, t in self._back_off_until.items() if t > instant}
@@ -247,7 +247,7 @@ class BatchProcessor:
             if seen is None or own[seen.key].mod_revision == seen.mod_revision:
                 stay.append(waiter)
             else:
-                waiter.fail(Conflict({seen.key: own[seen.key]}, 0))
+                waiter.fail(TransactionConflict({seen.key: own[seen.key]}, 0))
         batch.waiters = stay
 
     @staticmethod

@@ -15,7 +15,7 @@ from admission.quota.write_rules.charged_change import ChargedChange, Judgement
 from admission.shoots.kind import SHOOT_KIND
 from apis.meta import errors
 from apis.meta.errors import StatusError
-from apis.meta.storage.transaction import Conflict, Snapshot
+from apis.meta.storage.transaction import Snapshot, TransactionConflict
 from apis.meta.storage.transactor import Transactor
 from apis.meta.values import Object, valueclass
 
@@ -93,7 +93,7 @@ class ShootReviewer:
                 [*needed, *idle_spending_keys(needed)]
             )
             if snapshots[write.key].mod_revision != stored.mod_revision:
-                raise Conflict({write.key: snapshots[write.key]}, revision)
+                raise TransactionConflict({write.key: snapshots[write.key]}, revision)
             keys = change.path.required_keys(snapshots)
             if not keys.missing and keys.keys <= needed:
                 return revision, snapshots

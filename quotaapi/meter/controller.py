@@ -32,7 +32,7 @@ _SYNCS: Final = metrics.counter(
 )
 
 
-class Controller:
+class ClaimController:
     """Writes the claims that differ from their objects, charges the backlog, and ends holds.
 
     `refused` has the objects whose claims the server refuses, each with the reason.

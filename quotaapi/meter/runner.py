@@ -11,7 +11,7 @@ from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.informer import RetryPauses
-from quotaapi.meter.controller import Controller
+from quotaapi.meter.controller import ClaimController
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.live_reads import GroupResources, discover_group, versions_of
@@ -33,7 +33,7 @@ class MeterRunner:
 
     def __init__(self, inventory: Inventory, stored: Callable[[], Object]) -> None:
         self._inventory = inventory
-        self._controller = Controller(inventory)
+        self._controller = ClaimController(inventory)
         self.reporter = Reporter(inventory, self._controller.refused, stored)
 
     async def run(self) -> None:

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from apis.meta.backoff import Backoff
 from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.transaction import (
-    Conflict,
     NoSpace,
     OutcomeUnknown,
     TooLarge,
+    TransactionConflict,
     TransactionError,
     Unavailable,
 )
@@ -202,7 +202,7 @@ class Attempt:
     def _raise_conflicts(
         self, found: Mapping[str, wire.Message], revision: int
     ) -> Sequence[Pending]:
-        """Fails the members whose guards have moved with a Conflict, and returns the others.
+        """Fails the members whose guards have moved with a TransactionConflict, and returns the others.
 
         `found` has the guards that have moved, as read at `revision`.
         """
@@ -213,7 +213,7 @@ class Attempt:
             if concerned:
                 self._counters.conflicts += 1
                 if not member.outcome.done():
-                    conflict = Conflict({key: moved[key] for key in concerned}, revision)
+                    conflict = TransactionConflict({key: moved[key] for key in concerned}, revision)
                     member.outcome.set_exception(conflict)
             else:
                 again.append(member)

@@ -14,7 +14,13 @@ import logging
 from collections.abc import Awaitable, Callable
 
 from apis.meta.storage.keys import INTERNAL
-from apis.meta.storage.transaction import Committed, Conflict, Put, Transaction, TransactionError
+from apis.meta.storage.transaction import (
+    Committed,
+    Put,
+    Transaction,
+    TransactionConflict,
+    TransactionError,
+)
 from storage.etcd.store import EtcdStore
 from storage.interface import StorageError
 
@@ -67,7 +73,7 @@ class Compaction:
             committed = await self._commit(
                 Transaction({COMPACTION_KEY: old}, [Put(COMPACTION_KEY, b"{}")])
             )
-        except Conflict as conflict:
+        except TransactionConflict as conflict:
             self._known = conflict.current[COMPACTION_KEY].mod_revision
             return
         self._known = committed.revision

@@ -14,7 +14,7 @@ So transactions with a large value have a second queue, with its own Txn in flig
 There is no order between the queues. As between two replicas, guards detect conflicts.
 
 *A failed compare* means that this copy of the Txn was not applied. All guards are then read at one
-revision. Transactions with a guard that has moved get a Conflict with the current values; the
+revision. Transactions with a guard that has moved get a TransactionConflict with the current values; the
 others are sent again, ahead of the queue. (The Txn's failure branch could read the guards in the
 same request. But etcd decodes and checks this branch of every Txn, which adds a tenth to the time
 of a single write, and a replica that writes alone never needs it.)
@@ -137,7 +137,7 @@ class GroupCommit:
         return len(self._ordinary.waiting) + len(self._large.waiting)
 
     async def commit(self, transaction: Transaction) -> Committed:
-        """Applies a transaction. Raises Conflict, Unavailable, OutcomeUnknown and TooLarge."""
+        """Applies a transaction. Raises TransactionConflict, Unavailable, OutcomeUnknown and TooLarge."""
         if self._stopped:
             raise Unavailable("the server is stopping")
         if self._waiting() >= self._max_waiting:

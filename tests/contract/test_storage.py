@@ -8,7 +8,14 @@ import pytest
 
 from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.record import Header, Record
-from apis.meta.storage.transaction import Committed, Conflict, Delete, Put, Transaction, Write
+from apis.meta.storage.transaction import (
+    Committed,
+    Delete,
+    Put,
+    Transaction,
+    TransactionConflict,
+    Write,
+)
 from storage.interface import Expired, HistoryEvent, RawEvent, TooLargeResourceVersion
 from storage.versioner import version
 from tests.contract.stacks import Stack
@@ -101,7 +108,7 @@ async def test_positions_count_the_writes_of_a_transaction(stack: Stack) -> None
 async def test_a_moved_guard_is_a_conflict_with_the_current_value(stack: Stack) -> None:
     first = await put(stack, "a", "1")
     second = await put(stack, "a", "2", revision=first.revision)
-    with pytest.raises(Conflict) as caught:
+    with pytest.raises(TransactionConflict) as caught:
         await put(stack, "a", "3", revision=first.revision)
     assert caught.value.current["a"].record == second.records["a"]
 
@@ -110,14 +117,14 @@ async def test_a_conflict_has_the_revision_at_which_its_values_were_read(stack: 
     """A guard's own revision would be older, and the cache would hide the value."""
     first = await put(stack, "a", "1")
     second = await put(stack, "a", "2", revision=first.revision)
-    with pytest.raises(Conflict) as caught:
+    with pytest.raises(TransactionConflict) as caught:
         await write(stack, {"a": first.revision, "b": 0}, Put("b", body("b")))
     assert caught.value.revision == second.revision
 
 
 async def test_a_conflict_names_only_guards_that_moved(stack: Stack) -> None:
     first = await put(stack, "a")
-    with pytest.raises(Conflict) as caught:
+    with pytest.raises(TransactionConflict) as caught:
         await write(stack, dict.fromkeys("ab", first.revision) | {"c": 0}, Put("c", body("c")))
     assert sorted(caught.value.current) == ["b"]
     assert caught.value.current["b"].record is None
@@ -125,14 +132,14 @@ async def test_a_conflict_names_only_guards_that_moved(stack: Stack) -> None:
 
 async def test_a_conflict_writes_nothing(stack: Stack) -> None:
     first = await put(stack, "a")
-    with pytest.raises(Conflict):
+    with pytest.raises(TransactionConflict):
         await write(stack, {"a": 0, "b": 0}, Put("b", body("b")))
     assert await everything(stack) == [first.records["a"]]
 
 
 async def test_a_guard_for_absence_fails_if_the_key_exists(stack: Stack) -> None:
     await put(stack, "a")
-    with pytest.raises(Conflict):
+    with pytest.raises(TransactionConflict):
         await put(stack, "a")
 
 

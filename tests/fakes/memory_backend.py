@@ -11,11 +11,11 @@ from collections.abc import AsyncGenerator, AsyncIterator, Collection, Sequence
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import (
     Committed,
-    Conflict,
     Put,
     Snapshot,
     TooLarge,
     Transaction,
+    TransactionConflict,
     Unavailable,
 )
 from storage.interface import (
@@ -174,7 +174,7 @@ class MemoryBackend:
             if (now := self._snapshot(key)).mod_revision != seen
         }
         if moved:
-            raise Conflict(moved, self.revision)
+            raise TransactionConflict(moved, self.revision)
         if not transaction.writes:
             return Committed(self.revision, {})
         self.revision += 1

@@ -12,7 +12,7 @@ import pytest
 
 from apis.meta.errors import StatusError
 from apis.meta.storage.record import Header
-from apis.meta.storage.transaction import Committed, Conflict, Transaction, Unavailable
+from apis.meta.storage.transaction import Committed, Transaction, TransactionConflict, Unavailable
 from quotaapi.controllers.resync import recount_and_repair
 from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
 from tests.fakes.leader_replica import QUOTA, leader_replica
@@ -374,7 +374,7 @@ async def test_a_write_that_fails_charges_neither_quota() -> None:
         before = backend.revision
 
         async def lose() -> None:
-            raise Conflict({}, 0)
+            raise TransactionConflict({}, 0)
 
         racing.before_commit = [lose]
         assert await one.admits(a_shoot(name="first"))

@@ -75,7 +75,7 @@ class TransactionError(Exception):
     """A transaction, or a read of the guarded keys, failed."""
 
 
-class Conflict(TransactionError):
+class TransactionConflict(TransactionError):
     """A guard did not hold, and nothing was written.
 
     `current` has the current values of the guards that did not hold, as of `revision`. `revision` is 0 if

@@ -74,9 +74,9 @@ class Transactor(Protocol):
         ...
 
     async def commit(self, transaction: Transaction) -> Committed:
-        """Apply the transaction. Raises Conflict, Unavailable, OutcomeUnknown, TooLarge.
+        """Apply the transaction. Raises TransactionConflict, Unavailable, OutcomeUnknown, TooLarge.
 
-        It must not be cancelled: call it in a task that survives the client's disconnect. After a Conflict,
+        It must not be cancelled: call it in a task that survives the client's disconnect. After a TransactionConflict,
         `newest` returns the values in the exception, or newer ones.
         """
         ...

@@ -19,7 +19,7 @@ from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
 from apis.meta.fieldmanager.managed_fields import Entries
 from apis.meta.storage.record import Record, encode_body
-from apis.meta.storage.transaction import Committed, Conflict
+from apis.meta.storage.transaction import Committed, TransactionConflict
 from apis.meta.user import UserInfo
 from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.registry import decoding, metadata, prepare
@@ -161,7 +161,7 @@ async def _store(store: StoreOptions, key: str, attributes: CreateAttributes) ->
             await _check_name(store, key)
             try:
                 committed = await store.final_admission.admit(ObjectWrite(attributes, key, None))
-            except Conflict:
+            except TransactionConflict:
                 continue
             return _created(key, attributes.obj, committed).warned(attributes.warnings)
     raise errors.server_timeout(store.resource, "create", 1)

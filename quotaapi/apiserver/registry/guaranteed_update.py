@@ -32,7 +32,7 @@ from apis.meta import errors
 from apis.meta.encoding.codec import json_equal
 from apis.meta.errors import StatusError
 from apis.meta.storage.record import Record
-from apis.meta.storage.transaction import Conflict
+from apis.meta.storage.transaction import TransactionConflict
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.store_options import ATTEMPTS, StoreOptions
 
@@ -49,7 +49,7 @@ RunPlugins = Callable[[Callable[[Any], Awaitable[None]], Attributes], Awaitable[
 
 Commit = Callable[[Record], Awaitable[T | None]]
 """Stores an admitted write. It is called with the object locked and with its newest record, which differs from the
-admitted one at most outside the stable part. Raises Conflict, or returns None, if another replica has written the object."""
+admitted one at most outside the stable part. Raises TransactionConflict, or returns None, if another replica has written the object."""
 
 Admit = Callable[[Record, RunPlugins], Awaitable[Commit[T]]]
 """Runs admission for a write that replaces this record. Raises StatusError to refuse."""
@@ -103,7 +103,7 @@ async def _commit(
     Returns None if the write has to start over.
     """
     while True:
-        with suppress(Conflict):
+        with suppress(TransactionConflict):
             if (written := await commit(record)) is not None:
                 return written
         newest = await store.newest(record.key)

@@ -4,10 +4,10 @@ from apis.meta import errors
 from apis.meta.errors import StatusError
 from apis.meta.resource import Resource
 from apis.meta.storage.transaction import (
-    Conflict,
     NoSpace,
     OutcomeUnknown,
     TooLarge,
+    TransactionConflict,
     TransactionError,
     Unavailable,
 )
@@ -77,7 +77,7 @@ def write_error(error: LowerError, resource: Resource, verb: str, name: str) -> 
             )
         case TooLarge():
             return errors.entity_too_large(f"{subject} exceeds what can be stored in one piece")
-        case Conflict():
+        case TransactionConflict():
             return errors.conflict(resource, name)
         case _:
             return read_error(error)

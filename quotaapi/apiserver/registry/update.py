@@ -239,7 +239,7 @@ def _finish(revision: _Revision) -> bool:
 async def _commit(
     store: StoreOptions, record: Record, attributes: UpdateAttributes, *, changed: bool
 ) -> Written | None:
-    """Stores the object. Returns None if the record turns out to be outdated. Raises Conflict."""
+    """Stores the object. Returns None if the record turns out to be outdated. Raises TransactionConflict."""
     new, write = attributes.obj, admitted_write(attributes, record)
     if write.attributes.obj is None:
         await store.final_admission.admit(write)

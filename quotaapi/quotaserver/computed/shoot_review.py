@@ -27,7 +27,7 @@ from apis.meta.encoding import codec
 from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
 from apis.meta.storage.record import Record
-from apis.meta.storage.transaction import Conflict
+from apis.meta.storage.transaction import TransactionConflict
 from apis.meta.user import UserInfo
 from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.registry import create, update
@@ -101,7 +101,7 @@ class ShootReview:
             write = update.admitted_write(attributes, record)
         try:
             reviewed = await self._reviewer.review(write)
-        except Conflict:
+        except TransactionConflict:
             return None
         status = _status(refusal or reviewed.refusal, reviewed.revision)
         if expires := attributes.obj["metadata"].get("annotations", {}).get(EXPIRATION):

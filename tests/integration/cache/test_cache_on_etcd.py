@@ -9,7 +9,7 @@ import pytest
 
 from apis.garden.storage_keys import quota_references_key
 from apis.meta.storage.record import Header
-from apis.meta.storage.transaction import Conflict, Delete, Put, Transaction
+from apis.meta.storage.transaction import Delete, Put, Transaction, TransactionConflict
 from storage.interface import Expired, ListOptions
 from storage.stack import Stack
 from storage.versioner import list_version, version
@@ -111,7 +111,7 @@ async def _count(replica: Replica, ledger: str, times: int) -> int:
                 try:
                     await transactor.commit(Transaction({ledger: seen.mod_revision}, [put]))
                     break
-                except Conflict:
+                except TransactionConflict:
                     conflicts += 1
     return conflicts
 

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from apis.meta.storage.transaction import Committed, Conflict, Delete, Put, Transaction
+from apis.meta.storage.transaction import Committed, Delete, Put, Transaction, TransactionConflict
 from storage.etcd.leases import EtcdLeases
 from tests.contract.stacks import etcd_stack
 from tests.etcd_process import EtcdProcess
@@ -55,7 +55,7 @@ async def test_every_member_of_a_duplicated_group_gets_its_outcome(
         for number, outcome in enumerate(outcomes):
             key = f"k{number}"
             if number in (3, 4):
-                assert isinstance(outcome, Conflict)
+                assert isinstance(outcome, TransactionConflict)
                 assert found[key].mod_revision == taken.revision
             else:
                 assert isinstance(outcome, Committed)
@@ -130,7 +130,7 @@ async def test_a_copy_that_arrives_after_a_reported_conflict_is_never_applied(
         etcd_stack(etcd_process.endpoint, prefix=prefix) as other,
     ):
         theirs = await other.commits.commit(create("a"))
-        with pytest.raises(Conflict):
+        with pytest.raises(TransactionConflict):
             await stack.commits.commit(create("a", "b"))
         await other.commits.commit(Transaction({"a": theirs.revision}, [Delete("a")]))
         assert not await proxy.deliver_late(proxy.writes[0])

@@ -8,11 +8,11 @@ import pytest
 from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.transaction import (
     Committed,
-    Conflict,
     Delete,
     Put,
     TooLarge,
     Transaction,
+    TransactionConflict,
     Unavailable,
 )
 from storage.etcd.txn_merging import TxnLimits
@@ -60,7 +60,7 @@ async def test_only_the_transactions_concerned_get_the_conflict(
         outcomes = await together(stack, *[create(f"k{n}") for n in range(6)])
         [conflict] = [out for out in outcomes if isinstance(out, BaseException)]
         assert conflict is outcomes[3]
-        assert isinstance(conflict, Conflict)
+        assert isinstance(conflict, TransactionConflict)
         assert conflict.current["k3"].record == taken.records["k3"]
         statistics = stack.commits.statistics()
         assert (statistics.conflicts, statistics.failed_compares, statistics.committed) == (1, 1, 6)
@@ -78,7 +78,7 @@ async def test_a_guard_that_moved_before_the_txn_was_sent_is_a_conflict_without_
         moved = await other.commits.commit(update("k", before.revision))
         assert await stack.store.current_revision() == moved.revision
         monkeypatch.delattr(type(stack.store), "raw_events")
-        with pytest.raises(Conflict):
+        with pytest.raises(TransactionConflict):
             await stack.commits.commit(update("k", before.revision))
 
 
@@ -94,7 +94,8 @@ async def test_a_moved_guard_is_a_conflict_for_every_transaction_that_has_it(
         ]
         *refused, last = await together(stack, *relying, create("other"))
         assert all(
-            isinstance(each, Conflict) and list(each.current) == ["shared"] for each in refused
+            isinstance(each, TransactionConflict) and list(each.current) == ["shared"]
+            for each in refused
         )
         assert isinstance(last, Committed)
 
@@ -118,7 +119,7 @@ async def test_two_writes_of_one_key_are_sent_one_after_the_other(
         assert isinstance(first, Committed)
         assert isinstance(other, Committed)
         assert first.revision == other.revision
-        assert isinstance(second, Conflict)
+        assert isinstance(second, TransactionConflict)
         assert second.current["a"].record == first.records["a"]
 
 
@@ -129,7 +130,7 @@ async def test_a_guard_of_a_key_that_the_group_writes_waits_for_the_next_group(
         relies = Transaction({"a": 0, "b": 0}, [Put("b", body())])
         first, second = await together(stack, create("a"), relies)
         assert isinstance(first, Committed)
-        assert isinstance(second, Conflict)
+        assert isinstance(second, TransactionConflict)
 
 
 async def test_different_guards_of_one_key_are_not_merged(
@@ -141,7 +142,7 @@ async def test_different_guards_of_one_key_are_not_merged(
         stale = Transaction({"a": seen - 1, "c": 0}, [Put("c", body())])
         first, second = await together(stack, fresh, stale)
         assert isinstance(first, Committed)
-        assert isinstance(second, Conflict)
+        assert isinstance(second, TransactionConflict)
         assert stack.commits.statistics().failed_compares == 1
 
 
@@ -152,7 +153,7 @@ async def test_no_transaction_overtakes_another_with_a_shared_key(
         outcomes = await together(
             stack, create("a"), create("a", "b"), Transaction({"b": 0, "c": 0}, [Put("c", body())])
         )
-        assert [type(out) for out in outcomes] == [Committed, Conflict, Committed]
+        assert [type(out) for out in outcomes] == [Committed, TransactionConflict, Committed]
         assert stack.commits.statistics().transactions == 3
 
 

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from apis.meta.storage.transaction import Committed, Conflict, Put, Transaction
+from apis.meta.storage.transaction import Committed, Put, Transaction, TransactionConflict
 from storage.etcd.group_commit import LARGE_VALUE_BYTES
 from tests.contract.stacks import etcd_stack
 from tests.etcd_process import EtcdProcess
@@ -46,7 +46,7 @@ async def test_of_a_large_and_a_small_write_of_one_key_one_gets_a_conflict(
         both = map(stack.commits.commit, (create_large("a"), create("a")))
         outcomes = await asyncio.gather(*both, return_exceptions=True)
 
-    assert set(map(type, outcomes)) == {Committed, Conflict}
+    assert set(map(type, outcomes)) == {Committed, TransactionConflict}
 
 
 async def test_a_lost_answer_in_one_queue_leaves_every_write_applied_once(

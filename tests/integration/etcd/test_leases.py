@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from apis.meta.storage.transaction import Conflict, Put, Transaction, Unavailable
+from apis.meta.storage.transaction import Put, Transaction, TransactionConflict, Unavailable
 from storage.etcd.client import Client
 from storage.etcd.group_commit import GroupCommit
 from storage.etcd.leases import EtcdLeases
@@ -81,11 +81,11 @@ async def test_a_write_with_a_fencing_token_fails_once_the_lease_has_ended(etcd:
 
     await etcd.leases.revoke(lease)
 
-    with pytest.raises(Conflict):
+    with pytest.raises(TransactionConflict):
         await etcd.group_commit.commit(Transaction({KEY: taken, "b": 0}, [Put("b", b"{}")]))
     other = await etcd.leases.grant(60)
     assert await etcd.leases.take(KEY, other, b"{}") > taken
-    with pytest.raises(Conflict):
+    with pytest.raises(TransactionConflict):
         await etcd.group_commit.commit(Transaction({KEY: taken, "b": 0}, [Put("b", b"{}")]))
     await etcd.leases.revoke(other)
 

@@ -6,11 +6,11 @@ import pytest
 
 from apis.meta.storage.transaction import (
     Committed,
-    Conflict,
     Delete,
     OutcomeUnknown,
     Put,
     Transaction,
+    TransactionConflict,
     Unavailable,
 )
 from tests.contract.stacks import EtcdStack, etcd_stack
@@ -112,7 +112,7 @@ async def test_transactions_are_sent_again_ahead_of_the_queue(
         await proxy.holding.wait()
         second = asyncio.ensure_future(stack.commits.commit(create("a", value="second")))
         committed = await first
-        with pytest.raises(Conflict) as caught:
+        with pytest.raises(TransactionConflict) as caught:
             await second
         assert caught.value.current["a"].record == committed.records["a"]
 
@@ -160,7 +160,7 @@ async def test_without_a_lost_answer_a_transaction_is_one_request(
         await stack.commits.commit(create("warm"))
         calls = stack.client.statistics().calls
         seen = (await stack.commits.commit(create("a"))).revision
-        with pytest.raises(Conflict):
+        with pytest.raises(TransactionConflict):
             await stack.commits.commit(create("a"))
         await stack.commits.commit(update("a", seen))
         # After the failed compare: the guards are read; the epoch is bumped, since the name may be free
@@ -208,7 +208,7 @@ async def test_another_replicas_delete_is_a_conflict_after_a_lost_answer(
             Transaction({"a": seen, "b": 0}, [Delete("a"), Put("b", body())])
         )
         proxy.cut()
-        with pytest.raises(Conflict) as caught:
+        with pytest.raises(TransactionConflict) as caught:
             await deleting
         assert caught.value.current["a"].record is None
 
@@ -228,7 +228,7 @@ async def test_an_update_of_a_deleted_key_is_a_conflict_after_a_lost_answer(
         await proxy.holding.wait()
         await other.commits.commit(Transaction({"a": seen}, [Delete("a")]))
         proxy.cut()
-        with pytest.raises(Conflict):
+        with pytest.raises(TransactionConflict):
             await writing
 
 
@@ -288,7 +288,7 @@ async def test_a_late_copy_cannot_be_applied_after_a_reported_conflict(
         await proxy.holding.wait()
         theirs = await other.commits.commit(create("a", value="theirs"))
         proxy.cut()
-        with pytest.raises(Conflict):
+        with pytest.raises(TransactionConflict):
             await writing
         await other.commits.commit(Transaction({"a": theirs.revision}, [Delete("a")]))
         answer = await proxy.deliver_held()
@@ -316,7 +316,7 @@ async def test_writes_continue_after_an_outcome_was_found_out(
         await other.commits.commit(create("a"))
         proxy.cut()
         first, second = await writing
-        assert isinstance(first, Conflict)
+        assert isinstance(first, TransactionConflict)
         assert isinstance(second, Committed)
         assert isinstance(await stack.commits.commit(create("c")), Committed)
 

@@ -4,7 +4,13 @@ import asyncio
 
 import pytest
 
-from apis.meta.storage.transaction import Committed, Conflict, Snapshot, Transaction, Unavailable
+from apis.meta.storage.transaction import (
+    Committed,
+    Snapshot,
+    Transaction,
+    TransactionConflict,
+    Unavailable,
+)
 from storage.cached_transactor import CachedTransactor
 from tests.fakes.memory_backend import MemoryBackend
 from tests.storage_kit import a_put, a_stack, creating, deleting, running, shoot_key
@@ -54,7 +60,7 @@ async def test_after_a_conflict_its_values_are_the_newest() -> None:
         await backend.commit(deleting(KEY, 2))
         await backend.commit(Transaction({OTHER: 2}, [a_put(OTHER)]))
         stale = Transaction({KEY: 2, OTHER: 2}, [a_put(KEY), a_put(OTHER)])
-        with pytest.raises(Conflict):
+        with pytest.raises(TransactionConflict):
             await stack.transactor.commit(stale)
         assert backend.reads == 0
         found = await stack.transactor.newest([KEY, OTHER])
@@ -69,7 +75,7 @@ async def test_a_conflict_with_a_deleted_key_replaces_an_earlier_write() -> None
         committed = await stack.transactor.commit(creating(KEY))
         await backend.commit(deleting(KEY, committed.revision))
         update = Transaction({KEY: committed.revision}, [a_put(KEY)])
-        with pytest.raises(Conflict):
+        with pytest.raises(TransactionConflict):
             await stack.transactor.commit(update)
         assert await stack.transactor.newest([KEY]) == {KEY: Snapshot(KEY, None)}
 
@@ -83,14 +89,14 @@ async def test_a_conflict_does_not_hide_a_later_event() -> None:
     async def commit(transaction: Transaction) -> Committed:
         try:
             return await backend.commit(transaction)
-        except Conflict:
+        except TransactionConflict:
             back = await backend.commit(creating(KEY))
             await stack.reflector.wait_for_revision(back.revision, 5)
             raise
 
     async with running(backend, commit) as stack:
         await backend.commit(deleting(KEY, first.revision))
-        with pytest.raises(Conflict):
+        with pytest.raises(TransactionConflict):
             await stack.transactor.commit(Transaction({KEY: first.revision}, [a_put(KEY)]))
         found = await stack.transactor.newest([KEY])
         assert found[KEY].record is not None
@@ -177,7 +183,7 @@ async def test_a_conflict_replaces_a_live_read() -> None:
     transactor = _unsynced(backend)
     await transactor.newest([KEY])
     await backend.commit(deleting(KEY, 2))
-    with pytest.raises(Conflict):
+    with pytest.raises(TransactionConflict):
         await transactor.commit(Transaction({KEY: 2}, [a_put(KEY)]))
     assert await transactor.newest([KEY]) == {KEY: Snapshot(KEY, None)}
 

@@ -15,7 +15,7 @@ from admission.quota.view_cache import ViewCache
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.register import BY_KIND, RESOURCES
 from apis.meta.errors import StatusError
-from apis.meta.storage.transaction import Committed, Conflict
+from apis.meta.storage.transaction import Committed, TransactionConflict
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.quotaserver.lookups import CacheReferenceIndex
@@ -52,7 +52,7 @@ class Replica:
                     await plugin.validate(write.attributes)
                 try:
                     return await self.evaluator.admit(write)
-                except Conflict:
+                except TransactionConflict:
                     continue
 
     async def put(self, obj: Object, *, dry_run: bool = False) -> Committed | None:

@@ -11,11 +11,11 @@ from admission.quota.dependencies import RequiredKeys
 from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import (
     Committed,
-    Conflict,
     Delete,
     OutcomeUnknown,
     Snapshot,
     Transaction,
+    TransactionConflict,
     Unavailable,
 )
 from apis.meta.values import Object
@@ -116,7 +116,7 @@ async def test_a_deletion_that_another_replica_was_faster_with_is_a_conflict() -
         await one.stack.reflector.wait_for_revision(backend.revision, 5)
         deletion = object_write(shoot, None, old)
         async with one.stack.transactor.lock_object(shoot):
-            with pytest.raises(Conflict):
+            with pytest.raises(TransactionConflict):
                 await one.evaluator.admit(deletion)
 
 

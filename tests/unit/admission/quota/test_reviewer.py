@@ -10,7 +10,7 @@ from admission.quota.view_cache import ViewCache
 from admission.shoots.reviewer import ShootReviewer, quota_figures
 from apis.garden.storage_keys import object_key
 from apis.meta.storage.record import encode_body
-from apis.meta.storage.transaction import Conflict, Put, TooLarge
+from apis.meta.storage.transaction import Put, TooLarge, TransactionConflict
 from apis.meta.values import Object
 from tests import builders
 from tests.fakes.memory_storage import MemoryStorage
@@ -68,7 +68,7 @@ async def test_a_binding_that_names_other_quotas_by_now_is_followed() -> None:
 async def test_a_shoot_that_was_created_meanwhile_is_a_conflict() -> None:
     store = await a_store(builders.a_profile(), builders.a_binding(), SHOOT)
 
-    with pytest.raises(Conflict) as conflict:
+    with pytest.raises(TransactionConflict) as conflict:
         await a_reviewer(store).review(a_create())
 
     assert conflict.value.current[KEY].record == store.backend.records[KEY]

@@ -11,7 +11,7 @@ import pytest_asyncio
 from admission.quota.history import KEPT_DAYS
 from admission.quota.spending import HOUR, millis_of
 from apis.garden.storage_keys import HISTORY, IDLE_SPENDING
-from apis.meta.storage.transaction import Conflict, Unavailable
+from apis.meta.storage.transaction import TransactionConflict, Unavailable
 from apis.meta.types.quantity import NANOS
 from quotaapi.controllers.history_pruning import RECORDS_PER_DAY, history_pruning
 from quotaapi.quotaserver.computed.history_reader import HistoryReader
@@ -127,7 +127,7 @@ async def test_nothing_is_removed_at_the_start_and_a_failure_is_made_up_for_once
 async def test_a_deposed_leader_removes_nothing(past: Past) -> None:
     past.go_to(10_000)
     await past.leader.depose()
-    with pytest.raises(Conflict):
+    with pytest.raises(TransactionConflict):
         await past.prune()
     assert len(past.keys(HISTORY)) == WRITTEN_DAYS
 

@@ -8,7 +8,7 @@ from admission.attributes import Attributes, CreateAttributes
 from apis.garden.v1beta1.register import CLOUD_PROFILE, QUOTA_USAGE
 from apis.meta.encoding.codec import Decoded, decode_json
 from apis.meta.errors import StatusError
-from apis.meta.storage.transaction import Conflict
+from apis.meta.storage.transaction import TransactionConflict
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.metadata import new_uid, random_suffix
 from quotaapi.apiserver.registry.request_options import WriteOptions
@@ -450,7 +450,7 @@ async def test_a_name_that_keeps_appearing_and_disappearing_ends_in_a_timeout() 
     rig = Rig()
 
     def flicker() -> None:
-        raise Conflict({}, rig.backend.revision)
+        raise TransactionConflict({}, rig.backend.revision)
 
     rig.final_admission.before_commit += [flicker] * 5
 

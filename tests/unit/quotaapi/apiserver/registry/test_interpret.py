@@ -5,9 +5,9 @@ import pytest
 from apis.garden.v1beta1.register import QUOTA
 from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import (
-    Conflict,
     OutcomeUnknown,
     TooLarge,
+    TransactionConflict,
     TransactionError,
     Unavailable,
 )
@@ -29,7 +29,7 @@ from tests.fakes.registry_rig import NAMESPACE, USER, Rig, a_query, merging
         (Unavailable(), 503, "ServiceUnavailable", 1),
         (OutcomeUnknown(), 504, "Timeout", 1),
         (TooLarge(), 413, "RequestEntityTooLarge", None),
-        (Conflict({}, 0), 409, "Conflict", None),
+        (TransactionConflict({}, 0), 409, "Conflict", None),
         (TooLargeResourceVersion(9, 1), 504, "Timeout", 1),
         (TransactionError("?"), 500, "InternalError", None),
     ],
