@@ -51,13 +51,12 @@ def shell(command: str, directory: Path, **environment: str) -> "subprocess.Comp
 
 @pytest.mark.slow
 @pytest.mark.parametrize("release", BINARIES)
-def test_the_job_saves_the_trial_etcd_and_the_guide_restores_it(release, tmp_path) -> None:
+def test_the_job_saves_an_etcd_and_the_guide_restores_it(release, tmp_path) -> None:
     old, new = (EtcdProcess(tmp_path / name, binary=BINARIES[release]) for name in ("old", "new"))
     restore = example(GUIDE, "restore-3.4" if release.startswith("etcd-3.4.") else "restore")
     tools = f"{Path(old.binary).resolve().parent}:/usr/bin:/bin"
     if shell(f"{restore.split()[0]} version", tmp_path, PATH=tools).returncode:
         pytest.skip(f"the tools of {release} do not run")
-    trial = job_arguments({}, {"backup": tmp_path})
     with ExitStack() as at_exit:
         at_exit.callback(old.stop)
         at_exit.callback(new.stop)
@@ -65,7 +64,8 @@ def test_the_job_saves_the_trial_etcd_and_the_guide_restores_it(release, tmp_pat
         with ServerProcess(tmp_path / "before", etcd_servers=old.endpoint) as server:
             assert server.request("POST", "cloudprofiles", a_profile()).ok
 
-        assert main([a.replace("http://quotaapi-etcd:2379", old.endpoint) for a in trial]) == 0
+        values = {"etcd": {"servers": [old.endpoint]}}
+        assert main(job_arguments(values, {"backup": tmp_path})) == 0
 
         (saved,) = tmp_path.glob("quotaapi-*.db")
         saved.rename(tmp_path / "quotaapi.db")
