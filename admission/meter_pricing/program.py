@@ -25,13 +25,15 @@ from apis.meta.values import Object
 COST_LIMIT: Final = 1_000_000
 """The most that all expressions together may cost for one object: about half a second."""
 
+_LOOKUPS: Final = ("_[_]", "_[?_]")
+
 
 class Program:
     """The compiled expressions of a Meter's spec, which must match the schema.
 
     `errors` has the fields that do not compile. If there are any, no object has a price. `resources` are the
     resources that references read. `written_metrics` are the metrics whose names are literals in the Meter, so that
-    tenants cannot invent them. `calls_pod_resources` is true if an expression calls `podResources`.
+    tenants cannot invent them. `calls_pod_resources` is true if an expression uses a whole result of `podResources`.
     """
 
     def __init__(self, spec: Object) -> None:
@@ -116,7 +118,7 @@ class Program:
         for node in _nodes(tree):
             if node.kind == "literal" and type(node.value) is str:
                 self.written_metrics.update(filter(None, [canonical_metric(node.value)]))
-            self.calls_pod_resources |= (node.kind, node.value) == ("call", "podResources")
+            self.calls_pod_resources |= _is_pod_resources(node)
         if key == "metrics":
             self.errors += [invalid(field, text, problem) for problem in _metrics_problems(tree)]
         return FieldExpression(field, text, program)
@@ -138,11 +140,19 @@ def _entries(spec: Object, key: str) -> Iterator[tuple[str, Object]]:
 
 
 def _nodes(tree: Expr) -> Iterator[Expr]:
+    """Yields the nodes that may name a charged metric. `podResources(spec)[name]` only reads an amount."""
     pending = [tree]
     while pending:
         node = pending.pop()
-        pending += node.operands
         yield node
+        if node.kind == "call" and node.value in _LOOKUPS and _is_pod_resources(node.operands[0]):
+            pending += node.operands[0].operands
+        else:
+            pending += node.operands
+
+
+def _is_pod_resources(node: Expr) -> bool:
+    return node.kind == "call" and node.value == "podResources"
 
 
 def _metrics_problems(node: Expr) -> Iterator[str]:

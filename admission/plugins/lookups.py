@@ -7,6 +7,7 @@ storage's Unavailable if they cannot answer: what cannot be checked is refused.
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Protocol
 
+from admission.enforcement import Metering
 from admission.quota.views import BindingView, QuotaLifetime, QuotaView
 from apis.garden.v1beta1.claim_owners import Owner
 from apis.meta.storage.record import Record
@@ -61,11 +62,6 @@ class NamespaceQuotas(Protocol):
         """Returns the quotas that apply to a namespace and that a request can raise, by (namespace, name)."""
 
 
-class SelectorQuotas(Protocol):
-    async def selector_quotas(self) -> Sequence[Object]:
-        """Returns the quotas that have a selector. They may be stale."""
-
-
 class QuotaTree(Protocol):
     async def children(self, namespace: str, name: str) -> Sequence[QuotaView]:
         """Returns the quotas whose `spec.parentRef` has this namespace and name. They may be stale."""
@@ -74,9 +70,15 @@ class QuotaTree(Protocol):
         """Returns those of the quotas with these storage keys that exist."""
 
 
-class Meters(Protocol):
-    async def meters(self) -> Sequence[Object]:
-        """Returns all Meters. They may be stale."""
+class MeteredClusters(Protocol):
+    async def metering(self) -> Metering:
+        """Returns the present Meters, and whether there are CloudProfiles."""
+
+    async def selected_by(self, quota: Object) -> Mapping[str, Object] | None:
+        """Returns the Namespaces that a quota and all its ancestors select, by name; None if they are unknown."""
+
+    async def served_versions(self, meter: str) -> Sequence[str]:
+        """Returns the versions in which the server's own cluster serves a Meter's resource; none if that is unknown."""
 
 
 class Owners(Protocol):

@@ -80,6 +80,8 @@ def _unknown(names: Iterable[NamedType], profiles: Sequence[Record]) -> list[str
             known[_MACHINE_TYPE].update(listed.machines)
             known[_VOLUME_TYPE].update(listed.volumes, listed.classes)
             priced |= any(price.per_hour is not None for price in listed.machines.values())
+    # Without any profile, `cost` is about Meters or claims.
+    priced |= not profiles
     unknown = (n for n in names if not (priced if n.what == _PRICE else n.name in known[n.what]))
     return [_warning(n, sorted(known.get(n.what, ()))) for n in islice(unknown, MAX_WARNINGS)]
 
@@ -98,7 +100,7 @@ def _in_quota(quota: Object) -> Iterator[NamedType]:
         metrics = dict_at(quota, *path.split("."))
         yield from _classes(path, metrics)
         if COST in metrics:
-            effect = "new Shoots with machines are refused; claims and Meters need no CloudProfile"
+            effect = "new Shoots with machines are refused"
             yield NamedType(f"{path}[{COST}]", _PRICE, path, effect)
     types = list_at(quota, "spec", "machineTypes")
     effect = "every new cluster with machines is refused"

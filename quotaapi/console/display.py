@@ -5,8 +5,7 @@ from collections.abc import Iterable
 from datetime import UTC, date, datetime, time
 from typing import Final
 
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.quota import ready_condition, selector_of
+from apis.garden.v1beta1.common import enforced_condition, quota_of
 from apis.garden.v1beta1.quotarequest import terms_text
 from apis.garden.v1beta1.secretbindings import quotas_of
 from apis.meta.types.times import parse_rfc3339
@@ -22,12 +21,13 @@ _HARMLESS: Final = "\n\t\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
 _SPANS: Final = (("years", 365 * 86400), ("days", 86400), ("hours", 3600), ("minutes", 60))
 
 
-def why_not_ready(quota: Object) -> str:
-    """Returns why a Quota's selector is not in force in all namespaces, or "" if it is or there is none."""
-    condition = ready_condition(quota)
-    if selector_of(quota) is None or condition is None or condition["status"] == "True":
+def why_not_enforced(quota: Object) -> str:
+    """Returns a clause such as "is not enforced: ..." for a Quota or AppliedQuota, or "" if there is no doubt."""
+    condition = enforced_condition(quota)
+    if condition is None or condition["status"] == "True":
         return ""
-    return str(condition["message"])
+    verb = "is not" if condition["status"] == "False" else "may not be"
+    return f"{verb} enforced: {condition['message']}"
 
 
 def missing_quotas(bindings: Iterable[Object], applied: Iterable[Object]) -> list[tuple[str, str]]:

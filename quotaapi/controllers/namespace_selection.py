@@ -1,16 +1,18 @@
 """Makes the selections of all namespaces follow labels and selectors; see `admission.quota.selection`.
 
 A round compares each namespace's ledger with the cached labels, resolves those that differ, and then sets
-the condition `Ready` of the quotas. The controller remembers only which comparisons it need not repeat.
+the conditions `Ready` and `Enforced` of the quotas. The controller remembers only which comparisons it need not repeat.
 
-A change of a quota or a namespace causes a round. The ledgers cannot be watched, so while any quota has a selector
+A change of a quota, a namespace, a Meter or a CloudProfile causes a round. The ledgers cannot be watched, so while any quota has a selector
 there is also a round every few seconds. It finds a first write that has stored labels which changed just afterwards,
-and the ledger of a deleted namespace that has lost its last object.
+the ledger of a deleted namespace that has lost its last object, and a Meter that has not been ready for too long.
 """
 
+import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from admission.enforcement import judge
 from admission.quota.selection import MAX_QUOTAS, Selection, Selectors
 from admission.quota.write_rules import readiness
 from admission.quota.write_rules.namespace_change import NamespaceChange, NamespaceRemoval
@@ -20,9 +22,12 @@ from apis.garden.storage_keys import (
     resource_prefix,
     split_object_key,
 )
-from apis.garden.v1beta1.quota import NOT_READY, QUOTA, READY, SELECTOR_INDEX
+from apis.garden.v1beta1.cloudprofile import CLOUD_PROFILE
+from apis.garden.v1beta1.meter import METER
+from apis.garden.v1beta1.quota import NOT_READY, QUOTA, READY, SELECTOR_INDEX, ready_condition
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Record
+from apis.meta.unstructured import at
 from apis.meta.values import Object
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
 from quotaapi.controllers.context import ControllerContext
@@ -35,6 +40,7 @@ from quotaapi.controllers.controller import (
     indexes_changed,
 )
 from quotaapi.kube.controller_loop import Again
+from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from storage.interface import Event
 
@@ -68,7 +74,11 @@ def namespace_selection(
     return Controller(
         "namespace-selection",
         _Selections(context, resolver, namespaces).reconcile,
-        [Watch(QUOTA.plural, concerned, SELECTOR_INDEX)],
+        [
+            Watch(QUOTA.plural, concerned, SELECTOR_INDEX),
+            Watch(METER.plural, concerned),
+            Watch(CLOUD_PROFILE.plural, concerned),
+        ],
         subscribe=subscribe,
         settle_seconds=_SETTLE_SECONDS,
         longest_retry_seconds=_SWEEP_SECONDS,
@@ -85,17 +95,24 @@ class _Selections:
         self._write = context.write_ledgers
         self._resolver = resolver
         self._namespaces = namespaces
+        self._metered = MeteredClusterReader(context.reader, resolver, namespaces, context.clock)
         self._selectors: Selectors | None = None
         self._is_settled = False
         self._right: dict[str, _Seen] = {}
         """The namespaces that were found to follow `_selectors`."""
         self._left_out: dict[str, Sequence[str]] = {}
         """By namespace, the keys of the quotas that select it beyond `MAX_QUOTAS`."""
+        self._selected: dict[str, Selection] = {}
+        """The selection that each namespace should have."""
 
     async def reconcile(self, _key: str) -> Again:
-        """Updates the selections, and then `Ready`."""
+        """Updates the selections, and then the conditions."""
         # In this order: the selectors are not older than the quotas, nor the ledgers than the selectors.
-        waiting = self._reader.by_index(QUOTA.plural, SELECTOR_INDEX, NOT_READY)
+        quotas = [
+            quota
+            for state in (NOT_READY, READY)
+            for quota in self._reader.by_index(QUOTA.plural, SELECTOR_INDEX, state)
+        ]
         selectors = await self._resolver.selectors()
         if selectors is not self._selectors:
             self._selectors, self._is_settled = selectors, False
@@ -109,6 +126,7 @@ class _Selections:
         self._left_out = {
             name: keys for name, keys in self._left_out.items() if name in self._right
         }
+        self._selected = {name: it for name, it in self._selected.items() if name in self._right}
         changed = [name for name in seen if name not in self._right]
         behind: set[str] = set()
         try:
@@ -118,11 +136,11 @@ class _Selections:
                 CONCURRENT_NAMESPACES,
             )
         except EXPECTED:
-            await self._report(waiting, behind, selectors)
+            await self._report(quotas, seen, behind, selectors)
             raise
         finally:
             self._is_settled = len(self._right) == len(seen)
-        has_reported = await self._report(waiting, behind, selectors)
+        has_reported = await self._report(quotas, seen, behind, selectors)
         # The next round confirms what this one has written.
         return _SWEEP_SECONDS if self._is_settled and not has_reported else _SETTLE_SECONDS
 
@@ -155,7 +173,7 @@ class _Selections:
                     waiting = set()
                     return
             namespace = namespace or await self._namespaces.namespace(name)
-            wanted = selectors.select(name, namespace, stored)
+            wanted = self._selected[name] = selectors.select(name, namespace, stored)
             if namespace is not None and wanted.excess:
                 self._left_out[name] = [q.key for q in selectors.matching(namespace)[MAX_QUOTAS:]]
             if wanted == stored or (stored is None and not wanted.quotas):
@@ -170,9 +188,13 @@ class _Selections:
             behind |= waiting
 
     async def _report(
-        self, waiting: Sequence[Record], behind: set[str], selectors: Selectors
+        self,
+        quotas: Sequence[Record],
+        seen: Mapping[str, _Seen],
+        behind: set[str],
+        selectors: Selectors,
     ) -> bool:
-        """Sets `Ready` on the quotas for which it has changed, and returns whether there were any."""
+        """Sets the conditions of the quotas for which they have changed, and returns whether there were any."""
         has_reported = False
         crowded: dict[str, list[str]] = {}
         for namespace, keys in self._left_out.items():
@@ -180,11 +202,27 @@ class _Selections:
                 crowded.setdefault(key, []).append(namespace)
         faults = {key: readiness.too_many_quotas(names) for key, names in crowded.items()}
         faults |= {key: readiness.detached(reason) for key, reason in selectors.detached.items()}
-        ready = self._reader.by_index(QUOTA.plural, SELECTOR_INDEX, READY) if faults else ()
-        for quota in (*waiting, *(each for each in ready if each.key in faults)):
-            progress = readiness.PROGRESSING if quota.key in behind else readiness.APPLIED
-            state = faults.get(quota.key, progress)
-            if (change := readiness.ReadinessChange(quota, state)).is_needed:
+        metering, members = await self._metered.metering(cached=True), self._members(seen)
+        for record in quotas:
+            quota = record.object()
+            if record.key in faults:
+                ready = enforced = faults[record.key]
+            elif record.key in behind and at(ready_condition(quota), "status") != "True":
+                ready, enforced = readiness.PROGRESSING, readiness.NOT_JUDGED
+            else:
+                verdict = judge(quota["spec"], members.get(record.key, {}), metering)
+                ready, enforced = readiness.APPLIED, verdict._asdict()
+            if (change := readiness.ReadinessChange(record.key, quota, ready, enforced)).is_needed:
                 await self._write(change)
                 has_reported = True
+            await asyncio.sleep(0)
         return has_reported
+
+    def _members(self, seen: Mapping[str, _Seen]) -> Mapping[str, Mapping[str, Object]]:
+        """Returns, by the key of each quota, those of its Namespaces whose labels are known."""
+        members: dict[str, dict[str, Object]] = {}
+        for name, selection in self._selected.items():
+            if (namespace := seen[name].namespace) is not None:
+                for quota in selection.quotas:
+                    members.setdefault(quota.key, {})[name] = namespace
+        return members

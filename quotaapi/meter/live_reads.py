@@ -4,15 +4,12 @@ from email.utils import parsedate_to_datetime
 from typing import NamedTuple
 
 from apis.meta.types.selectors import escape_field_value
-from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.discovery import discover_group, versions_of
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.listing import items_of
 from quotaapi.meter.keys import ApiResource
-
-GroupResources = dict[str, list[Object]]
-"""The APIResources of a group by version, without subresources."""
 
 
 class Reading(NamedTuple):
@@ -43,30 +40,3 @@ async def discover(client: KubeClient, resource: ApiResource) -> dict[str, bool]
     Raises KubeError.
     """
     return versions_of(resource.plural, await discover_group(client, resource.group))
-
-
-async def discover_group(client: KubeClient, group: str) -> GroupResources:
-    """Returns the resources of a group, which is empty for the core group. Raises KubeError."""
-    versions = ["v1"]
-    if group:
-        groups = list_at((await client.request("GET", "/apis")).body, "groups")
-        own = (each for each in groups if text_at(each, "name") == group)
-        versions = [text_at(it, "version") for each in own for it in list_at(each, "versions")]
-    found = {}
-    for version in versions:
-        path = f"/apis/{group}/{version}" if group else f"/api/{version}"
-        listed = list_at((await client.request("GET", path)).body, "resources")
-        found[version] = [
-            each for each in listed if (name := text_at(each, "name")) and "/" not in name
-        ]
-    return found
-
-
-def versions_of(plural: str, served: GroupResources) -> dict[str, bool]:
-    """Returns the versions that have a resource, and whether it has namespaces in each."""
-    return {
-        version: bool(each.get("namespaced"))
-        for version, resources in served.items()
-        for each in resources
-        if each["name"] == plural
-    }

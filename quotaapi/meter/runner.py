@@ -9,12 +9,12 @@ from apis.garden.v1beta1.meter import meter_name
 from apis.garden.v1beta1.meter_status import SKIPPED
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
+from quotaapi.kube.discovery import GroupResources, discover_group, versions_of
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.informer import RetryPauses
 from quotaapi.meter.controller import ClaimController
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import ApiResource
-from quotaapi.meter.live_reads import GroupResources, discover_group, versions_of
 from quotaapi.meter.reporter import Readiness, Reporter
 
 _NO_NAMESPACES: Final = Readiness(

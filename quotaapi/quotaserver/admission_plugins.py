@@ -18,8 +18,10 @@ from admission.plugins.claim_owners import ClaimOwners
 from admission.plugins.claim_rights import ClaimRights
 from admission.plugins.created_by import CreatedBy
 from admission.plugins.deletion_confirmation import DeletionConfirmation
+from admission.plugins.enforcement_warnings import EnforcementWarnings
 from admission.plugins.expiration_annotation import ExpirationAnnotation
 from admission.plugins.limit_ranger import LimitRanger
+from admission.plugins.lookups import MeteredClusters
 from admission.plugins.meter_expressions import MeterExpressions
 from admission.plugins.namespace_lifecycle import NamespaceLifecycle
 from admission.plugins.namespace_selectors import NamespaceSelectors
@@ -31,7 +33,6 @@ from admission.plugins.resource_quota import ResourceQuota
 from admission.plugins.shared_grants import SharedGrants
 from admission.plugins.storage_limits import StorageLimits
 from admission.plugins.unknown_types import UnknownTypeWarnings
-from admission.plugins.unmetered_metrics import UnmeteredMetricWarnings
 from admission.policy.expression import Runtime
 from admission.policy.plugin import ValidatingAdmissionPolicy
 from admission.policy.registration.configuration_source import (
@@ -100,6 +101,7 @@ def build_plugins(
     config: QuotaConfig,
     server: Server,
     newest: NewestRecords,
+    metered: MeteredClusters,
     resource_quotas: ClusterResourceQuotas | None,
 ) -> AdmissionPlugins:
     """Returns the chains of the plugins that `config` enables."""
@@ -117,7 +119,7 @@ def build_plugins(
         ranges,
         UnknownTypeWarnings(newest),
         OmittedQuotaWarnings(newest),
-        UnmeteredMetricWarnings(newest, newest),
+        EnforcementWarnings(metered),
     )
     runtime = Runtime(access.authorizer, caller.offload)
     webhooks: list[MutatingAdmissionWebhook] = []

@@ -17,7 +17,7 @@ OPTIONAL_PLUGINS: Final = (
     "StorageLimits",
     "UnknownTypeWarnings",
     "OmittedQuotaWarnings",
-    "UnmeteredMetricWarnings",
+    "EnforcementWarnings",
     "ValidatingAdmissionPolicy",
     "ValidatingAdmissionWebhook",
 )

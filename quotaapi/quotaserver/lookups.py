@@ -24,8 +24,7 @@ from apis.garden.storage_keys import (
     split_object_key,
 )
 from apis.garden.v1beta1.claim_owners import Owner
-from apis.garden.v1beta1.meter import METER
-from apis.garden.v1beta1.quota import NOT_READY, PARENT_INDEX, QUOTA, READY, SELECTOR_INDEX, Scope
+from apis.garden.v1beta1.quota import PARENT_INDEX, QUOTA, Scope
 from apis.garden.v1beta1.register import BY_KIND, CLOUD_PROFILE, SHOOT_LIMIT_RANGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Record
@@ -91,23 +90,10 @@ class NewestRecords:
         found = await self._transactor.newest(keys)
         return [self._views.quota(each.record) for each in found.values() if each.record]
 
-    async def selector_quotas(self) -> Sequence[Object]:
-        await CacheReferenceIndex(self._reader).catch_up()
-        return [
-            record.object()
-            for state in (READY, NOT_READY)
-            for record in self._reader.by_index(QUOTA.plural, SELECTOR_INDEX, state)
-        ]
-
     async def children(self, namespace: str, name: str) -> Sequence[QuotaView]:
         await CacheReferenceIndex(self._reader).catch_up()
         records = self._reader.by_index(QUOTA.plural, PARENT_INDEX, f"{namespace}/{name}")
         return [self._views.quota(record) for record in records]
-
-    async def meters(self) -> Sequence[Object]:
-        await CacheReferenceIndex(self._reader).catch_up()
-        records = self._reader.cached(resource_prefix(METER.plural, "")) or ()
-        return [record.object() for record in records]
 
     async def exists(self, owner: Owner) -> bool:
         def is_owner(record: Record | None) -> bool:

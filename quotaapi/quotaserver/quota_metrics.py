@@ -12,6 +12,7 @@ from admission.quota.charge_targets import usage_name
 from admission.quota.views import BindingView, binding_view, quota_view
 from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.budget_use import uses_at
+from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, ready_condition, selector_of
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
@@ -58,6 +59,11 @@ _READY = metrics.sampled(
     "1 if all namespaces follow the selector of a quota, otherwise 0. Quotas without a selector are omitted.",
     ("quota_namespace", "quota"),
 )
+_ENFORCED = metrics.sampled(
+    "quotaapi_quota_enforced",
+    "1 if the condition `Enforced` of a quota is True, otherwise 0. Quotas without a selector are omitted.",
+    ("quota_namespace", "quota"),
+)
 _OMITTING = metrics.sampled(
     "quotaapi_quota_omitting_bindings",
     "Bindings that omit a quota of scope `secret` which other bindings of their secret name.",
@@ -101,13 +107,14 @@ def _families(
     quotas: Sequence[Record], usages: Sequence[Record], max_project_quotas: int, now: datetime
 ) -> Iterator[Metric]:
     statuses: dict[tuple[str, str, str], Object] = {}
-    ratios, ready, per_project = {}, {}, []
+    ratios, ready, enforced, per_project = {}, {}, {}, []
     for record in quotas:
         obj = record.object()
         quota = obj["metadata"]["namespace"], obj["metadata"]["name"]
         ratios[quota] = obj["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT) / 100
         if selector_of(obj) is not None:
             ready[quota] = int((ready_condition(obj) or {}).get("status") == "True")
+            enforced[quota] = int((enforced_condition(obj) or {}).get("status") == "True")
         if obj["spec"].get("scope") == Scope.PROJECT:
             per_project.append(quota)
         else:
@@ -128,6 +135,7 @@ def _families(
     yield from _budgets(statuses, now)
     yield _WARN_RATIO.by(ratios)
     yield _READY.by(ready)
+    yield _ENFORCED.by(enforced)
     yield _LEFT_OUT.of(len(per_project) - len(reported))
 
 

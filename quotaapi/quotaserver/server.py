@@ -33,6 +33,7 @@ from quotaapi.quotaserver.computed.quota_review_rest import QuotaReviewRest
 from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
 from quotaapi.quotaserver.config import QuotaConfig
 from quotaapi.quotaserver.lookups import CacheReferenceIndex, LimitRangeTracker, NewestRecords
+from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from quotaapi.quotaserver.quota_metrics import quota_metrics
 from quotaapi.quotaserver.resource_quotas import RESOURCE_QUOTAS, ClusterResourceQuotas
@@ -86,7 +87,8 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
     dependencies = Dependencies(CacheReferenceIndex(reader), resolver, server.clock, new_uid)
     evaluator = _evaluator(config, server, dependencies, views)
     quota = LimitRangeTracker(MeasuredAdmission("QuotaAdmission", evaluator), newest)
-    plugins = build_plugins(config, server, newest, resource_quotas)
+    metered = _metered_clusters(server, resolver)
+    plugins = build_plugins(config, server, newest, metered, resource_quotas)
     clients = server.registry.store_options(plugins.for_clients, quota)
     controllers = server.registry.store_options(
         plugins.for_controllers, quota, for_controllers=True
@@ -96,6 +98,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         newest,
         dependencies,
         resolver,
+        metered,
         views,
         max_object_bytes=config.etcd_max_request_bytes,
         limit_ranges=config.enables("LimitRanger"),
@@ -130,6 +133,12 @@ def _evaluator(
     )
 
 
+def _metered_clusters(server: Server, resolver: SelectionResolver) -> MeteredClusterReader:
+    reader, delegated = server.storage.stack.reader, server.serving.delegated
+    cluster = delegated.client if delegated else None
+    return MeteredClusterReader(reader, resolver, server.sources.namespaces, server.clock, cluster)
+
+
 def _resource_quotas(server: Server) -> ClusterResourceQuotas | None:
     source, delegated = server.sources.cluster, server.serving.delegated
     if source is None or delegated is None or not server.config.enables("ResourceQuota"):
@@ -150,6 +159,7 @@ def computed_kinds(
     newest: NewestRecords,
     dependencies: Dependencies,
     resolver: SelectionResolver,
+    metered: MeteredClusterReader,
     views: ViewCache,
     *,
     max_object_bytes: int,
@@ -162,7 +172,9 @@ def computed_kinds(
     )
     bounds = LimitRanger(newest, newest, newest).bounds if limit_ranges else _unbounded
     return {
-        APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies, resolver, currency),
+        APPLIED_QUOTA.plural: AppliedQuotaRest(
+            shoots.reader, dependencies, resolver, metered, currency
+        ),
         QUOTA_REVIEW.plural: QuotaReviewRest(shoots, reviewer, bounds),
     }
 

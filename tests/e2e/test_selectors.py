@@ -12,8 +12,9 @@ import aiohttp
 import pytest
 import pytest_asyncio
 
+from apis.garden.v1beta1.common import enforced_condition
 from apis.meta.encoding.codec import encode
-from tests.builders import a_binding, a_core, a_quota, a_shoot
+from tests.builders import a_binding, a_core, a_meter, a_quota, a_shoot
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import Environment
 from tests.e2e.people import member, refusal, wait_allowed
@@ -171,3 +172,35 @@ async def test_every_revision_is_exact_while_labels_and_selectors_change_and_the
 
     await until(follows_the_labels, seconds=60)
     assert_exact(environment.etcd_url)
+
+
+async def test_a_meter_is_warned_of_a_version_that_the_cluster_does_not_serve(team: Team) -> None:
+    name = "horizontalpodautoscalers.autoscaling"
+
+    wrong = await team.api.create(a_meter(name, version="v2beta1"), dry_run=True)
+    right = await team.api.create(a_meter(name, version="v2"), dry_run=True)
+
+    assert f"serves {name} as v2, v1, but not as v2beta1" in str(wrong.warnings)
+    assert (right.status, "spec.version" in str(right.warnings)) == (201, False)
+
+
+async def test_the_command_in_the_condition_enforced_mends_it(
+    team: Team, cluster: RealCluster
+) -> None:
+    async def condition() -> Object:
+        return enforced_condition((await team.api.get("Quota", team.home, "team")).body) or {}
+
+    async def is_mended() -> bool:
+        return bool((await condition())["reason"] == "MeterStarting")
+
+    project, quota = await team.new_project(), team.a_quota("shared", 1)
+    quota["spec"]["metrics"] = {"count/podtemplates": "1"}
+    meter = a_meter("podtemplates", namespaceSelector={"matchLabels": {"metered": team.home}})
+    await team.api.have(meter, quota)
+    try:
+        message = (await condition())["message"]
+        assert f"does not select {project}" in message
+        cluster.kubectl(*message.split("`")[1].split()[1:])
+        await until(is_mended)
+    finally:
+        await team.api.delete_object(meter)

@@ -114,7 +114,7 @@ def test_a_sponsor_creates_a_quota_for_the_namespaces_of_a_team(sponsor, cluster
     sponsor.click("Continue")
     sponsor.sees("shop-ci, shop-prod")
     assert "ml-training" not in sponsor.text()
-    sponsor.sees("There is no Meter for pods yet")
+    sponsor.sees("create the Meter pods")
     sponsor.click("Create this quota")
 
     spec = cluster.get("quotas.garden.sapcloud.io", "shop", "-n", "research")["spec"]

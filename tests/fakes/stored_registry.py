@@ -20,6 +20,7 @@ from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.apiserver.registry.store_options import StoreOptions, Validate
 from quotaapi.quotaserver.lookups import CacheReferenceIndex, NewestRecords
+from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from quotaapi.quotaserver.server import computed_kinds
 from storage.interface import Reader
@@ -95,6 +96,7 @@ async def a_stored_registry(
         NewestRecords(stack.reader, stack.transactor),
         dependencies,
         resolver,
+        MeteredClusterReader(stack.reader, resolver, namespaces, clock),
         evaluator.views,
         max_object_bytes=1024 * 1024,
     )

@@ -48,7 +48,8 @@ def test_a_sponsor_creates_a_quota_with_a_selector_and_sees_who_uses_it(
     browser.sees(f"It selects 1 namespace: {team}.")
 
     browser.press("Create this quota")
-    browser.sees("in force in all selected namespaces")
+    browser.sees("This quota is not enforced: no Meter charges requests.cpu")
+    assert "in force" not in browser.text()
     site.have(a_claim("build-4711", {LICENSES: "2"}, namespace=team, binding=None))
 
     browser.sees("2 of 5")
@@ -96,15 +97,27 @@ def test_a_member_sees_claims_and_what_is_left(site, browser, team) -> None:
     browser.sees(f"Set by {team}/budget")
 
 
-def test_the_page_and_the_plugin_say_why_a_quota_is_not_ready(site, browser, team, capsys) -> None:
+def test_a_member_is_told_that_a_quota_is_not_enforced(site, team, capsys) -> None:
+    site.have(quota_of(team))
+    member = site.user(f"view@{team}")
+    said = f"quota {team}/budget is not enforced: no Meter charges requests.cpu"
+
+    assert said in Reader(site.url, member, f"/projects/{team}").text()
+    assert site.plugin(member, "-n", team) == 0
+    assert said in capsys.readouterr().err
+
+
+def test_the_page_and_the_plugin_say_why_a_quota_is_not_enforced(
+    site, browser, team, capsys
+) -> None:
     site.have(a_claim(namespace=team, binding=None))
     site.have(*(quota_of(team, f"q{number:02}") for number in range(MAX_QUOTAS + 1)))
-    reason = f"not ready: more than {MAX_QUOTAS} quotas select"
+    reason = f"not enforced: more than {MAX_QUOTAS} quotas select"
 
     browser.open(f"{site.url}/quotas/{team}/q{MAX_QUOTAS}", SPONSOR)
     browser.sees(reason)
     browser.open(f"{site.url}/?namespace={team}", SPONSOR)
-    browser.sees("Not ready")
+    browser.sees("Not enforced")
 
     assert site.plugin(SPONSOR, "top", "-A") == 0
     assert f"{team}/q{MAX_QUOTAS} is {reason}" in capsys.readouterr().err

@@ -150,7 +150,7 @@ def test_a_deleted_quota_and_a_deleted_binding_say_why_they_stay(site, home, pro
     page = Reader(site.url, SPONSOR, f"/quotas/{home}/share/delete")
     assert f"{project}/binding" in page.text()
     page.press("Delete the quota")
-    assert "It stays in force until its last binding is gone" in page.text()
+    assert "It stays until its last binding is gone" in page.text()
     site.api("DELETE", f"namespaces/{project}/crosssecretbindings/binding")
 
     quota = fetch("GET", f"{site.url}/quotas/{home}/share", SPONSOR).text

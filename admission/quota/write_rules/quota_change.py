@@ -27,8 +27,9 @@ from admission.quota.write_rules.protection import (
     describe_users,
     ends_protection,
 )
-from admission.quota.write_rules.readiness import PROGRESSING, set_ready
+from admission.quota.write_rules.readiness import NOT_JUDGED, PROGRESSING, set_conditions
 from apis.garden.storage_keys import SELECTORS, pending_lifetime_key
+from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.quota import ready_condition, selector_of
 from apis.meta.encoding import codec
 from apis.meta.storage.record import NO_HEADER, encode_body
@@ -110,9 +111,8 @@ class QuotaChange(ObjectChange):
         grants = self._reference_index.grants_of(namespace, name, MAX_NAMED_USERS)
         names = [*bindings, *(f"{grant} (QuotaRequest, ends with the quota)" for grant in grants)]
         noun = "object" if grants else "binding"
-        raise InUseError(
-            self._attributes, describe_users(count, noun, names), meanwhile="stays in force"
-        )
+        meanwhile = "stays" if selects else "stays in force"
+        raise InUseError(self._attributes, describe_users(count, noun, names), meanwhile=meanwhile)
 
     def _store_quota(self, balances: Balances, obj: Object) -> None:
         view = quota_view(self.key, obj)
@@ -126,9 +126,11 @@ class QuotaChange(ObjectChange):
             fill_status(obj, stored, view, grants, spending, balances.dependencies.clock)
             header = total_header(spending, view, grants)
         if view.selects:
-            before = ready_condition(self._old)
-            state = PROGRESSING if self._changes_selector or before is None else before
-            set_ready(obj, before, state, balances.dependencies.clock())
+            stored = None if self._changes_selector else self._old
+            ready = ready_condition(stored) or PROGRESSING
+            is_same = stored is not None and stored["spec"] == obj["spec"]
+            enforced = enforced_condition(stored if is_same else None) or NOT_JUDGED
+            set_conditions(obj, self._old, ready, enforced, balances.dependencies.clock())
         balances.put(self.key, encode_body(obj), header)
         for key in self._usages:
             if balances.read(key) is not None:

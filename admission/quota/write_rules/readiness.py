@@ -1,7 +1,10 @@
-"""The condition `Ready` of a quota with a selector: every namespace follows its present selector.
+"""The conditions of a quota with a selector. `Ready` means that every namespace follows its present selector.
 
 The write that sets or changes the selector makes it False, and the leader makes it True. Both the condition
 and the status have an `observedGeneration`, so `kubectl wait` and tools that use kstatus need no configuration.
+
+The leader writes `Enforced` (`admission.enforcement`) together with `Ready`. A write that changes the spec makes it
+Unknown, since the verdict was about other limits.
 """
 
 from collections.abc import Mapping, Sequence
@@ -12,13 +15,14 @@ from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.division import Detachment
 from admission.quota.selection import MAX_QUOTAS
+from apis.garden.v1beta1.common import ENFORCED, enforced_condition
 from apis.garden.v1beta1.quota import MAX_CHILDREN, MAX_DEPTH, READY, ready_condition
-from apis.meta.storage.record import Record, encode_body
+from apis.meta.storage.record import encode_body
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 
-_MAX_NAMED_NAMESPACES: Final = 10
+_MAX_NAMES: Final = 10
 
 PROGRESSING: Final[Object] = {
     "status": "False",
@@ -28,7 +32,12 @@ PROGRESSING: Final[Object] = {
 APPLIED: Final[Object] = {
     "status": "True",
     "reason": "SelectorApplied",
-    "message": "the quota applies to all namespaces that it selects",
+    "message": "all namespaces follow the selector",
+}
+NOT_JUDGED: Final[Object] = {
+    "status": "Unknown",
+    "reason": "Progressing",
+    "message": "the server has not yet checked the present spec",
 }
 
 # They name no quota: the readers of a child may know nothing about the ancestors of its parent.
@@ -47,53 +56,65 @@ def detached(reason: Detachment) -> Object:
     return {"status": "False", "reason": reason.value, "message": message}
 
 
+def some_names(names: Sequence[str]) -> str:
+    """Sorts names and joins them with commas. It only counts those beyond the first ten."""
+    more = len(names) - _MAX_NAMES
+    return ", ".join(sorted(names)[:_MAX_NAMES]) + (f" and {more} more" if more > 0 else "")
+
+
 def too_many_quotas(namespaces: Sequence[str]) -> Object:
     """Returns the condition of a quota that is left out of the selections of `namespaces`."""
-    named = ", ".join(sorted(namespaces)[:_MAX_NAMED_NAMESPACES])
-    if (more := len(namespaces) - _MAX_NAMED_NAMESPACES) > 0:
-        named += f" and {more} more"
     return {
         "status": "False",
         "reason": "TooManyQuotas",
         "message": f"more than {MAX_QUOTAS} quotas select these namespaces, so this one does not count "
-        f"them, and nothing in them can grow: {named}",
+        f"them, and nothing in them can grow: {some_names(namespaces)}",
     }
 
 
-def set_ready(quota: Object, before: Object | None, state: Object, now: datetime) -> None:
-    """Sets the condition to the status, reason and message of `state`. `before` is the stored condition."""
+def set_conditions(
+    quota: Object, stored: Object | None, ready: Object, enforced: Object, now: datetime
+) -> None:
+    """Gives both conditions the status, reason and message that are passed. `stored` is the quota before the write."""
     generation = quota["metadata"].get("generation", 1)
-    since = format_rfc3339(now)
-    if before is not None and before["status"] == state["status"]:
-        since = before["lastTransitionTime"]
-    condition = {
-        "type": READY,
-        "status": state["status"],
-        "observedGeneration": generation,
-        "lastTransitionTime": since,
-        "reason": state["reason"],
-        "message": state["message"],
-    }
+
+    def condition(name: str, before: Object | None, state: Object) -> Object:
+        since = format_rfc3339(now)
+        if before is not None and before["status"] == state["status"]:
+            since = before["lastTransitionTime"]
+        return {
+            "type": name,
+            "status": state["status"],
+            "observedGeneration": generation,
+            "lastTransitionTime": since,
+            "reason": state["reason"],
+            "message": state["message"],
+        }
+
     status = quota["status"] = quota.get("status") or {}
-    others = [each for each in status.get("conditions") or () if each.get("type") != READY]
-    status["conditions"] = [*others, condition]
+    status["conditions"] = [
+        *(it for it in status.get("conditions") or () if it.get("type") not in (READY, ENFORCED)),
+        condition(READY, ready_condition(stored), ready),
+        condition(ENFORCED, enforced_condition(stored), enforced),
+    ]
     status["observedGeneration"] = generation
 
 
 class ReadinessChange:
-    """Sets the condition `Ready` of a quota, unless its spec differs from the one in `seen`."""
+    """Sets the conditions `Ready` and `Enforced` of a quota, unless its spec differs from the one in `seen`."""
 
     goes_alone = True
     size_bytes = 0
 
-    def __init__(self, seen: Record, state: Object) -> None:
-        self.key = seen.key
-        self._seen = seen.object()
-        self._state = state
+    def __init__(self, key: str, seen: Object, ready: Object, enforced: Object) -> None:
+        self.key = key
+        self._seen = seen
+        self._states = ready, enforced
 
     @property
     def is_needed(self) -> bool:
-        return not self._state.items() <= (ready_condition(self._seen) or {}).items()
+        stored = ready_condition(self._seen) or {}, enforced_condition(self._seen) or {}
+        return not all(a.items() <= b.items() for a, b in zip(self._states, stored, strict=True))
 
     def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
         return RequiredKeys(frozenset((self.key,)))
@@ -106,5 +127,5 @@ class ReadinessChange:
         if all(
             quota["metadata"].get(f) == self._seen["metadata"].get(f) for f in ("uid", "generation")
         ):
-            set_ready(quota, ready_condition(quota), self._state, balances.dependencies.clock())
+            set_conditions(quota, quota, *self._states, balances.dependencies.clock())
             balances.put(self.key, encode_body(quota), record.header)

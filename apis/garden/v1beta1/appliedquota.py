@@ -3,6 +3,7 @@
 from apis.garden.v1beta1.budget import BUDGET, budget_status
 from apis.garden.v1beta1.budget_use import BUDGET_COLUMN
 from apis.garden.v1beta1.common import (
+    ENFORCED_COLUMN,
     QUOTA_COLUMN,
     amounts_text,
     metric_quantities,
@@ -13,6 +14,7 @@ from apis.garden.v1beta1.quota import MAX_LIFETIME_DAYS, SCOPES
 from apis.group import GARDEN_V1BETA1
 from apis.meta.columns import AGE, text_cell
 from apis.meta.resource import Column, Resource
+from apis.meta.schema.common_fields import conditions
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct
 from apis.meta.storage.record import Header
@@ -80,6 +82,11 @@ _STATUS = Struct(
             "rounded down. Absent if nothing is limited.",
             minimum=0,
             maximum=MAX_PERCENT,
+        ),
+        "conditions": conditions(
+            "If the quota selects this namespace, `Enforced` says whether what exceeds a limit is refused "
+            "here, at the time of the request. No transitions are recorded: `lastTransitionTime` is the "
+            "creation of the quota."
         ),
         "bindings": ListOf(
             doc="The names of the bindings in this namespace that refer to the quota. Empty if "
@@ -149,6 +156,7 @@ APPLIED_QUOTA = Resource(
         ),
         Column("Left", _left, description="What is left of the limits, by metric."),
         BUDGET_COLUMN,
+        ENFORCED_COLUMN,
         Column(
             "Shoots",
             text_cell("status", "shoots"),

@@ -15,7 +15,7 @@ from apis.meta.schema.structural import (
     QuantityText,
     Struct,
 )
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object
 
 MAX_METRICS = 256
@@ -109,6 +109,27 @@ QUOTA_COLUMN = Column(
     "Quota",
     lambda obj, _header: "/".join(quota_of(obj)),
     description="Namespace and name of the quota.",
+)
+
+ENFORCED = "Enforced"
+"""The condition that says whether what exceeds a quota with a selector is refused. Only the server sets it."""
+
+
+def enforced_condition(obj: Object | None) -> Object | None:
+    """Returns the condition `Enforced` of a Quota or AppliedQuota, or None if it has none."""
+    found = (each for each in list_at(obj, "status", "conditions") if at(each, "type") == ENFORCED)
+    return next(found, None)
+
+
+def _enforced(obj: Object, _header: object) -> object:
+    if (condition := enforced_condition(obj)) is None:
+        return None
+    is_plain = condition["reason"] in ("Metered", "NoMeterNeeded")
+    return condition["status"] + ("" if is_plain else f" ({condition['reason']})")
+
+
+ENFORCED_COLUMN = Column(
+    ENFORCED, _enforced, description="Whether what exceeds the limits is refused, or else why not."
 )
 
 STATUS = Column(

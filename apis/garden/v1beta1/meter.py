@@ -201,5 +201,11 @@ METER = Resource(
     defaults=_defaults,
     rules=bounded(_rules),
     warnings=_warnings,
-    indexes={OWNER_INDEX: shoot_index},
+    indexes={
+        OWNER_INDEX: shoot_index,
+        # Lets a watcher tell a change of the spec or of `Ready` from the far more frequent ones of the counts.
+        "state": lambda meter: (
+            f"{meter['metadata'].get('generation')}/{ready_condition(meter.get('status')).get('reason')}",
+        ),
+    },
 )

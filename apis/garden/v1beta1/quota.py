@@ -14,6 +14,8 @@ from apis.garden.v1beta1.budget import (
 )
 from apis.garden.v1beta1.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
 from apis.garden.v1beta1.common import (
+    ENFORCED,
+    ENFORCED_COLUMN,
     IN_USE,
     NEAR_LIMIT,
     PROTECTED,
@@ -174,7 +176,8 @@ _STATUS = Struct(
             f"Conditions of the quota. {NEAR_LIMIT_DOC} It is set for scope `secret` or `shared`; for "
             f"scope `project`, see the QuotaUsages. `{READY}` is the server's own if the quota has a selector: "
             "it is True once all namespaces follow the present selector, and False while a child selects "
-            "nothing because of its `parentRef`. All others are set by controllers."
+            f"nothing because of its `parentRef`. So is `{ENFORCED}`: it is False if what exceeds a limit would "
+            "not be refused, as when a Meter is missing. All others are set by controllers."
         ),
     },
 )
@@ -307,7 +310,7 @@ def _changed_amounts(
 
 def _without_usage(quota: Object) -> Object:
     status = dict_at(quota, "status")
-    own = (NEAR_LIMIT,) if selector_of(quota) is None else (NEAR_LIMIT, READY)
+    own = (NEAR_LIMIT,) if selector_of(quota) is None else (NEAR_LIMIT, READY, ENFORCED)
     conditions = [each for each in status.get("conditions") or () if each.get("type") not in own]
     return {**quota, "status": {**status, "used": None, "budget": None, "conditions": conditions}}
 
@@ -359,6 +362,7 @@ QUOTA = Resource(
         ),
         Column("Used", _used, description="Usage and limit, by metric."),
         BUDGET_COLUMN,
+        ENFORCED_COLUMN,
         STATUS,
         Column("Selector", _selector, priority=1, description="The selector of namespaces."),
         Column(

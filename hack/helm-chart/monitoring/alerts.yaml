@@ -75,8 +75,18 @@ groups:
       severity: warning
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }} is not in force in all namespaces that it selects.
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }} does not count all namespaces that it selects.
         Its condition Ready says why.
+  - alert: QuotaNotEnforced
+    expr: |
+      max by (quota_namespace, quota) (quotaapi_quota_enforced) == 0
+      unless max by (quota_namespace, quota) (quotaapi_quota_ready) == 0
+    for: 10m
+    labels:
+      severity: warning
+    annotations:
+      summary: >-
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }} can be exceeded. Its condition Enforced says why, and what to do.
 
 - name: quotaapi-server
   rules:

@@ -114,7 +114,24 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, quota_namespace: platform, quota: stuck}
       exp_annotations:
-        summary: Quota platform/stuck is not in force in all namespaces that it selects. Its condition Ready says why.
+        summary: Quota platform/stuck does not count all namespaces that it selects. Its condition Ready says why.
+
+- name: a quota lacks its Meter, and another has the alert that it is not ready
+  interval: 1m
+  input_series:
+  - series: 'quotaapi_quota_enforced{instance="a", quota_namespace="platform", quota="blue"}'
+    values: '0x16'
+  - series: 'quotaapi_quota_enforced{instance="a", quota_namespace="platform", quota="stuck"}'
+    values: '0x16'
+  - series: 'quotaapi_quota_ready{instance="a", quota_namespace="platform", quota="stuck"}'
+    values: '0x16'
+  alert_rule_test:
+  - eval_time: 13m
+    alertname: QuotaNotEnforced
+    exp_alerts:
+    - exp_labels: {severity: warning, quota_namespace: platform, quota: blue}
+      exp_annotations:
+        summary: Quota platform/blue can be exceeded. Its condition Enforced says why, and what to do.
 
 - name: a binding omits the quota of its account, and is corrected
   interval: 1m

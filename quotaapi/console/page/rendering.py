@@ -9,13 +9,13 @@ from aiohttp import web
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.common import amounts_text
+from apis.garden.v1beta1.common import amounts_text, enforced_condition
 from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.secretbindings import secret_of
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.console.calls import ConsoleError, WriteUnconfirmed
-from quotaapi.console.display import relative_time, visible, why_not_ready
+from quotaapi.console.display import relative_time, visible, why_not_enforced
 from quotaapi.console.faults import faults
 from quotaapi.console.grant_effects import more_text
 from quotaapi.console.limits import (
@@ -119,7 +119,8 @@ _TEMPLATES.filters.update(
     some_of=some_of,
     terms=more_text,
     urgency=urgency,
-    why_not_ready=why_not_ready,
+    why_not_enforced=why_not_enforced,
+    enforced_condition=enforced_condition,
     worded=metric_word,
 )
 _TEMPLATES.tests.update(

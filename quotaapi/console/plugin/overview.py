@@ -7,7 +7,7 @@ from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed
-from quotaapi.console.display import why_not_ready
+from quotaapi.console.display import why_not_enforced
 from quotaapi.console.names import full_name, key_of, quota_name_of
 from quotaapi.console.plugin.member_view import binding_warnings, print_left
 from quotaapi.console.plugin.scope import chosen_quotas, warn_of_unread
@@ -30,9 +30,9 @@ async def show(session: Session, view: View, only: tuple[str, str] | None) -> No
     bindings = listed if listed and applied is not None else []
     for warning in binding_warnings(applied or (), bindings):
         note(f"Warning: {warning}")
-    warn_of_unready(quotas or ())
     if not session.namespace and quotas is not None:
         applied = None
+    warn_of_unenforced([*(applied or ()), *(quotas or ())])
     if applied:
         await _print_projects(session, view, applied, bindings)
     # A project's quota for itself has been shown already.
@@ -62,11 +62,15 @@ def elsewhere(session: Session) -> str:
     return "Choose one with -n NAMESPACE."
 
 
-def warn_of_unready(quotas: Iterable[Object]) -> None:
-    """Names the quotas that may not yet count all of their namespaces."""
-    for quota in quotas:
-        if reason := why_not_ready(quota):
-            note(f"Warning: the quota {full_name(quota)} is not ready: {reason}.")
+def warn_of_unenforced(quotas: Iterable[Object]) -> None:
+    """Says which of these Quotas and AppliedQuotas are not enforced, and why."""
+    warnings = (
+        f"Warning: the quota {quota_name_of(it) if 'quotaRef' in it['spec'] else full_name(it)} {why}."
+        for it in quotas
+        if (why := why_not_enforced(it))
+    )
+    for warning in dict.fromkeys(warnings):
+        note(warning)
 
 
 async def _sponsored(session: Session, quotas: Sequence[Object]) -> list[Sponsored]:

@@ -21,7 +21,7 @@ from quotaapi.console.names import (
     metric_word,
     quota_name_of,
 )
-from quotaapi.console.plugin.overview import elsewhere, place, warn_of_unready
+from quotaapi.console.plugin.overview import elsewhere, place, warn_of_unenforced
 from quotaapi.console.plugin.scope import charged_here, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import Row, View, note
@@ -67,7 +67,7 @@ async def read_rankings(session: Session, only: tuple[str, str] | None) -> list[
         objects = await charged_here(session)
     if quotas is None and objects is None:
         raise ConsoleError(f"You may not see usage in {place(session)}. {elsewhere(session)}")
-    warn_of_unready(quotas or ())
+    warn_of_unenforced(quotas or ())
     rankings = of_objects(objects or (), session.namespace)
     reports = await reader.reports(session, map(key_of, quotas or ()), include="projects")
     warn_of_unread(quotas or (), set(map(quota_of, reports)))

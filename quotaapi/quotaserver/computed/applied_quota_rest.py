@@ -14,6 +14,7 @@ from itertools import count, groupby
 from typing import Final
 
 from admission.charged_kinds import CHARGED_KINDS
+from admission.enforcement import Metering, judge
 from admission.quota.applied_quotas import AppliedQuotas
 from admission.quota.dependencies import Dependencies
 from admission.quota.selection import Selection
@@ -25,6 +26,7 @@ from apis.garden.storage_keys import (
     resource_prefix,
 )
 from apis.garden.v1beta1.appliedquota import with_currency
+from apis.garden.v1beta1.common import ENFORCED
 from apis.garden.v1beta1.register import APPLIED_QUOTA, QUOTA, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import errors
@@ -33,6 +35,7 @@ from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.registry import interpret, selection
 from quotaapi.apiserver.registry.rest import ListQuery
 from quotaapi.quotaserver.computed.computed_rest import ComputedRest
+from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from storage.cache.continuation import read_token, token_after
 from storage.interface import ListOptions, Page, Reader
@@ -48,23 +51,32 @@ _STEP: Final = 25
 class _State:
     """The stored objects at one version. `records` are the bindings and ledgers, ordered by namespace.
 
-    `expected` is the selection of the requested namespace, if that has no ledger.
+    `expected` is the selection of the requested namespace, if that has no ledger. `metering` and `namespaces` are
+    those of the present.
     """
 
     version: int
     records: Iterable[Record]
     quotas: Mapping[str, Record]
     expected: Selection | None
+    metering: Metering
+    namespaces: Mapping[str, Object] | None
 
 
 class AppliedQuotaRest(ComputedRest):
     def __init__(
-        self, reader: Reader, dependencies: Dependencies, resolver: SelectionResolver, currency: str
+        self,
+        reader: Reader,
+        dependencies: Dependencies,
+        resolver: SelectionResolver,
+        metered: MeteredClusterReader,
+        currency: str,
     ) -> None:
         super().__init__(APPLIED_QUOTA)
         self._reader = reader
         self._dependencies = dependencies
         self._resolver = resolver
+        self._metered = metered
         self._currency = currency
         # Not that of admission: a list of all namespaces would replace everything in it.
         self._views = ViewCache()
@@ -128,6 +140,8 @@ class AppliedQuotaRest(ComputedRest):
             merge(*pages.values(), key=_path),
             {record.key: record for record in quotas.records},
             await self._resolver.expected(namespace) if is_new else None,
+            await self._metered.metering(cached=True),
+            self._metered.known_namespaces(),
         )
 
     async def _objects(self, state: _State, start_after: str = "") -> AsyncIterator[Object]:
@@ -146,9 +160,21 @@ class AppliedQuotaRest(ComputedRest):
                 if next(steps) % _STEP == 0:
                     await asyncio.sleep(0)
             for obj in applied.objects(state.quotas):
+                if not obj["status"]["bindings"]:
+                    obj["status"]["conditions"] = [_enforced(obj, state)]
                 yield with_currency(obj, self._currency)
                 if next(steps) % _STEP == 0:
                     await asyncio.sleep(0)
+
+
+def _enforced(applied: Object, state: _State) -> Object:
+    """Returns the condition of an AppliedQuota whose quota has a selector. It judges only its own namespace."""
+    name, own = applied["metadata"]["namespace"], state.namespaces
+    if own is not None:
+        own = {name: own[name]} if name in own else {}
+    since = applied["metadata"].get("creationTimestamp")
+    verdict = judge(applied["spec"], own, state.metering)
+    return {"type": ENFORCED, "lastTransitionTime": since, **verdict._asdict()}
 
 
 def _list_options(query: ListQuery) -> ListOptions:

@@ -1,10 +1,13 @@
 """Meters, and the claims that go with them, on a real server."""
 
+import re
 from collections.abc import AsyncIterator
+from pathlib import Path
 
 import pytest
 import yaml
 
+from apis.garden.v1beta1.common import enforced_condition
 from tests.builders import (
     a_binding,
     a_meter,
@@ -16,9 +19,11 @@ from tests.builders import (
 )
 from tests.documented import example
 from tests.harness.api import Api, Object
+from tests.harness.metered_cluster import MeteredCluster
 from tests.harness.server import ServerProcess
 from tests.waiting import until
 
+ROOT = Path(__file__).parents[3]
 LICENSES = "example.com/licenses"
 CLAIM = "namespaces/garden-dev/quotaclaims/claim"
 MERGE = {"Content-Type": "application/merge-patch+json"}
@@ -160,25 +165,48 @@ async def test_a_claim_for_an_earlier_shoot_of_the_same_name_is_refused(api: Api
     assert "no Shoot of this name with the uid earlier" in refused.message
 
 
-@pytest.mark.parametrize(
-    ("metrics", "selects", "warns"),
-    [
-        ({"cpus": "1"}, {"team": "blue"}, True),
-        ({"memory": "1Gi", "pods": "1"}, {"team": "blue"}, True),
-        ({"cpu": "1", "requests.memory": "1Gi"}, {"team": "blue"}, False),
-        ({"gpu": "1"}, {"team": "blue"}, False),
-        ({"cpu": "1"}, None, False),
-    ],
-)
-async def test_a_quota_that_only_seems_to_limit_pods_gets_a_warning(
-    api: Api, metrics: dict[str, str], selects: dict[str, str] | None, warns: bool
-) -> None:
-    before = await api.create(a_quota(scope="project", metrics=metrics, selects=selects))
-    meter = await api.create(a_meter(action="Observe"))
-    after = await api.create(a_quota(name="b", scope="project", metrics=metrics, selects=selects))
+async def warnings_of(api: Api, *metrics: str) -> list[str]:
+    quota = a_quota(scope="project", metrics=dict.fromkeys(metrics, "5Gi"), selects={})
+    created = await api.create(quota, dry_run=True)
+    assert created.status == 201, created
+    texts = (each.removeprefix("299 - ").strip('"') for each in created.warnings)
+    return [each for each in texts if "charges" in each or "enforced" in each]
 
-    warned = ["use requests.cpu" in str(answer.warnings) for answer in (before, meter, after)]
-    assert warned == [False, warns, warns]
+
+async def test_cpu_beside_the_storage_of_a_resource_quota_is_said_to_limit_no_pod(api: Api) -> None:
+    await api.have(a_meter(), a_meter("persistentvolumeclaims"))
+    without_profile = await warnings_of(api, "cpu", "requests.storage")
+    await api.have(a_profile())
+
+    assert without_profile == [
+        "the quota is not enforced: nothing charges cpu: to limit pods, use requests.cpu"
+    ]
+    assert await warnings_of(api, "cpu", "requests.storage") == [
+        "spec.metrics: no Meter charges cpu: to limit pods, use requests.cpu"
+    ]
+    assert await warnings_of(api, "cpu", "requests.cpu") == []
+
+
+async def test_a_quota_for_shoots_gets_no_advice_on_pods(api: Api) -> None:
+    await api.have(a_profile())
+
+    assert await warnings_of(api, "cpu", "memory", "gpu", "cost") == []
+
+
+async def test_a_quota_for_kubevirt_gets_no_warning(api: Api) -> None:
+    catalog = yaml.safe_load_all((ROOT / "hack/meter-catalog/kubevirt.yaml").read_text())
+    await api.have(a_meter(), *(each for each in catalog if each["kind"] == "Meter"))
+
+    assert await warnings_of(api, "cpu", "memory", "gpu", "kubevirt.io/storage") == []
+
+
+async def test_requests_that_a_meter_charges_through_pod_resources_get_no_warning(api: Api) -> None:
+    before = await warnings_of(api, "requests.cpu")
+    charges = [{"metrics": "podResources(object.spec.template.spec)"}]
+    await api.have(a_meter("jobs.batch", charges=charges))
+
+    assert "no Meter charges requests.cpu: create the Meter pods" in str(before)
+    assert await warnings_of(api, "requests.cpu") == []
 
 
 @pytest.mark.parametrize(
@@ -187,7 +215,7 @@ async def test_a_quota_that_only_seems_to_limit_pods_gets_a_warning(
         ("requests.cpu gpu", "use a name such as requests.nvidia.com/gpu"),
         ("nvidia.com/gpu", "to limit pods, use requests.nvidia.com/gpu"),
         ("limits.example.com/fpga", "to limit pods, use requests.example.com/fpga"),
-        ("cost", "pods are free: put a price in spec.charges"),
+        ("cost", "give the Meter pods prices"),
         ("ray.io/storge", "did you mean ray.io/storage?"),
         ("count/raycluster.ray.io", "did you mean count/rayclusters.ray.io?"),
         ("count/jobs.batch", "create the Meter jobs.batch"),
@@ -201,12 +229,10 @@ async def test_a_metric_that_is_probably_not_the_intended_one_gets_a_warning(
 ) -> None:
     charges = [{"metrics": "{'ray.io/gpu': 1, 'ray.io/storage': '1Gi'}"}]
     await api.have(a_meter(), a_meter("rayclusters.ray.io", charges=charges))
-    limits = dict.fromkeys(metrics.split(), "1")
 
-    created = await api.create(a_quota(scope="project", metrics=limits, selects={"team": "blue"}))
+    found = await warnings_of(api, *metrics.split())
 
-    on_names = [each for each in created.warnings if "spec.metrics: " in each]
-    assert [warning in each for each in on_names] == [True] * bool(warning)
+    assert warning in str(found) if warning else not found
 
 
 async def test_the_quota_of_the_guide_gets_no_warning(api: Api) -> None:
@@ -217,14 +243,16 @@ async def test_the_quota_of_the_guide_gets_no_warning(api: Api) -> None:
     assert (created.status, list(created.warnings)) == (201, [])
 
 
-async def test_the_budget_for_pods_of_the_guide_gets_no_warning_about_metrics(api: Api) -> None:
+async def test_the_budget_for_pods_of_the_guide_gets_no_warning_about_shoots_or_meters(
+    api: Api,
+) -> None:
     meter, quota = yaml.safe_load_all(example("docs/budgets.md", "pods"))
     await api.have(meter)
 
     created = await api.create(quota)
 
     assert created.status == 201
-    assert all("no CloudProfile has" in warning for warning in created.warnings)
+    assert not re.search("CloudProfile|Shoot|Meter", str(created.warnings))
 
 
 async def test_a_quota_for_pods_without_a_selector_gets_a_warning(api: Api) -> None:
@@ -234,6 +262,30 @@ async def test_a_quota_for_pods_without_a_selector_gets_a_warning(api: Api) -> N
 
     assert not before.warnings
     assert "create it with a selector" in str(after.warnings)
+
+
+async def test_an_edit_of_a_meter_does_not_disturb_the_condition_enforced(
+    api: Api, metered: MeteredCluster
+) -> None:
+    async def condition() -> Object:
+        return enforced_condition((await api.get("Quota", team, "quota")).body) or {}
+
+    async def has_reason(reason: str) -> bool:
+        return bool((await condition())["reason"] == reason)
+
+    team = await metered.namespace({"pods": "2"})
+    await metered.start_meter("--hold=2s")
+    await metered.enforce()
+    await until(lambda: has_reason("Metered"))
+    before = (await api.get("Quota", team, "quota")).body
+
+    patch = {"spec": {"charges": [{"metrics": "{'example.com/seats': 1}"}]}}
+    await api.request("PATCH", "meters/pods", patch, headers=MERGE)
+    await metered.until_reason("EarlierWrites")
+    await metered.until_reason("Charged")
+
+    # Even the resourceVersion is the same.
+    assert (await api.get("Quota", team, "quota")).body == before
 
 
 async def test_tables_show_the_clusters_of_a_meter_and_the_object_of_a_claim(api: Api) -> None:

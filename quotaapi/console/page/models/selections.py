@@ -1,12 +1,11 @@
 """Says which namespaces a selector selects, and points out labels that seem to be misspelt."""
 
 from collections import Counter
-from collections.abc import Collection, Container, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Final
 
 from apis.meta.types.selectors import LabelSelector
-from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 
 Namespaces = Mapping[str, Mapping[str, str]]
@@ -16,11 +15,6 @@ NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _MAX_NAMED: Final = 30
 _MAX_CHECKED: Final = 10
 """Further misspelt labels are not pointed out, because each is compared with all that exist."""
-_METERED: Final = {
-    "pods": "pods",
-    "persistentvolumeclaims": "volume claims",
-    "services": "services",
-}
 
 
 def selected(selector: Object, namespaces: Namespaces) -> list[str]:
@@ -79,27 +73,6 @@ def some_of(names: Sequence[str]) -> str:
     """Joins names with commas, and counts those beyond the first few dozen."""
     rest = len(names) - _MAX_NAMED
     return ", ".join(names[:_MAX_NAMED]) + (f" and {rest} more" if rest > 0 else "")
-
-
-def unmetered(quota: Object, meters: Container[str]) -> list[str]:
-    """Returns a sentence for each kind of object that the quota is meant to limit, and that none of the `meters` counts."""
-    metrics = {*dict_at(quota, "spec", "metrics"), *dict_at(quota, "spec", "budget", "metrics")}
-    needed = {_meter_of(metric) for metric in metrics}
-    return [
-        f"There is no Meter for {objects} yet, so they do not count against this quota. Whoever operates quotaapi can add one."
-        for meter, objects in _METERED.items()
-        if meter in needed and meter not in meters
-    ]
-
-
-def _meter_of(metric: str) -> str:
-    """Returns the name of the built-in Meter that charges a metric of core ResourceQuota, or an empty string."""
-    if metric.endswith(("requests.storage", "persistentvolumeclaims")):
-        return "persistentvolumeclaims"
-    head = metric.partition(".")[0]
-    return {"pods": "pods", "requests": "pods", "limits": "pods", "services": "services"}.get(
-        head, ""
-    )
 
 
 def _terms(selector: Object) -> Iterator[tuple[str, Sequence[str]]]:

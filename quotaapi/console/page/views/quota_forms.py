@@ -11,7 +11,7 @@ from aiohttp import web
 from apis.garden.v1beta1.quota import selector_of
 from apis.meta.values import Object
 from quotaapi.console import reader
-from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
+from quotaapi.console.calls import ConsoleError, new_object, path_of
 from quotaapi.console.fullness import in_use
 from quotaapi.console.names import key_of
 from quotaapi.console.page.models import selections
@@ -109,14 +109,11 @@ async def _change(visit: Visit, quota: Object) -> list[str]:
 
 
 async def _selection(visit: Visit, old: Object, new: Object) -> list[str]:
-    """Says which namespaces the quota would select and which Meters it lacks, if its selector is new or for a preview."""
+    """Says which namespaces the quota would select, if its selector is new or for a preview."""
     selector, before = selector_of(new), selector_of(old)
     if selector is None or (selector == before and "preview" not in visit.form):
         return []
-    effects = selections.preview(selector, before, await pickers.namespaces(visit))
-    if (meters := await if_allowed(visit.items("meters"))) is not None:
-        effects += selections.unmetered(new, {each["metadata"]["name"] for each in meters})
-    return effects
+    return selections.preview(selector, before, await pickers.namespaces(visit))
 
 
 def _goes_ahead(visit: Visit, effects: list[str]) -> bool:

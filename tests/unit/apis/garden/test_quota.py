@@ -138,6 +138,7 @@ def test_a_secret_quota_shows_what_is_used_of_each_metric() -> None:
         "Cluster Lifetime": "14d",
         "Used": "cpu: 18/20, memory: 0/400Gi",
         "Budget": None,
+        "Enforced": None,
         "Status": "Active",
         "Selector": None,
         "Parent": None,

@@ -123,15 +123,19 @@ def test_bindings_that_omit_the_quota_of_their_account_are_counted(bound, omitti
     assert found.get((name, "garden-trial", "total"), 0) == omitting
 
 
-def test_only_quotas_with_a_selector_report_whether_they_are_ready() -> None:
-    def selecting(name: str, ready: str) -> Object:
+def test_only_quotas_with_a_selector_report_whether_they_are_ready_and_enforced() -> None:
+    def selecting(name: str, ready: str, enforced: str) -> Object:
         made = a_quota(name=name, scope="shared")
         made["spec"]["namespaceSelector"] = {}
-        status = {"used": {"pods": "3"}, "conditions": [{"type": "Ready", "status": ready}]}
+        conditions = [{"type": "Ready", "status": ready}, {"type": "Enforced", "status": enforced}]
+        status = {"used": {"pods": "3"}, "conditions": conditions}
         return {**made, "status": status}
 
-    found = scrape(Cached(selecting("applied", "True"), selecting("new", "False"), quota("bound")))
+    states = ("applied", "True", "True"), ("new", "False", "Unknown"), ("free", "True", "False")
+    found = scrape(Cached(*(selecting(*each) for each in states), quota("bound")))
 
     ready = {key[2]: found[key] for key in found if key[0] == "quotaapi_quota_ready"}
-    assert ready == {"applied": 1, "new": 0}
+    enforced = {key[2]: found[key] for key in found if key[0] == "quotaapi_quota_enforced"}
+    assert ready == {"applied": 1, "new": 0, "free": 1}
+    assert enforced == {"applied": 1, "new": 0, "free": 0}
     assert found["quotaapi_quota_used", "garden-trial", "applied", "", "pods"] == 3

@@ -1,0 +1,173 @@
+"""Judges whether the limits of a quota with a selector are enforced: its condition `Enforced`.
+
+A quota refuses only what it is asked about. For pods and the other objects of a cluster, a Meter has to ask. So each
+metric that the quota limits is traced to the Meters that can charge it, and every one of them has to exist, be ready,
+refuse, and cover the quota's namespaces. A metric that no Meter is known to charge is no fault, because programs may
+claim any name. The exceptions are `cpu` and `memory`, which in a ResourceQuota mean the requests of pods.
+
+The stored condition, the AppliedQuota and the warnings of a write all come from `judge`. They differ only in the
+namespaces that they pass, and a verdict names no others. Its readers may have no right to read Meters, so it quotes
+nothing from a Meter's status, which names objects of any namespace.
+
+A Meter withdraws `Ready` after each edit and during a backlog. That counts only after `PATIENCE`, so the condition does
+not flap. A Meter that has never been ready gets no such credit: until `PATIENCE` is over, the status is Unknown.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Final, NamedTuple
+
+from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics, meter_for
+from admission.quota.write_rules.readiness import some_names
+from apis.garden.v1beta1.meter import DENY, IGNORE, NODES, OBSERVE
+from apis.garden.v1beta1.meter_status import (
+    clusters_of,
+    is_skipped,
+    ready_condition,
+    shoot_of_cluster,
+)
+from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.meta.types.selectors import LabelSelector
+from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import dict_at, text_at
+from apis.meta.values import Object
+
+PATIENCE: Final = timedelta(minutes=2)
+
+_NEVER_METERED: Final = "kube-system"
+_MAX_NAMED: Final = 10
+"""The most faults in a message, and the most namespaces in a command."""
+
+
+class Verdict(NamedTuple):
+    """The status, reason and message of the condition."""
+
+    status: str
+    reason: str
+    message: str
+
+
+class MeterState:
+    """What a verdict needs to know about a stored Meter.
+
+    `unready_since` is the time since which one of its clusters has not been ready, or none has reported; else None.
+    Shoots' clusters do not count: they come and go, and their meters ignore the selector.
+    """
+
+    def __init__(self, meter: Object) -> None:
+        self.name: str = meter["metadata"]["name"]
+        self.spec: Object = meter["spec"]
+        self.metrics: ChargedMetrics = charged_metrics(meter)
+        self.selector = LabelSelector.of_object(self.spec["namespaceSelector"])
+        clusters = clusters_of(meter)
+        own = [ready_condition(each) for each in clusters if shoot_of_cluster(each) is None]
+        self.uses_selector = self.name != NODES and (bool(own) or not clusters)
+        self.has_shoots = len(own) < len(clusters)
+        self.is_skipped = bool(clusters) and all(map(is_skipped, clusters))
+        created, overall = meter["metadata"]["creationTimestamp"], ready_condition(meter["status"])
+        behind = [each for each in (own if clusters else [overall]) if each.get("status") != "True"]
+        times = (text_at(each, "lastTransitionTime") or created for each in behind)
+        self.unready_since = min(map(parse_rfc3339, times), default=None)
+        self.was_ready = parse_rfc3339(overall["lastTransitionTime"]) > parse_rfc3339(created)
+
+
+@dataclass(frozen=True, slots=True)
+class Metering:
+    """What can charge quotas at the time `now`: the Meters by name, and Shoots if there is a CloudProfile."""
+
+    meters: Mapping[str, MeterState]
+    has_profiles: bool
+    now: datetime
+
+    def charging(self, metric: str) -> list[MeterState]:
+        """Returns the Meters that can charge a canonical metric."""
+        return [meter for meter in self.meters.values() if metric in meter.metrics]
+
+
+def limited_metrics(spec: Object) -> list[str]:
+    """Returns the canonical names of the metrics that have a limit or a budget in a quota's spec, sorted."""
+    names = (*dict_at(spec, "metrics"), *dict_at(spec, "budget", "metrics"))
+    return sorted({canonical_metric(name) or name for name in names})
+
+
+def judge(spec: Object, namespaces: Mapping[str, Object] | None, metering: Metering) -> Verdict:
+    """Returns the condition for the spec of a Quota or AppliedQuota. The first fault gives the reason.
+
+    `namespaces` are the Namespaces to judge, by name, or None if they are not known at present.
+    """
+    charging = {metric: metering.charging(metric) for metric in limited_metrics(spec)}
+    meters = sorted({meter for each in charging.values() for meter in each}, key=lambda it: it.name)
+    uncharged = [metric for metric, each in charging.items() if not each]
+    found = list(_of_uncharged(uncharged, has_profiles=metering.has_profiles))
+    for meter in meters:
+        found += _of_meter(meter, metering.now)
+        found += _of_namespaces(meter, namespaces) if meter.uses_selector else ()
+    for status in ("False", "Unknown"):
+        if worst := [each for each in found if each.status == status][:_MAX_NAMED]:
+            return worst[0]._replace(message="; ".join(each.message for each in worst))
+    said = [each.message for each in found][:_MAX_NAMED]
+    if meters:
+        names = some_names([meter.name for meter in meters])
+        said.insert(0, f"writes that exceed a limit are refused through these Meters: {names}")
+    if uncharged:
+        users = "Shoots and QuotaClaims" if metering.has_profiles else "QuotaClaims"
+        said.append(f"only {users} are known to count against {some_names(uncharged)}")
+    reason = found[0].reason if found else "Metered" if meters else "NoMeterNeeded"
+    return Verdict("True", reason, "; ".join(said) or "the quota limits no metric")
+
+
+def _of_uncharged(metrics: Sequence[str], *, has_profiles: bool) -> Iterator[Verdict]:
+    """Yields the faults of metrics that none of the Meters can charge."""
+    missing: dict[str, list[str]] = {}
+    for metric in metrics:
+        if name := meter_for(metric):
+            missing.setdefault(name, []).append(metric)
+        elif metric in ("cpu", "memory") and not has_profiles:
+            message = f"nothing charges {metric}: to limit pods, use requests.{metric}"
+            yield Verdict("False", "NothingCharges", message)
+    for name, needing in missing.items():
+        message = f"no Meter charges {some_names(needing)}: create the Meter {name}"
+        yield Verdict("False", "NoMeter", f"{message} with `kubectl apply`")
+
+
+def _of_meter(meter: MeterState, now: datetime) -> Iterator[Verdict]:
+    """Yields what keeps a Meter from refusing in any namespace."""
+    subject, see = f"the Meter {meter.name}", f"`kubectl describe meter {meter.name}` says why"
+    if meter.is_skipped:
+        yield Verdict("False", "MeterSkipped", f"all clusters skip {subject}: {see}")
+    if meter.spec["action"] != DENY:
+        does = "observes" if meter.spec["action"] == OBSERVE else "warns"
+        patch = f"""kubectl patch meter {meter.name} --type=merge -p '{{"spec":{{"action":"{DENY}"}}}}'"""
+        yield Verdict("False", f"Only{does.title()}", f"{subject} only {does}: run `{patch}`")
+    elif meter.spec["failurePolicy"] == IGNORE:
+        yield Verdict("True", "FailsOpen", f"{subject} admits every write during an outage")
+    if meter.unready_since is not None and now >= meter.unready_since + PATIENCE:
+        yield Verdict("False", "MeterNotReady", f"{subject} is not ready: {see}")
+    elif meter.unready_since is not None and not meter.was_ready:
+        yield Verdict("Unknown", "MeterStarting", f"{subject} is not ready yet: {see}")
+
+
+def _of_namespaces(meter: MeterState, namespaces: Mapping[str, Object] | None) -> Iterator[Verdict]:
+    """Yields the faults of the namespaces that a Meter leaves out."""
+    if namespaces is None:
+        yield Verdict("Unknown", "NamespacesUnknown", "the server cannot list the namespaces")
+        return
+    left_out = sorted(
+        name
+        for name, namespace in namespaces.items()
+        if name != _NEVER_METERED
+        and not meter.selector.matches(dict_at(namespace, "metadata", "labels"))
+    )
+    if left_out:
+        command, selector = f"kubectl edit meter {meter.name}", meter.spec["namespaceSelector"]
+        labels = [f"{key}={value}" for key, value in dict_at(selector, "matchLabels").items()]
+        # The label with a namespace's name cannot be changed.
+        if not selector.get("matchExpressions") and "/metadata.name=" not in str(meter.selector):
+            words = " ".join((*left_out[:_MAX_NAMED], *labels))
+            command = f"kubectl label --overwrite namespace {words}"
+        message = f"the Meter {meter.name} does not select {some_names(left_out)}: run `{command}`"
+        yield Verdict("False", "NamespacesNotMetered", message)
+    if _NEVER_METERED in namespaces:
+        message = f"the Meter {meter.name} never meters {_NEVER_METERED}: exclude it in the quota's selector"
+        yield Verdict("False", "NamespacesNotMetered", message)

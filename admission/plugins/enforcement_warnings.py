@@ -1,0 +1,109 @@
+"""Warns of a quota or a Meter that would not enforce what its author expects.
+
+A quota is told what its condition `Enforced` will say (`admission.enforcement`). It is also told of names that are
+probably mistakes, although programs may claim them: the habits of ResourceQuota, and near misses of what Meters charge.
+"""
+
+from collections.abc import Iterator, Sequence
+from difflib import get_close_matches
+from itertools import islice
+from typing import Final
+
+from admission.attributes import Attributes, CreateAttributes
+from admission.enforcement import Metering, judge, limited_metrics
+from admission.meter_pricing.charged_metrics import meter_for
+from admission.plugins.lookups import MeteredClusters
+from apis.garden.v1beta1.meter import METER, PODS, count_metric
+from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.quota import QUOTA, selector_of
+from apis.meta.resource import Resource
+from apis.meta.unstructured import at
+from apis.meta.values import Object
+
+_MAX_WARNINGS: Final = 10
+_SIMILARITY: Final = 0.85
+
+_NO_SELECTOR: Final = (
+    "spec.namespaceSelector: is not set, so this quota does not limit the pods of any namespace, not "
+    "even its own. Unless a binding will name it, delete it and create it with a selector"
+)
+
+
+class EnforcementWarnings:
+    """A validating plugin that refuses nothing. It looks at writes that change a spec."""
+
+    def __init__(self, clusters: MeteredClusters) -> None:
+        self._clusters = clusters
+
+    def handles(self, resource: Resource, _operation: str) -> bool:
+        return resource is QUOTA or resource is METER
+
+    async def validate(self, attributes: Attributes) -> None:
+        obj = attributes.obj
+        if obj is None or attributes.subresource or obj["spec"] == at(attributes.old, "spec"):
+            return
+        if attributes.resource is METER:
+            attributes.warnings.extend(await self._of_meter(obj))
+        elif selector_of(obj) is not None:
+            attributes.warnings.extend(await self._of_quota(obj))
+        elif isinstance(attributes, CreateAttributes):
+            # Only the pods inside Shoots reach a quota through a binding.
+            pods = (await self._clusters.metering()).meters.get(PODS)
+            if (
+                pods
+                and not pods.has_shoots
+                and PODS in map(meter_for, limited_metrics(obj["spec"]))
+            ):
+                attributes.warnings.append(_NO_SELECTOR)
+
+    async def _of_meter(self, meter: Object) -> list[str]:
+        name, version = meter["metadata"]["name"], meter["spec"]["version"]
+        served = await self._clusters.served_versions(name)
+        if not served or version in served:
+            return []
+        return [
+            f"spec.version: this cluster serves {name} as {', '.join(served)}, but not as {version}, "
+            "so the Meter charges nothing here"
+        ]
+
+    async def _of_quota(self, quota: Object) -> list[str]:
+        metering = await self._clusters.metering()
+        verdict = judge(quota["spec"], await self._clusters.selected_by(quota), metering)
+        advice = islice(_advice(limited_metrics(quota["spec"]), metering), _MAX_WARNINGS)
+        return [
+            *(
+                [f"the quota is not enforced: {verdict.message}"]
+                if verdict.status == "False"
+                else ()
+            ),
+            *(f"spec.metrics: {each}" for each in advice),
+        ]
+
+
+def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:
+    """Yields advice on the metrics that no Meter charges, beyond what the verdict says."""
+    meters = metering.meters
+    named = set(map(count_metric, meters)).union(*(it.metrics.named for it in meters.values()))
+    may_be_for_pods = PODS in meters or not metering.has_profiles
+    for metric in metrics:
+        if metering.charging(metric):
+            continue
+        if may_be_for_pods and (instead := _for_pods(metric, metrics, metering)):
+            yield f"no Meter charges {metric}: to limit pods, {instead}"
+        elif similar := get_close_matches(metric, named - set(metrics), 1, _SIMILARITY):
+            yield f"no Meter charges {metric}: did you mean {similar[0]}?"
+
+
+def _for_pods(metric: str, metrics: Sequence[str], metering: Metering) -> str:
+    """Returns what to do about a metric that seems to be meant for pods, or an empty string."""
+    resource = metric.removeprefix("limits.")
+    if meter_for(metric) or f"requests.{resource}" in metrics:
+        return ""
+    if metric == COST:
+        return "give the Meter pods prices"
+    if metric == "gpu" and not any(meter_for(each) == PODS and "/" in each for each in metrics):
+        return "use a name such as requests.nvidia.com/gpu"
+    # Without a CloudProfile, the verdict has said the same about cpu and memory.
+    is_compute = metric in ("cpu", "memory") and metering.has_profiles
+    is_extended = resource.endswith("/gpu") or ("/" in resource and resource != metric)
+    return f"use requests.{resource}" if is_compute or is_extended else ""

@@ -1,0 +1,82 @@
+"""Reads what the condition `Enforced` is judged by (`admission.enforcement`): Meters, profiles and namespaces."""
+
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
+from typing import TYPE_CHECKING, Final
+
+from admission.enforcement import Metering, MeterState
+from admission.parsed_records import ParsedRecords
+from apis.garden.storage_keys import object_key, resource_prefix
+from apis.garden.v1beta1.meter import METER, group_and_resource
+from apis.garden.v1beta1.quota import QUOTA, Scope, parent_of
+from apis.garden.v1beta1.register import CLOUD_PROFILE
+from apis.meta.types.selectors import LabelSelector
+from apis.meta.unstructured import dict_at
+from apis.meta.values import Object
+from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
+from quotaapi.kube.discovery import discover_group, versions_of
+from quotaapi.kube.errors import KubeError
+from quotaapi.quotaserver.namespace_resolver import SelectionResolver
+from storage.interface import ListOptions, Reader
+
+if TYPE_CHECKING:  # A stand-alone server does not load the `kubernetes` library.
+    from quotaapi.kube.api_client import KubeClient
+
+_DISCOVERY_SECONDS: Final = 2.0
+"""The longest that a write waits for the sake of a warning."""
+
+
+class MeteredClusterReader:
+    """Implements `admission.plugins.lookups.MeteredClusters`. `cluster` is None on a stand-alone server."""
+
+    def __init__(
+        self,
+        reader: Reader,
+        resolver: SelectionResolver,
+        namespaces: NamespaceSource,
+        clock: Callable[[], datetime],
+        cluster: "KubeClient | None" = None,
+    ) -> None:
+        self._reader = reader
+        self._resolver = resolver
+        self._clock = clock
+        self._cluster = cluster
+        self._states = ParsedRecords(MeterState)
+        self.known_namespaces = namespaces.known_namespaces
+
+    async def metering(self, *, cached: bool = False) -> Metering:
+        """Returns the present Meters; with `cached` as the watch cache has them. Raises the reader's errors."""
+        page = await self._reader.list(
+            resource_prefix(METER.plural), ListOptions(0 if cached else None)
+        )
+        profiles = await self._reader.list(resource_prefix(CLOUD_PROFILE.plural), ListOptions(0))
+        meters = {state.name: state for state in map(self._states.of_record, page.records)}
+        return Metering(meters, bool(profiles.records), self._clock())
+
+    async def selected_by(self, quota: Object) -> Mapping[str, Object] | None:
+        selector = LabelSelector.of_object(quota["spec"]["namespaceSelector"])
+        if (parent := parent_of(quota)) is not None:
+            wanted = object_key(QUOTA.plural, *parent), Scope.SHARED
+            quotas = (await self._resolver.selectors()).quotas
+            inherited = next((quotas[it] for it in quotas if (it.key, it.scope) == wanted), None)
+            if inherited is None:
+                return {}
+            selector = inherited.intersection(selector)
+        if (known := self.known_namespaces()) is None:
+            return None
+        return {
+            name: namespace
+            for name, namespace in known.items()
+            if selector.matches(dict_at(namespace, "metadata", "labels"))
+        }
+
+    async def served_versions(self, meter: str) -> Sequence[str]:
+        group, plural = group_and_resource(meter)
+        if self._cluster is None or not group:
+            return ()
+        try:
+            async with asyncio.timeout(_DISCOVERY_SECONDS):
+                return list(versions_of(plural, await discover_group(self._cluster, group)))
+        except (KubeError, TimeoutError):
+            return ()

@@ -1,0 +1,226 @@
+"""The condition Enforced and its warnings, on a server whose clock is set. The tests report for the meters."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+
+import pytest
+import yaml
+
+from apis.garden.v1beta1.common import enforced_condition
+from apis.garden.v1beta1.quota import ready_condition
+from apis.meta.types.times import format_rfc3339
+from tests.builders import a_binding, a_core, a_meter, a_profile, a_quota, a_shoot, an_object
+from tests.harness.api import Api, Object
+from tests.harness.server import ServerProcess
+from tests.harness.set_clock import SetClock
+from tests.waiting import until
+
+BLUE = {"team": "blue"}
+METERED = {"matchLabels": {"metered": "true"}}
+NAMESPACES = {
+    "blue-a": BLUE | {"metered": "true"},
+    "blue-b": BLUE,
+    "red": {"team": "red"},
+    "kube-system": {"team": "system"},
+    **{f"many-{number:02}": {"team": "many"} for number in range(12)},
+}
+QUOTA = "namespaces/garden-trial/quotas/quota"
+MERGE = {"Content-Type": "application/merge-patch+json"}
+APPLY = {"Content-Type": "application/apply-patch+yaml"}
+TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
+
+
+@pytest.fixture(scope="module")
+def clock(tmp_path_factory: pytest.TempPathFactory) -> SetClock:
+    return SetClock(tmp_path_factory.mktemp("clock") / "now", datetime.now(UTC))
+
+
+@pytest.fixture(scope="module")
+def server(
+    clock: SetClock, module_etcd_url: str, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[ServerProcess]:
+    folder, namespaces = tmp_path_factory.mktemp("manifests"), []
+    for name, labels in NAMESPACES.items():
+        namespaces.append(a_core("Namespace", name))
+        namespaces[-1]["metadata"]["labels"] = labels
+    (folder / "namespaces.yaml").write_text(yaml.safe_dump_all(namespaces))
+    arguments = ("--admission-manifests-dir", str(folder))
+    data = tmp_path_factory.mktemp("server") / "data"
+    with clock.server(data, module_etcd_url, arguments=arguments) as process:
+        yield process
+
+
+def for_pods(selects: dict[str, str] = BLUE, **fields: str) -> Object:
+    quota = a_quota(scope="shared", metrics={"requests.cpu": "32"}, selects=selects)
+    quota["metadata"] |= fields
+    return quota
+
+
+async def report(
+    api: Api, clock: SetClock, status: str, reason: str = "Reported", **entry: object
+) -> None:
+    """Reports for a cluster of the Meter pods, a second after whatever happened last."""
+    clock.set(clock.now + timedelta(seconds=1))
+    condition = {"type": "Ready", "status": status, "reason": reason, "message": "red/secret-pod"}
+    condition["lastTransitionTime"] = format_rfc3339(clock.now)
+    entry = {"name": "east", "conditions": [condition], **entry}
+    body = an_object("Meter", name="pods", status={"clusters": [entry]})
+    params = {"fieldManager": entry["name"]}
+    answer = await api.request("PATCH", "meters/pods/status", body, headers=APPLY, params=params)
+    assert answer.status == 200, answer
+
+
+async def edit_meter(api: Api, **spec: object) -> None:
+    assert (await api.request("PATCH", "meters/pods", {"spec": spec}, headers=MERGE)).status == 200
+
+
+async def applied(api: Api, namespace: str = "blue-b") -> Object:
+    (quota,) = await api.items("AppliedQuota", namespace)
+    return enforced_condition(quota) or {}
+
+
+async def becomes(api: Api, status: str, reason: str, namespace: str = "blue-b") -> str:
+    """Waits for the quota's condition, and returns its message. The AppliedQuota has to agree."""
+    quota: Object = {}
+
+    def state(condition: Object | None) -> tuple[str, str]:
+        assert condition
+        return condition["status"], condition["reason"]
+
+    async def has_come() -> bool:
+        quota.update((await api.request("GET", QUOTA)).body)
+        return state(enforced_condition(quota)) == (status, reason)
+
+    with suppress(TimeoutError):
+        await until(has_come)
+    stored = enforced_condition(quota) or {}
+    assert state(stored) == state(await applied(api, namespace)) == (status, reason)
+    assert (ready_condition(quota) or {})["status"] == "True"
+    assert "in force" not in str(quota)
+    assert "secret-pod" not in str(quota)
+    return str(stored["message"])
+
+
+async def test_each_fault_of_a_meter_comes_and_goes(api: Api, clock: SetClock) -> None:
+    await api.have(for_pods())
+    assert "create the Meter pods" in await becomes(api, "False", "NoMeter")
+    await api.have(a_meter())
+    await becomes(api, "Unknown", "MeterStarting")
+    await report(api, clock, "True")
+    await becomes(api, "True", "Metered")
+
+    for action, reason in (("Observe", "OnlyObserves"), ("Warn", "OnlyWarns")):
+        await edit_meter(api, action=action)
+        assert "kubectl patch meter pods" in await becomes(api, "False", reason)
+    await edit_meter(api, action="Deny", failurePolicy="Ignore")
+    await becomes(api, "True", "FailsOpen")
+    await edit_meter(api, failurePolicy="Fail")
+    await becomes(api, "True", "Metered")
+
+    await report(api, clock, "True", "Skipped")
+    await becomes(api, "False", "MeterSkipped")
+    await report(api, clock, "True", name="west")
+    await becomes(api, "True", "Metered")
+
+    await api.request("DELETE", "meters/pods")
+    await becomes(api, "False", "NoMeter")
+
+
+async def test_a_meter_may_be_unready_for_two_minutes_and_in_shoots_for_ever(
+    api: Api, clock: SetClock
+) -> None:
+    await api.have(a_meter(), for_pods())
+    clock.set(clock.now + timedelta(minutes=2))
+    assert (await applied(api))["reason"] == "MeterNotReady"
+    await report(api, clock, "True")
+    await becomes(api, "True", "Metered")
+
+    await report(api, clock, "False", "Charging")
+    clock.set(clock.now + timedelta(seconds=119))
+    await becomes(api, "True", "Metered")
+    clock.set(clock.now + timedelta(seconds=1))
+    assert "kubectl describe meter pods" in await becomes(api, "False", "MeterNotReady")
+    await report(api, clock, "True")
+    await becomes(api, "True", "Metered")
+
+    await api.have(a_profile(), a_binding())
+    shoot = (await api.create(a_shoot())).body["metadata"]
+    owner = {key: shoot[key] for key in ("namespace", "name", "uid")}
+    await report(api, clock, "False", name="shoot", shoot=owner)
+    clock.set(clock.now + timedelta(hours=1))
+    await becomes(api, "True", "Metered")
+
+
+async def test_each_namespace_learns_only_whether_it_is_left_out_itself(
+    api: Api, clock: SetClock
+) -> None:
+    await api.have(a_meter(namespaceSelector=METERED))
+    await report(api, clock, "True")
+
+    created = await api.create(for_pods({}))
+
+    message = await becomes(api, "False", "NamespacesNotMetered")
+    assert created.warnings == (f'299 - "the quota is not enforced: {message}"',)
+    assert "does not select blue-b, many-00," in message
+    assert "many-08 and 4 more: run" in message
+    assert "never meters kube-system" in message
+    assert (await applied(api, "blue-a"))["status"] == "True"
+    assert (await applied(api, "blue-b"))["message"] == (
+        "the Meter pods does not select blue-b: "
+        "run `kubectl label --overwrite namespace blue-b metered=true`"
+    )
+    for path in (QUOTA, "namespaces/red/appliedquotas"):
+        (row,) = (await api.request("GET", path, headers=TABLE)).body["rows"]
+        assert "False (NamespacesNotMetered)" in row["cells"]
+
+    selector = {"spec": {"namespaceSelector": METERED}}
+    changed = await api.request("PATCH", QUOTA, selector, headers=MERGE)
+    assert (enforced_condition(changed.body) or {})["status"] == "Unknown"
+    await becomes(api, "True", "Metered", "blue-a")
+
+
+async def test_a_child_is_told_no_namespace_outside_its_parent(api: Api, clock: SetClock) -> None:
+    await api.have(a_meter(namespaceSelector=METERED))
+    await report(api, clock, "True")
+    child, path = for_pods({}, namespace="head"), "namespaces/head/quotas/quota"
+    child["spec"]["parentRef"] = {"namespace": "garden-trial", "name": "quota"}
+
+    orphan = await api.create(child, dry_run=True)
+    await api.have(for_pods())
+    created = await api.create(child)
+
+    await until(lambda: api.has_settled(path))
+    message = (enforced_condition((await api.request("GET", path)).body) or {})["message"]
+    assert not orphan.warnings
+    assert created.warnings == (f'299 - "the quota is not enforced: {message}"',)
+    assert "does not select blue-b: run" in message
+    await api.request("DELETE", QUOTA)
+
+    async def is_detached() -> bool:
+        condition = enforced_condition((await api.request("GET", path)).body) or {}
+        return (condition["status"], condition["reason"]) == ("False", "ParentNotFound")
+
+    await until(is_detached)
+
+
+async def test_cpu_needs_a_profile_or_a_meter_that_names_it(api: Api, clock: SetClock) -> None:
+    await api.have(a_quota(scope="shared", metrics={"cpus": "2"}, selects=BLUE))
+    assert "use requests.cpu" in await becomes(api, "False", "NothingCharges")
+    await api.have(profile := a_profile())
+    await becomes(api, "True", "NoMeterNeeded")
+    await api.delete_object(profile)
+    await becomes(api, "False", "NothingCharges")
+    await api.have(a_meter(charges=[{"metrics": "{'cpu': 1}"}]))
+    await report(api, clock, "True")
+    await becomes(api, "True", "Metered")
+
+
+async def test_no_client_can_set_the_condition(api: Api) -> None:
+    await api.have(for_pods())
+    forged = (enforced_condition((await api.request("GET", QUOTA)).body) or {}) | {"status": "True"}
+
+    patch = {"status": {"conditions": [forged]}}
+    answer = await api.request("PATCH", f"{QUOTA}/status", patch, headers=MERGE)
+
+    assert (enforced_condition(answer.body) or {})["status"] == "False"
