@@ -181,13 +181,13 @@ class WatchCache:
         """Returns the `floor` of every resource."""
         return [window.floor for window in self._windows.values()]
 
-    def statistics(self) -> dict[str, int]:
-        """Returns the numbers of objects and events by resource prefix, and the number of hidden
-        keys."""
-        numbers = {f"objects:{prefix}": len(s) for prefix, s in self._stores.items()}
-        numbers.update((f"events:{prefix}", len(w)) for prefix, w in self._windows.items())
-        numbers["hidden"] = len(self._hidden)
-        return numbers
+    def object_counts(self) -> dict[str, int]:
+        """Returns the number of objects by resource prefix."""
+        return {prefix: len(store) for prefix, store in self._stores.items()}
+
+    def event_counts(self) -> dict[str, int]:
+        """Returns the number of events in the window, by resource prefix."""
+        return {prefix: len(window) for prefix, window in self._windows.items()}
 
 
 def deletion(raw: RawEvent, last: Record, facts: Facts) -> Event:

@@ -7,6 +7,7 @@ from prometheus_client import Metric
 
 import quotaapi
 from apis.meta import metrics
+from apis.meta.storage.keys import group_resource_of
 from quotaapi.apiserver.certificates.dynamic_certificates import DynamicEtcdCertificate
 from quotaapi.apiserver.composition.secure_serving import SecureServing
 from quotaapi.apiserver.composition.storage_backend import Storage
@@ -158,14 +159,8 @@ class WatchCacheCollector:
         yield _CACHE_SYNCED.of(stack.reader.synced)
         yield _CACHE_REVISION.of(stack.cache.revision)
         yield _CACHE_LOADS.of(stack.reflector.loads)
-        objects, events = {}, {}
-        for name, count in stack.cache.statistics().items():
-            kind, _, prefix = name.partition(":")
-            group, _, resource = prefix.strip("/").partition("/")
-            if kind == "objects":
-                objects[group, resource] = count
-            elif kind == "events":
-                events[(resource,)] = count
-        yield _CACHE_EVENTS.by(events)
+        objects = {group_resource_of(key): n for key, n in stack.cache.object_counts().items()}
+        events = stack.cache.event_counts().items()
+        yield _CACHE_EVENTS.by({(group_resource_of(key)[1],): n for key, n in events})
         yield _RESOURCE_OBJECTS.by(objects)
         yield _STORAGE_OBJECTS.by({(f"{r}.{g}",): n for (g, r), n in objects.items()})

@@ -71,7 +71,7 @@ def test_large_previous_values_count(change: Callable[[str, int], RawEvent]) -> 
     for revision, key in enumerate(keys, 2):
         cache.apply(revision, [change(key, revision)])
 
-    assert 0 < cache.statistics()[f"events:{SHOOTS}"] < SIZE // 5
+    assert 0 < cache.event_counts()[SHOOTS] < SIZE // 5
 
 
 def test_ordinary_events_fill_the_window_again_after_large_ones() -> None:
@@ -92,6 +92,6 @@ def test_the_bound_is_for_all_windows_and_the_largest_gives_way() -> None:
         large = [put_event(key, revision, labels=LONG) for key in (KEY, f"{profiles}aws")]
         cache.apply(revision, [*large, put_event(f"{QUOTAS}garden-a/q", revision)])
 
-    kept = {prefix: cache.statistics()[f"events:{prefix}"] for prefix in (SHOOTS, profiles, QUOTAS)}
+    kept = {prefix: cache.event_counts()[prefix] for prefix in (SHOOTS, profiles, QUOTAS)}
     assert (kept[SHOOTS] + kept[profiles]) * len(LONG["text"]) < SIZE * BYTES_PER_EVENT
     assert kept[QUOTAS] == SIZE - 2
