@@ -71,8 +71,8 @@ class Department:
                 write = api.create if self.random.random() < 0.6 else api.delete_object
                 self.statuses[(await write(claim)).status] += 1
 
-    async def churn(self, steps: int) -> None:
-        choice, api = self.random.choice, self.apis[-1]
+    async def churn(self, api: Api, steps: int) -> None:
+        choice = self.random.choice
         for _ in range(steps):
             self.labels = {n: {"site": choice("ab"), "team": choice(TEAMS)} for n in NAMESPACES}
             self._write_labels()
@@ -104,8 +104,9 @@ async def test_no_write_exceeds_a_child_or_its_parent_even_if_the_leader_is_kill
         ServerProcess, etcd_servers=own_etcd_url, arguments=department.folder.arguments
     )
     with replica(tmp_path / "one") as leader, replica(tmp_path / "two") as other:
-        async with leader.client() as first, other.client() as second:
-            department.apis = [Api(first), api := Api(second)]
+        # The clients can take all connections of a session, so the administrator has one of her own.
+        async with leader.client() as first, other.client() as second, other.client() as own:
+            department.apis, api = [Api(first), Api(second)], Api(own)
             await api.have(*quotas())
             for team in TEAMS:
                 await until(partial(is_ready, api, team))
@@ -116,14 +117,15 @@ async def test_no_write_exceeds_a_child_or_its_parent_even_if_the_leader_is_kill
                 running = [
                     tasks.create_task(department.claim_and_release()) for _ in range(clients)
                 ]
-                await department.churn(steps)
+                await department.churn(api, steps)
                 leader.kill9()
                 department.apis.pop(0)
-                await department.churn(steps)
+                await department.churn(api, steps)
                 for client in running:
                     client.cancel()
             await until(department.sums_follow_the_labels)
-    assert {200, 201, 403} <= department.statuses.keys() <= {200, 201, 403, 404, 409}
+    # A write gets a 504 if the other replica keeps winning the race for the parent's ledger.
+    assert {200, 201, 403} <= department.statuses.keys() <= {200, 201, 403, 404, 409, 504}
     assert_exact(own_etcd_url)
 
 
