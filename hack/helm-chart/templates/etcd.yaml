@@ -1,9 +1,8 @@
 {{- if .Values.etcd.members }}
 {{- $members := int .Values.etcd.members }}
-{{- $domain := printf "quotaapi-etcd.%s.svc" .Release.Namespace }}
 {{- $cluster := list }}
 {{- range until $members }}
-{{- $cluster = append $cluster (printf "quotaapi-etcd-%d=https://quotaapi-etcd-%d.%s:2380" . . $domain) }}
+{{- $cluster = append $cluster (printf "quotaapi-etcd-%d=https://quotaapi-etcd-%d-peer.%s.svc:2380" . . $.Release.Namespace) }}
 # For clients. Unlike a pod's address, that of a Service outlasts a restart, so no cached name leads nowhere.
 apiVersion: v1
 kind: Service
@@ -17,22 +16,22 @@ spec:
   - name: client
     port: 2379
 ---
-{{- end }}
-# For the members, which need each other to become ready.
+# For the other members, which need it to become ready. With the pods' own names, two members that restart within DNS's
+# 30 seconds of caching would not find each other, and the third would have no quorum when its turn comes.
 apiVersion: v1
 kind: Service
 metadata:
-  name: quotaapi-etcd
-  namespace: {{ .Release.Namespace }}
+  name: quotaapi-etcd-{{ . }}-peer
+  namespace: {{ $.Release.Namespace }}
 spec:
-  clusterIP: None
   publishNotReadyAddresses: true
   selector:
-    app.kubernetes.io/name: quotaapi-etcd
+    statefulset.kubernetes.io/pod-name: quotaapi-etcd-{{ . }}
   ports:
   - name: peer
     port: 2380
 ---
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -49,6 +48,7 @@ metadata:
   annotations:
     quota.garden.sapcloud.io/members: {{ quote $members }}
 spec:
+  # Required before Kubernetes 1.33. The pods need no names of their own, so there is no such Service.
   serviceName: quotaapi-etcd
   replicas: {{ $members }}
   podManagementPolicy: Parallel
@@ -94,14 +94,16 @@ spec:
         - {name: ETCD_LISTEN_PEER_URLS, value: "https://0.0.0.0:2380"}
         - {name: ETCD_LISTEN_METRICS_URLS, value: "http://0.0.0.0:2381"}
         - {name: ETCD_ADVERTISE_CLIENT_URLS, value: "https://$(ETCD_NAME).{{ .Release.Namespace }}.svc:2379"}
-        - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "https://$(ETCD_NAME).{{ $domain }}:2380"}
+        - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "https://$(ETCD_NAME)-peer.{{ .Release.Namespace }}.svc:2380"}
+        # With a trusted CA, etcd requires a certificate of every client. ETCD_CLIENT_CERT_AUTH would also take its name
+        # for a user, and log a warning for each request that comes through the JSON gateway.
+        - {name: ETCD_PEER_CLIENT_CERT_AUTH, value: "true"}
         {{- range list "ETCD" "ETCD_PEER" }}
-        - {name: {{ . }}_CLIENT_CERT_AUTH, value: "true"}
         - {name: {{ . }}_TRUSTED_CA_FILE, value: /etcd-tls/ca.crt}
         - {name: {{ . }}_CERT_FILE, value: /etcd-tls/tls.crt}
         - {name: {{ . }}_KEY_FILE, value: /etcd-tls/tls.key}
         {{- end }}
-        # The CA signs nothing else. Checking a peer's address in DNS, too, would refuse it after each restart.
+        # The CA signs nothing else. A peer calls from its pod's address, which no name in the certificate has.
         - {name: ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION, value: "true"}
         - {name: ETCDCTL_ENDPOINTS, value: {{ include "quotaapi.etcdServers" . | quote }}}
         - {name: ETCDCTL_CACERT, value: /etcd-tls/ca.crt}

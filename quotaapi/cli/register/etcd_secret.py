@@ -36,5 +36,6 @@ def current_or_new_etcd_secret(
 
 def etcd_files(found: Mapping[str, bytes], namespace: str, now: datetime) -> dict[str, bytes]:
     """Returns `current_or_new_files` for the names of the members in a namespace."""
-    services = [f"{ETCD}-{number}.{namespace}.svc" for number in range(_MEMBERS)]
-    return current_or_new_files(found, [*services, f"*.{ETCD}.{namespace}.svc", "localhost"], now)
+    members = [f"{ETCD}-{number}" for number in range(_MEMBERS)]
+    services = [f"{name}{suffix}.{namespace}.svc" for name in members for suffix in ("", "-peer")]
+    return current_or_new_files(found, [*services, "localhost"], now)

@@ -49,7 +49,7 @@ class Members:
         def local(value: str) -> str:
             value = value.replace("$(ETCD_NAME)", name)
             value = re.sub(
-                r"(quotaapi-etcd-\d)\.[\w.-]+:(\d+)",
+                r"(quotaapi-etcd-\d)[\w.-]+:(\d+)",
                 lambda found: f"localhost:{self._ports[found[1], found[2]]}",
                 value,
             )
