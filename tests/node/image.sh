@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Builds the Dockerfile without a registry, on a stand-in for its base image. Needs root, buildah, debootstrap and micromamba.
 #
-#   image.sh build NAME ARCHIVE    builds the image from the present source, and writes it to a new file, as `docker save` does
-#   image.sh etcd                  prints a folder with the image's etcd, etcdctl and etcdutl, which also run outside it
+#   image.sh etcd                   prints a folder with the image's etcd, etcdctl and etcdutl, which also run outside it
+#   image.sh save FOLDER BUSYBOX    builds the image from the present source, and busybox:test from a static busybox,
+#                                   and writes both into the folder as `docker save` does
 #
 # The stand-in has the base image's name, release of Debian and version of Python, the latter from conda-forge. It and the
 # layers are kept in ~/.cache/quotaapi/image, so that a change of the source repeats only the Dockerfile's last steps.
@@ -21,7 +22,9 @@ flock 9
 
 # Without CAP_SYS_RESOURCE, buildah cannot raise the limits to its defaults.
 limits=(--ulimit "nofile=$(ulimit -Hn):$(ulimit -Hn)" --ulimit nproc=4096:4096)
-export BUILDAH_ISOLATION=chroot
+export BUILDAH_ISOLATION=chroot CONTAINERS_CONF=$cache/containers.conf
+# Otherwise buildah leaves a lock file in /etc/cni.
+printf '[network]\nnetwork_config_dir = "%s"\n' "$cache/cni" >"$CONTAINERS_CONF"
 buildah() { command buildah --root "$cache/storage" --runroot "$cache/run" --storage-driver overlay "$@"; }
 # Shows the output of a command only if it fails.
 quietly() { "$@" >"$cache/log" 2>&1 || { cat "$cache/log" >&2; exit 1; }; }
@@ -44,12 +47,30 @@ create_stand_in() {
     buildah config --env PATH=/usr/local/bin:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin "$container"
     buildah commit --quiet --rm "$container" "$base"
 }
+
+# For the pods of tenants, and in the place of Kubernetes' pause image. It waits for SIGTERM.
+create_busybox() {
+    local container root applet
+    container=$(buildah from scratch)
+    root=$(buildah mount "$container")
+    install -D "$1" "$root/bin/busybox"
+    for applet in sh sleep true; do ln -s busybox "$root/bin/$applet"; done
+    buildah config --user 65534 --env PATH=/bin --cmd "sh -c 'trap exit TERM; sleep inf & wait'" "$container"
+    buildah commit --quiet --rm "$container" busybox >/dev/null
+}
+
 buildah inspect --type image "$base" >/dev/null 2>&1 || create_stand_in >&2
 
 case ${1:-} in
-build)
-    build --tag "$2"
-    buildah push --quiet "$2" "docker-archive:$3:$2"
+save)
+    version=$(sed -n 's/^appVersion: //p' hack/helm-chart/Chart.yaml)
+    # With a tag, the layers of this stage outlast the pruning.
+    build --target build --tag build
+    build --tag quotaapi
+    create_busybox "$3"
+    buildah push --quiet quotaapi "docker-archive:$2/quotaapi.tar:quotaapi:$version"
+    buildah push --quiet busybox "docker-archive:$2/busybox.tar:busybox:test"
+    buildah rmi --prune >/dev/null
     ;;
 etcd)
     build --target base --tag base
@@ -59,7 +80,7 @@ etcd)
     echo "$cache/etcd"
     ;;
 *)
-    echo "usage: $0 build NAME ARCHIVE | etcd" >&2
+    echo "usage: $0 etcd | save FOLDER BUSYBOX" >&2
     exit 2
     ;;
 esac

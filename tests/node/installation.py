@@ -1,0 +1,119 @@
+"""quotaapi on the node, installed by its guide, and the teams that use it."""
+
+import subprocess
+from dataclasses import dataclass
+
+from apis.meta.encoding import codec
+from tests.documented import example
+from tests.harness.api import Object
+from tests.node.node import BUSYBOX, TIMEOUT, Node, decode, until
+
+NAMESPACE = "quotaapi"
+OURS = f"--namespace={NAMESPACE}"
+_METERED = "quota.garden.sapcloud.io/metered"
+
+
+def install(node: Node) -> None:
+    """Installs quotaapi under the Pod Security Standard `restricted`, with the page and the catalog's Meters for Kubernetes."""
+    node.apply(_namespace(NAMESPACE, {"pod-security.kubernetes.io/enforce": "restricted"}))
+    node.shell(example("docs/install.md", "install"))
+    node.kubectl("apply", "--filename=hack/meter-catalog/kubernetes.yaml")
+    node.shell(example("docs/ui.md", "enable-page"))
+
+
+def wait_until_whole(node: Node) -> None:
+    """Waits until every pod of the installation is up to date and ready, and the Meters are in force."""
+    node.kubectl("rollout", "status", OURS, "statefulsets,deployments", TIMEOUT)
+    until(lambda: _meters_not_ready(node), [])
+
+
+def _meters_not_ready(node: Node) -> list[str]:
+    done = node.attempt(
+        "kubectl", "wait", "meters", "--all", "--for=condition=Ready", "--timeout=0"
+    )
+    return done.stderr.splitlines() if done.returncode else []
+
+
+def our_pods(node: Node) -> dict[str, str]:
+    """Returns the uids of the installation's pods by name, except those of Jobs."""
+    pods = node.items("pods", OURS, "--selector=!job-name")
+    return {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in pods}
+
+
+def pod_spec(cpu: str = "10m", **fields: object) -> Object:
+    """Returns the spec of a pod that runs until it is deleted."""
+    container = {"name": "main", "image": BUSYBOX, "resources": {"requests": {"cpu": cpu}}}
+    return {"containers": [container], "terminationGracePeriodSeconds": 1, **fields}
+
+
+@dataclass(frozen=True)
+class Team:
+    """A metered namespace with a quota of the same name, which selects it."""
+
+    node: Node
+    name: str
+
+    @property
+    def namespace(self) -> str:
+        """The argument of kubectl."""
+        return f"--namespace={self.name}"
+
+    def create(self) -> None:
+        self.node.apply(_namespace(self.name, {_METERED: "true"}))
+        self.node.kubectl("wait", self.namespace, "serviceaccount/default", "--for=create", TIMEOUT)
+
+    def limit(self, metrics: dict[str, str]) -> None:
+        """Sets the quota's limits, and waits until they apply."""
+        selector = {"matchLabels": {"kubernetes.io/metadata.name": self.name}}
+        spec = {"scope": "shared", "namespaceSelector": selector, "metrics": metrics}
+        self.node.apply(self.manifest("garden.sapcloud.io/v1beta1", "Quota", self.name, spec))
+        self.node.kubectl(
+            "wait", self.namespace, "squota", self.name, "--for=condition=Ready", TIMEOUT
+        )
+
+    def used(self) -> Object | str:
+        """Returns the quota's `status.used`, or the error while it cannot be read."""
+        done = self.node.attempt("kubectl", "get", self.namespace, "squota", self.name, "-o=json")
+        return done.stderr if done.returncode else decode(done.stdout)["status"]["used"]
+
+    def charged_objects(self) -> set[str] | str:
+        """Returns the names of the objects that have a claim, or the error while claims cannot be read."""
+        names = "--output=jsonpath={.items[*].spec.objectRef.name}"
+        done = self.node.attempt("kubectl", "get", self.namespace, "quotaclaims", names)
+        return done.stderr if done.returncode else set(done.stdout.split())
+
+    def manifest(self, api_version: str, kind: str, name: str, spec: Object) -> Object:
+        metadata = {"namespace": self.name, "name": name}
+        return {"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec}
+
+    def create_pod(self, name: str, spec: Object) -> subprocess.CompletedProcess[str]:
+        """Tries once to create a pod."""
+        pod = codec.encode(self.manifest("v1", "Pod", name, spec)).decode()
+        path = f"/api/v1/namespaces/{self.name}/pods"
+        return self.node.attempt("kubectl", "create", "--raw", path, "--filename=-", stdin=pod)
+
+    def create_workload(self, kind: str, pods: int, cpu: str = "10m") -> None:
+        """Creates a Deployment, StatefulSet or Job named `work`, which wants so many pods at once."""
+        labels = {"app": "work"}
+        if kind == "Job":
+            template = {"spec": pod_spec(cpu, restartPolicy="Never")}
+            spec = {"parallelism": pods, "completions": pods, "template": template}
+        else:
+            template = {"metadata": {"labels": labels}, "spec": pod_spec(cpu)}
+            spec = {"replicas": pods, "selector": {"matchLabels": labels}, "template": template}
+        self.node.apply(
+            self.manifest("batch/v1" if kind == "Job" else "apps/v1", kind, "work", spec)
+        )
+
+    def phases(self) -> list[str]:
+        """Returns the phases of the team's pods, sorted."""
+        return sorted(pod["status"]["phase"] for pod in self.node.items("pods", self.namespace))
+
+    def refusals(self) -> list[str]:
+        """Returns the messages with which controllers have reported that they could not create a pod."""
+        events = self.node.items("events", self.namespace, "--field-selector=reason=FailedCreate")
+        return [event["message"] for event in events]
+
+
+def _namespace(name: str, labels: dict[str, str]) -> Object:
+    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}}

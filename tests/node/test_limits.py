@@ -1,0 +1,63 @@
+"""What the members of a team meet: limits that stop real controllers, and the page."""
+
+import re
+
+import pytest
+
+from tests.node.installation import OURS, Team, our_pods, pod_spec
+from tests.node.node import TIMEOUT, Node, until
+
+pytestmark = [pytest.mark.node, pytest.mark.timeout(1800)]
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "Job", "StatefulSet"])
+def test_a_workload_stops_at_its_limit(team: Team, kind: str) -> None:
+    team.limit({"requests.cpu": "25m"})
+
+    team.create_workload(kind, pods=4, cpu="10m")
+
+    at_the_limit = "requested: requests.cpu=10m, used: requests.cpu=20m, limited: requests.cpu=25m"
+    until(lambda: any(at_the_limit in message for message in team.refusals()))
+    until(team.phases, ["Running"] * 2)
+    assert team.used() == {"requests.cpu": "20m"}
+
+
+def test_a_tenants_pod_of_high_priority_evicts_none_of_ours(node: Node, team: Team) -> None:
+    urgent = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "value": 1000}
+    node.apply({**urgent, "metadata": {"name": "urgent"}})
+    before = our_pods(node)
+    all_cpus = node.get("node/node")["status"]["allocatable"]["cpu"]
+
+    created = team.create_pod("large", pod_spec(all_cpus, priorityClassName="urgent"))
+
+    assert created.returncode == 0, created.stderr
+    # The scheduler nominates a node, or says why not, together with this condition.
+    node.kubectl("wait", team.namespace, "pod/large", "--for=condition=PodScheduled=False", TIMEOUT)
+    status = node.get(team.namespace, "pod/large")["status"]
+    assert "nominatedNodeName" not in status
+    assert "Insufficient cpu" in status["conditions"][0]["message"]
+    assert our_pods(node) == before
+
+
+def test_a_member_signs_in_at_the_page_and_sees_her_quota(node: Node, team: Team) -> None:
+    team.limit({"pods": "4711"})
+    node.kubectl("create", team.namespace, "serviceaccount", "alice")
+    role = ("--clusterrole=view", f"--serviceaccount={team.name}:alice")
+    node.kubectl("create", team.namespace, "rolebinding", "alice", *role)
+    token = node.kubectl("create", team.namespace, "token", "alice").strip()
+    service = node.get(OURS, "service/quotaapi-ui")["spec"]["clusterIP"]
+
+    def request(path: str, *options: str) -> str:
+        """Returns head and body of the response to what an ingress would pass on."""
+        headers = ("-H", "Host: quota.example.com", "-H", "Origin: https://quota.example.com")
+        url = f"http://{service}{path}"
+        return node.run("curl", "-sSi", "--noproxy", "*", *headers, *options, url)
+
+    own_page = f"/projects/{team.name}"
+    assert "Location: /sign-in" in request(own_page)
+    assert request("/sign-in", "--data", "token=wrong").startswith("HTTP/1.1 401")
+    signed_in = request("/sign-in", "--data", f"token={token}")
+    cookies = ("--cookie", "; ".join(re.findall(r"^Set-Cookie: ([^;]+)", signed_in, re.MULTILINE)))
+
+    assert re.search("4,?711", request(own_page, *cookies))
+    assert request("/projects/kube-system", *cookies).startswith("HTTP/1.1 403")

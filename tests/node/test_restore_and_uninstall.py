@@ -1,0 +1,54 @@
+"""Backup, restore and uninstallation, with the commands of the guides."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.documented import example
+from tests.harness.server import ROOT
+from tests.node.installation import OURS, Team, our_pods, pod_spec, wait_until_whole
+from tests.node.node import TIMEOUT, Node, until
+
+pytestmark = [pytest.mark.node, pytest.mark.timeout(1800)]
+
+
+def test_a_backup_is_restored_and_later_pods_are_charged_again(
+    node: Node, team: Team, tmp_path: Path
+) -> None:
+    (tmp_path / "hack").symlink_to(ROOT / "hack")
+    team.limit({"pods": "2"})
+    assert team.create_pod("before", pod_spec()).returncode == 0
+    for step in ("schedule-backups", "backup-now", "fetch-backup"):
+        node.shell(example("docs/etcd.md", step), cwd=tmp_path)
+    team.limit({"pods": "100"})
+    assert team.create_pod("after", pod_spec()).returncode == 0
+
+    node.shell(example("docs/etcd.md", "restore-chart"), cwd=tmp_path)
+
+    until(team.charged_objects, {"before", "after"})
+    wait_until_whole(node)
+    assert node.get(team.namespace, "squota", team.name)["spec"]["metrics"] == {"pods": "2"}
+    until(lambda: "used: pods=2, limited: pods=2" in team.create_pod("third", pod_spec()).stderr)
+    assert len(team.phases()) == 2
+    node.kubectl("create", OURS, "job", "verify", "--from=cronjob/quotaapi-audit")
+    node.kubectl("wait", OURS, "job/verify", "--for=condition=Complete", TIMEOUT)
+
+
+def test_uninstalling_leaves_a_cluster_that_works(node: Node, team: Team) -> None:
+    """It comes last, because a later test would have to install again."""
+    team.limit({"pods": "1"})
+    assert team.create_pod("first", pod_spec()).returncode == 0
+
+    node.shell(example("docs/install.md", "uninstall"))
+
+    until(lambda: our_pods(node), {})
+    kinds = "apiservices,validatingwebhookconfigurations,flowschemas,clusterrolebindings"
+    left = node.kubectl("get", kinds, "--output=name").split()
+    assert [name for name in left if "quotaapi" in name or "garden" in name] == []
+    assert team.create_pod("second", pod_spec()).returncode == 0
+    node.kubectl("delete", "namespace", team.name, TIMEOUT)
+
+    of_etcd = ("pvc", OURS, "--selector=app.kubernetes.io/name=quotaapi-etcd")
+    assert len(node.items(*of_etcd)) == 3
+    node.shell(example("docs/install.md", "delete-volumes"))
+    assert node.items(*of_etcd) == []
