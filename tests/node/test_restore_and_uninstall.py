@@ -30,7 +30,7 @@ def test_a_backup_is_restored_and_later_pods_are_charged_again(
     assert node.get(team.namespace, "squota", team.name)["spec"]["metrics"] == {"pods": "2"}
     until(lambda: "used: pods=2, limited: pods=2" in team.create_pod("third", pod_spec()).stderr)
     assert len(team.phases()) == 2
-    node.kubectl("create", OURS, "job", "verify", "--from=cronjob/quotaapi-audit")
+    node.kubectl("create", OURS, "job", "verify", "--from=cronjob/quotaapi-verify")
     node.kubectl("wait", OURS, "job/verify", "--for=condition=Complete", TIMEOUT)
 
 
