@@ -17,7 +17,6 @@ def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
     if obj["kind"] == SHOOT.kind:
         expires = expiration_of(obj)
         fields = {
-            "createdBy": text_at(obj, "metadata", "annotations", CREATED_BY),
             "binding": text_at(obj, "spec", "cloud", "secretBindingRef", "name"),
             "expires": expires and format_rfc3339(expires),
         }
@@ -29,5 +28,6 @@ def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
             "shootRef": at(obj, "spec", "shootRef"),
             "state": state_of(obj),
         }
+    fields["createdBy"] = text_at(obj, "metadata", "annotations", CREATED_BY)
     present = {name: value for name, value in fields.items() if value}
     return revealed(obj, "kind") | present | {"charged": dict(charge)}

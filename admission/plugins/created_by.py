@@ -1,8 +1,10 @@
-"""Annotates a shoot with the user who created it."""
+"""Annotates a Shoot or a claim with the user who created it. The claims of a meter have no creator."""
 
 from admission.attributes import UpdateAttributes, WriteAttributes
 from admission.plugins.lookups import SHOOTS
+from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
 from apis.group import GROUP
+from apis.meta.unstructured import text_at
 
 CREATED_BY = f"{GROUP}/createdBy"
 
@@ -11,12 +13,14 @@ class CreatedBy:
     """Keeps the annotation at the user of the create. Clients can neither set nor change it."""
 
     async def admit(self, attributes: WriteAttributes) -> None:
-        if attributes.resource.plural != SHOOTS or attributes.subresource:
+        if attributes.resource.plural not in (SHOOTS, QUOTA_CLAIM.plural) or attributes.subresource:
             return
         metadata = attributes.obj["metadata"]
         author: str | None = attributes.user.name
         if isinstance(attributes, UpdateAttributes):
             author = (attributes.old["metadata"].get("annotations") or {}).get(CREATED_BY)
+        elif text_at(attributes.obj, "spec", "objectRef", "cluster"):
+            author = None
         annotations = metadata.get("annotations") or {}
         if annotations.get(CREATED_BY) == author:
             return

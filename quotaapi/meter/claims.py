@@ -26,6 +26,7 @@ from quotaapi.kube.errors import Conflict, Forbidden, NotFound, NotServed, Refus
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.kube.objects import find
+from quotaapi.meter.attribution import Attribution, stored_attribution
 from quotaapi.meter.keys import CLAIMS, ApiResource
 from quotaapi.meter.rule import NOTHING, AdmittedWrite, Holding, Version, maximum
 from quotaapi.meter.settings import MeterSettings
@@ -57,6 +58,7 @@ class Claim:
     holding: Holding
     finalizers: tuple[str, ...]
     terminating: bool
+    attribution: Attribution
 
     @property
     def is_protected(self) -> bool:
@@ -96,6 +98,7 @@ def parse_claim(obj: Object) -> Claim:
         Holding(asked, observed, writes, decode(dict_at(obj, "status", "running"))),
         tuple(metadata.get("finalizers") or ()),
         "deletionTimestamp" in metadata,
+        stored_attribution(obj),
     )
 
 
@@ -155,9 +158,15 @@ class ClaimStore:
         return None if found is None else parse_claim(found)
 
     async def save(
-        self, key: Key, claim: Claim | None, holding: Holding, *, dry_run: bool = False
+        self,
+        key: Key,
+        claim: Claim | None,
+        holding: Holding,
+        attribution: Attribution,
+        *,
+        dry_run: bool = False,
     ) -> tuple[str, ...]:
-        """Stores `holding` in `claim`, or in a new claim if `claim` is None. Returns the server's warnings.
+        """Stores `holding` and `attribution` in `claim`, or in a new claim if that is None. Returns the server's warnings.
 
         Spec and status are two requests. Between them, the charge is at least the smaller of the old and the new
         one.
@@ -167,8 +176,11 @@ class ClaimStore:
             await self._refuse_unprotected(key, claim)
         version, warnings = claim.resource_version if claim else "", tuple[str, ...]()
         is_same = (before.asked, before.writes) == (holding.asked, holding.writes)
-        if claim is None or not claim.is_protected or not is_same:
-            response = await self._write(key, claim, holding, {"dryRun": "All"} if dry_run else {})
+        if claim is None or not (
+            is_same and claim.is_protected and claim.attribution == attribution
+        ):
+            query = {"dryRun": "All"} if dry_run else {}
+            response = await self._write(key, claim, holding, attribution, query)
             version = text_at(response.body, "metadata", "resourceVersion")
             warnings = response.warnings
         await self._write_status(key, version, before, holding)
@@ -202,9 +214,15 @@ class ClaimStore:
         )
 
     async def _write(
-        self, key: Key, claim: Claim | None, holding: Holding, query: Mapping[str, str]
+        self,
+        key: Key,
+        claim: Claim | None,
+        holding: Holding,
+        attribution: Attribution,
+        query: Mapping[str, str],
     ) -> KubeResponse:
         spec = self._identity(key)
+        spec["objectRef"] |= attribution.patch_from(claim.attribution if claim else Attribution())
         annotation = _annotation(holding.writes)
         if claim is not None:
             metadata: Object = {

@@ -12,6 +12,7 @@ from quotaapi.kube.controller_loop import Again, ControllerLoop
 from quotaapi.kube.errors import KubeError, NotFound
 from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
+from quotaapi.meter.attribution import Attribution
 from quotaapi.meter.claims import Claim, ClaimRefused, Outdated
 from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.inventory import Inventory
@@ -150,9 +151,10 @@ class ClaimController:
                 return "unchanged"
             await store.release(key, claim)
             return "released"
-        if claim and claim.is_protected and after is before:
+        attribution = found.attribution if found else claim.attribution if claim else Attribution()
+        if claim and claim.is_protected and after is before and attribution == claim.attribution:
             return "unchanged"
-        await store.save(key, claim, after)
+        await store.save(key, claim, after, attribution)
         return "written"
 
     async def _read(self, key: Key, holds: rule.Holds) -> Reading:

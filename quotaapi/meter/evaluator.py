@@ -2,7 +2,7 @@
 
 import contextlib
 import logging
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Sequence
 
 from admission.meter_pricing.expression import Unpriceable
 from admission.meter_pricing.keys import ObjectKey, ReferencedResource
@@ -13,6 +13,7 @@ from apis.meta.values import Object, valueclass
 from quotaapi.kube.errors import NotFound
 from quotaapi.kube.informer import Informer, without_managed_fields
 from quotaapi.kube.keys import Key, key_of
+from quotaapi.meter.attribution import Attribution, attribution_of
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.live_reads import read
@@ -25,7 +26,7 @@ _log = logging.getLogger(__name__)
 
 @valueclass
 class PricedObject:
-    """The version, the controller and the price of an object, which is all that the meter keeps of it.
+    """The version, the controller, the attribution and the price of an object, which is all that the meter keeps of it.
 
     If the object cannot be priced, `problem` says why, and `price` has only its count and its built-in amounts.
     `references` has the resourceVersion of each referenced object, or an empty string if that object was missing.
@@ -33,6 +34,7 @@ class PricedObject:
 
     version: Version
     owner: str
+    attribution: Attribution
     price: Price
     problem: str
     references: tuple[tuple[ObjectKey, str], ...]
@@ -57,14 +59,19 @@ def version_of(obj: Object) -> Version:
 class Evaluator:
     """Prices objects, and follows the resources that they refer to.
 
+    `labels` are the keys of the labels to keep.
     `changed` is called with the key of each object of those resources that changes.
     """
 
     def __init__(
-        self, context: MeterContext, pricer: Pricer, changed: Callable[[ObjectKey], None]
+        self,
+        context: MeterContext,
+        pricer: Pricer,
+        labels: Sequence[str],
+        changed: Callable[[ObjectKey], None],
     ) -> None:
         self._context, self._cluster = context, context.cluster
-        self._pricer, self._changed = pricer, changed
+        self._pricer, self._labels, self._changed = pricer, labels, changed
         self.informers = {resource: self._informer(resource) for resource in pricer.resources}
 
     def cached(self, obj: Object, now_seconds: float) -> PricedObject:
@@ -108,7 +115,8 @@ class Evaluator:
             _log.exception("cannot price %s", key_of(obj))
             price, problem, used = Price({}), "the meter has failed; its log says why", frozenset()
         references = tuple((key, _version(lookup(key))) for key in sorted(used))
-        return PricedObject(version_of(obj), owner_of(obj), price, problem, references)
+        attribution = attribution_of(obj, self._labels)
+        return PricedObject(version_of(obj), owner_of(obj), attribution, price, problem, references)
 
     def _informer(self, resource: ReferencedResource) -> Informer[Object]:
         return Informer(

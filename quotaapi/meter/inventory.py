@@ -62,7 +62,10 @@ class Inventory:
         """The uids of deleted objects, each with the monotonic time until which it is kept."""
 
         self.store = ClaimStore(context.server, settings, self.resource, self.shoot)
-        self.evaluator = Evaluator(context, Pricer(meter, self.shoot), self._reference_changed)
+        self.labels: list[str] = spec.get("labels", [])
+        self.evaluator = Evaluator(
+            context, Pricer(meter, self.shoot), self.labels, self._reference_changed
+        )
         self.objects = Informer(
             context.cluster,
             self.resource.path(),
@@ -185,6 +188,8 @@ class Inventory:
         holding = self.settle(claim, found, landed, limited, is_selected=bool(cost))
         if not holding.charged:
             return not claim.is_released
+        if found and found.attribution != claim.attribution:
+            return True
         return holding is not claim.holding or not claim.is_protected
 
     def repriced(self, key: Key, found: PricedObject) -> None:

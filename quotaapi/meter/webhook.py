@@ -21,6 +21,7 @@ from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError, KubeUnavailable, TooManyRequests
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter import refusals, rule
+from quotaapi.meter.attribution import Attribution, attribution_of
 from quotaapi.meter.claims import ClaimRefused, Outdated
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.evaluator import version_of
@@ -138,9 +139,9 @@ class Webhook:
             raise refusals.too_many_pending(inventory, key)
         dry_run = bool(request.get("dryRun"))
         if old or dry_run or not (owner := owner_of(new)):
-            return await self._reserve(inventory, key, write, dry_run=dry_run)
+            return await self._reserve(inventory, key, write, new, dry_run=dry_run)
         async with self._slow_start(inventory, key, Workload(key.namespace, owner)):
-            return await self._reserve(inventory, key, write, dry_run=False)
+            return await self._reserve(inventory, key, write, new, dry_run=False)
 
     async def _wait_for_backlogs(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
         """Returns when the usage of the object's quotas can be trusted, or raises StatusError.
@@ -214,18 +215,25 @@ class Webhook:
         return rule.AdmittedWrite(secrets.token_hex(6), base, amounts)
 
     async def _reserve(
-        self, inventory: Inventory, key: Key, write: rule.AdmittedWrite, *, dry_run: bool
+        self,
+        inventory: Inventory,
+        key: Key,
+        write: rule.AdmittedWrite,
+        new: Object,
+        *,
+        dry_run: bool,
     ) -> Sequence[str]:
+        attribution = attribution_of(new, inventory.labels)
         # Without the lock, n writes of one name would cause n² conflicts.
         async with self._locks.setdefault((inventory.name, key), asyncio.Lock()):
             try:
-                return await _record(inventory, key, write, dry_run=dry_run)
+                return await _record(inventory, key, write, attribution, dry_run=dry_run)
             except ClaimRefused as error:
                 refusal = refusals.explained(inventory, key, error, self._inventories.values())
             if inventory.action == WARN and not dry_run:
                 # If this is refused as well, the controller tries again and reports it.
                 with contextlib.suppress(ClaimRefused):
-                    await _record(inventory, key, write, within_limits=False)
+                    await _record(inventory, key, write, attribution, within_limits=False)
             raise refusal
 
 
@@ -233,6 +241,7 @@ async def _record(
     inventory: Inventory,
     key: Key,
     write: rule.AdmittedWrite,
+    attribution: Attribution,
     *,
     dry_run: bool = False,
     within_limits: bool = True,
@@ -250,7 +259,7 @@ async def _record(
                 claim = await inventory.store.get(key)
             before = claim.holding if claim else rule.NOTHING
             after = rule.admit(before, write, within_limits=within_limits)
-            return await inventory.store.save(key, claim, after, dry_run=dry_run)
+            return await inventory.store.save(key, claim, after, attribution, dry_run=dry_run)
         except Outdated:
             is_outdated = True
         except TooManyRequests:

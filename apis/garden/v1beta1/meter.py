@@ -17,15 +17,17 @@ from apis.garden.v1beta1.meter_status import (
     shoot_index,
 )
 from apis.garden.v1beta1.metered_resources import name_errors, name_warnings
+from apis.garden.v1beta1.quotaclaim import MAX_LABELS
 from apis.group import GARDEN_V1BETA1
 from apis.meta import field_errors
 from apis.meta.columns import AGE, text_cell
 from apis.meta.field_errors import FieldError, bounded
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import String, Struct
+from apis.meta.schema.structural import ListOf, ListType, String, Struct
 from apis.meta.storage.record import Header
-from apis.meta.unstructured import at, text_at
+from apis.meta.types.names import label_key
+from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object
 
 # These Meters know what their objects cost, and need no `charges`.
@@ -86,6 +88,13 @@ _SPEC = Struct(
             "and the namespaces of the meter and its server are never guarded. Only the Meter `nodes` "
             "needs no selector."
         ),
+        "labels": ListOf(
+            doc="The keys of the labels that claims copy from their objects, so that usage can be grouped "
+            "by them. Sponsors can read their values.",
+            items=String(doc="The key of a label, such as `team`."),
+            semantics=ListType.SET,
+            max_items=MAX_LABELS,
+        ),
         "references": REFERENCES,
         "variables": VARIABLES,
         "charges": CHARGES,
@@ -115,6 +124,9 @@ def _rules(new: Object, _old: Object | None) -> Iterator[FieldError]:
         yield field_errors.invalid("spec.version", version, detail)
     if (selector := at(new, "spec", "namespaceSelector")) is not None:
         yield from selector_errors("spec.namespaceSelector", selector)
+    for number, key in enumerate(list_at(new, "spec", "labels")[:MAX_LABELS]):
+        for message in label_key(key) if type(key) is str else ():
+            yield field_errors.invalid(f"spec.labels[{number}]", key, message)
     yield from charge_errors(new)
 
 

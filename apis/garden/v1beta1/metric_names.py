@@ -11,7 +11,7 @@ A metric has one canonical name, and some have an alias.
 """
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from math import ceil
 from typing import Final
@@ -191,3 +191,17 @@ def is_integer_metric(metric: str) -> bool:
     """Reports whether amounts of the metric, given by name or alias, must be whole numbers."""
     found = _resolve(metric)
     return found is not None and found[0].integer
+
+
+def counts_as(metric: str, measure: str) -> bool:
+    """Reports whether a metric counts when Shoots and pods are compared by the metric `measure`.
+
+    `requests.cpu` counts as `cpu`, and the GPUs of any vendor, such as `requests.nvidia.com/gpu`, count as `gpu`.
+    """
+    is_gpu = measure == "gpu" and metric.startswith("requests.") and metric.endswith("/gpu")
+    return is_gpu or measure in (metric, metric.removeprefix("requests."))
+
+
+def measured(amounts: Mapping[str, int], measure: str) -> int:
+    """Returns the sum of the amounts whose metrics count as `measure`."""
+    return sum(nanos for metric, nanos in amounts.items() if counts_as(metric, measure))

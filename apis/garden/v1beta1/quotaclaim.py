@@ -1,6 +1,7 @@
 """QuotaClaim: amounts that a program holds on quotas. `admission.claims` explains the design."""
 
 from collections.abc import Callable, Iterator, Mapping
+from itertools import islice
 from typing import Any, Final
 
 from apis.garden.v1beta1.amount_validation import amount_errors, amount_warnings
@@ -18,7 +19,7 @@ from apis.meta.field_errors import FieldError, bounded
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.common_fields import object_name
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import Format, String, Struct
+from apis.meta.schema.structural import Format, MapOf, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.types import names
 from apis.meta.types.quantity import NANOS
@@ -32,6 +33,9 @@ MAX_AMOUNT: Final = 2**63 - 1
 
 CLUSTER_LENGTH: Final = 317
 """The longest name of a cluster. It has room for the namespace and name of a Shoot."""
+
+MAX_LABELS: Final = 8
+"""The most labels of its object that a claim keeps."""
 
 COUNTED_BY_THE_SERVER = ("shoots", CLAIM_COUNT)
 _ASKED, _OBSERVED, _RUNNING = ("spec", "metrics"), ("status", "observed"), ("status", "running")
@@ -60,6 +64,15 @@ _OBJECT_REF = Struct(
         "resource": String(doc="The resource of the object, such as `pods`.", max_length=63),
         "namespace": String(doc="The namespace of the object, if it has one.", max_length=63),
         "name": String(doc="The name of the object.", max_length=253),
+        "workload": String(
+            doc="The controller of the object, such as `Deployment/web`. It only informs reports.",
+            max_length=63 + 1 + 253,
+        ),
+        "labels": MapOf(
+            doc="The labels of the object that its Meter lists. They only inform reports.",
+            values=String(doc="The value of the label.", max_length=63),
+            max_properties=MAX_LABELS,
+        ),
     },
 )
 
@@ -183,6 +196,9 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
         if len(metrics) <= MAX_CLAIMED_METRICS:
             before = metrics if _is_of_a_cluster(new) else dict_at(old, *path)
             yield from _metric_errors(".".join(path), metrics, before)
+    for key in islice(dict_at(new, "spec", "objectRef", "labels"), MAX_LABELS):
+        for message in names.label_key(key):
+            yield field_errors.invalid("spec.objectRef.labels", key, message)
     if is_metered(new):
         yield from _metered_errors(dict_at(new, "spec", "objectRef"))
     # The format allows `t` and `z`, but a Go client could not decode any list with such a claim.

@@ -25,18 +25,25 @@ from apis.meta.schema.structural import (
     String,
     Struct,
 )
+from apis.meta.types.names import label_key
 from apis.meta.values import Object
 
 KIND: Final = "UsageReport"
 SUBRESOURCE: Final = "usage"
 
 DESCENDANTS: Final = "descendants"
+GROUPS: Final = "groups"
 
-LISTS: Final = ("projects", "requests", "bindings", DESCENDANTS, "objects")
+LISTS: Final = (GROUPS, "projects", "requests", "bindings", DESCENDANTS, "objects")
 """The lists of a report, in the order in which pages return them."""
 
 HISTORY: Final = "history"
 """The value of the parameter `include` that adds the days to `projects`."""
+
+WORKLOAD: Final = "workload"
+CREATOR: Final = "creator"
+LABEL_PREFIX: Final = "label:"
+"""The values of the parameter `groupBy`. The key of a label follows the prefix."""
 
 DEFAULT_DAYS: Final = 30
 DEFAULT_LIMIT: Final = 500
@@ -64,9 +71,19 @@ PARAMETERS: Final = {
         "string",
         f"Only the objects that match. It may name {', '.join(OBJECT_FIELDS)}.",
     ),
+    "groupBy": (
+        "string",
+        f"Add up the objects in `{GROUPS}`, by `{WORKLOAD}`, `{CREATOR}` or `{LABEL_PREFIX}KEY`.",
+    ),
+    "sortBy": (
+        "string",
+        "Return the objects or groups with the most of this metric first. `cpu` includes `requests.cpu`, "
+        "and so on; `gpu` includes `requests.*/gpu`.",
+    ),
     "include": (
         "string",
-        f"The parts to return, separated by commas: {', '.join((*LISTS, HISTORY))}. Defaults to all.",
+        f"The parts to return, separated by commas: {', '.join((*LISTS, HISTORY))}. Defaults to all; "
+        "with `groupBy` to the groups, and otherwise with `sortBy` to the objects.",
     ),
     "limit": (
         "integer",
@@ -164,13 +181,25 @@ _OBJECT = Struct(
     fields={
         "kind": String(doc="The kind of the object.", enum=("QuotaClaim", "Shoot")),
         "metadata": _METADATA,
-        "createdBy": String(doc="The user who created the Shoot."),
+        "createdBy": String(doc="The user who created it, unless it is of a cluster."),
         "binding": String(doc="The name of the binding through which it is charged, if any."),
         "charged": _amounts("What it is charged, by metric."),
         "state": String(doc=STATE_DOC, enum=(INACTIVE, PENDING, RUNNING)),
         "expires": String(doc="The time at which it is deleted.", format=Format.DATE_TIME),
         "objectRef": _field(QUOTA_CLAIM, "spec", "objectRef"),
         "shootRef": _field(QUOTA_CLAIM, "spec", "shootRef"),
+    },
+)
+
+_GROUP = Struct(
+    doc="The objects that have the same workload, creator or value of a label.",
+    fields={
+        "name": String(
+            doc="The value, or empty for the objects without one. A workload begins with its project, "
+            "as in `shop/Deployment/web`."
+        ),
+        "count": Integer(doc="The number of objects.", minimum=1),
+        "charged": _amounts("What they are charged together, by metric."),
     },
 )
 
@@ -193,12 +222,19 @@ USAGE_REPORT: Final = Struct(
         "bindings": ListOf(doc="The bindings that name the quota.", items=_BINDING),
         DESCENDANTS: ListOf(doc="The quotas into which it is divided.", items=_DESCENDANT),
         "objects": ListOf(doc="The objects that are charged on the quota.", items=_OBJECT),
+        GROUPS: ListOf(doc="The sums of all objects that match, by `groupBy`.", items=_GROUP),
         "continue": String(
             doc="Present if the lists go on in another page. Pass it as the parameter `continue`, with "
             "this page's `from` and `to`. Each page shows the state at the time of its own request."
         ),
     },
 )
+
+
+def is_grouping(text: str) -> bool:
+    """Reports whether a text is a value of the parameter `groupBy`."""
+    key = text.removeprefix(LABEL_PREFIX)
+    return text in (WORKLOAD, CREATOR) or (key != text and not label_key(key))
 
 
 def revealed(obj: Object, *fields: str) -> Object:

@@ -7,9 +7,7 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from datetime import date
 
-from admission.charged_items import charged_item
 from admission.quota.spending import HOUR, Span, Spent
-from admission.quota.usage import without_adjustments
 from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.usagereport import revealed
 from apis.meta.storage.record import Record
@@ -53,10 +51,6 @@ def request_item(record: Record) -> Object:
 
 def binding_item(record: Record) -> Object:
     return revealed(record.object(), "kind", "secretRef", "quotas")
-
-
-def object_item(record: Record) -> Object:
-    return charged_item(record.object(), without_adjustments(record.header.charge or {}))
 
 
 def _length(span: Span) -> int:

@@ -7,13 +7,17 @@ from apis.meta.types.selectors import FieldSelector
 from apis.meta.values import valueclass
 
 Position = tuple[str, ...]
-"""The place of an item in its list: its project and, unless it is one, its resource and name."""
+"""The place of an item in its list: its project and, unless it is one, its resource and name.
+
+A group has the parts of its name instead. In a sorted list, the rank of the item's amount comes first.
+"""
 
 
 @valueclass
 class UsageQuery:
     """The parameters of a request. `metrics` and `expires_before` are None if they filter nothing.
 
+    `group_by` and `sort_by` are empty if they were not given.
     The days are from `first` to `last` inclusive. The page begins in the list `start`, after the position `after`.
     """
 
@@ -24,6 +28,8 @@ class UsageQuery:
     metrics: Collection[str] | None
     expires_before: datetime | None
     fields: FieldSelector
+    group_by: str
+    sort_by: str
     include: Collection[str]
     limit: int
     start: str

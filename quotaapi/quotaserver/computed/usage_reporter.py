@@ -6,7 +6,7 @@ Pages hold no revision: each shows the present state from where the previous one
 """
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from datetime import datetime
 from typing import Final
@@ -29,17 +29,17 @@ from apis.garden.storage_keys import (
 from apis.garden.v1beta1.appliedquota import with_currency
 from apis.garden.v1beta1.register import APPLIED_QUOTA, BY_PLURAL, QUOTA, QUOTA_REQUEST
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.garden.v1beta1.usagereport import DESCENDANTS, HISTORY, KIND, LISTS, OBJECT_FIELDS
+from apis.garden.v1beta1.usagereport import DESCENDANTS, GROUPS, HISTORY, KIND, LISTS
 from apis.meta import errors
 from apis.meta.storage.record import Record
-from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from apis.meta.unstructured import text_at
+from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.registry import interpret
-from quotaapi.quotaserver.computed import usage_items
+from quotaapi.quotaserver.computed import usage_items, usage_objects
 from quotaapi.quotaserver.computed.descendants import Descendants
 from quotaapi.quotaserver.computed.history_reader import CachedLedger, HistoryReader
+from quotaapi.quotaserver.computed.usage_objects import Items, position_of
 from quotaapi.quotaserver.computed.usage_query import Position, UsageQuery
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from storage.interface import Backend, Facts, ListOptions, Reader
@@ -48,9 +48,6 @@ MAX_AMOUNTS: Final = 50_000
 """About 2 MB of JSON. A year of one project with seven metrics has 2,555."""
 
 _CONCURRENT_READS: Final = 8
-
-_Items = AsyncGenerator[tuple[Position, Object | None, int], None]
-"""Items in order, each with the number of amounts that were read for it. None stands for one that is left out."""
 
 
 @valueclass
@@ -146,7 +143,8 @@ class UsageReporter:
         return _Users(record, quota, links, ledgers)
 
     async def _page(self, users: _Users, query: UsageQuery) -> Object:
-        sources: Mapping[str, Callable[[_Users, UsageQuery, Position], _Items]] = {
+        sources: Mapping[str, Callable[[_Users, UsageQuery, Position], Items]] = {
+            GROUPS: self._groups,
             "projects": self._projects,
             "requests": self._requests,
             "bindings": self._bindings,
@@ -169,7 +167,7 @@ class UsageReporter:
                     token = "/".join((name, *position))
         return report
 
-    async def _projects(self, users: _Users, query: UsageQuery, after: Position) -> _Items:
+    async def _projects(self, users: _Users, query: UsageQuery, after: Position) -> Items:
         names = [name for name in sorted({*users.links, *users.ledgers}) if (name,) > after]
         for start in range(0, len(names), _CONCURRENT_READS):
             some = names[start : start + _CONCURRENT_READS]
@@ -203,7 +201,7 @@ class UsageReporter:
             item[HISTORY] = usage_items.history_of(spans)
         return item
 
-    async def _requests(self, users: _Users, query: UsageQuery, after: Position) -> _Items:
+    async def _requests(self, users: _Users, query: UsageQuery, after: Position) -> Items:
         def is_for_quota(facts: Facts) -> bool:
             named = facts.fields["spec.quotaRef.namespace"], facts.fields["spec.quotaRef.name"]
             return named == (users.quota.namespace, users.quota.name)
@@ -213,24 +211,39 @@ class UsageReporter:
         async for position, record in _in_order(page.records, after):
             yield position, usage_items.request_item(record), 0
 
-    async def _bindings(self, users: _Users, _query: UsageQuery, after: Position) -> _Items:
+    async def _bindings(self, users: _Users, _query: UsageQuery, after: Position) -> Items:
         bindings = [] if users.quota.selects else [b for each in users.links.values() for b in each]
         async for position, record in _in_order(bindings, after):
             yield position, usage_items.binding_item(record), 0
 
-    async def _descendants(self, users: _Users, query: UsageQuery, after: Position) -> _Items:
+    async def _descendants(self, users: _Users, query: UsageQuery, after: Position) -> Items:
         descendants = Descendants(self._reader, self._views, users.record, query.project)
         async for position, record in _in_order(descendants.records, after):
             yield position, descendants.item(record), 0
 
-    async def _objects(self, users: _Users, query: UsageQuery, after: Position) -> _Items:
-        for project in sorted(name for name in users.links if (name,) >= after[:1]):
-            records = self._charged(users, project, query.fields.exact("kind"))
-            async for position, record in _in_order(records, after):
-                item = usage_items.object_item(record)
-                if _is_wanted(item, query):
-                    yield position, item, 0
+    async def _objects(self, users: _Users, query: UsageQuery, after: Position) -> Items:
+        # An unsorted page needs only the projects that it comes to.
+        projects = sorted(name for name in users.links if query.sort_by or (name,) >= after[:1])
+        for some in [projects] if query.sort_by else ([name] for name in projects):
+            records = await self._charged_in(users, some, query)
+            async with aclosing(usage_objects.objects(records, query, after)) as items:
+                async for item in items:
+                    yield item
+
+    async def _groups(self, users: _Users, query: UsageQuery, after: Position) -> Items:
+        records = await self._charged_in(users, users.links, query)
+        async with aclosing(usage_objects.groups(records, query, after)) as items:
+            async for item in items:
+                yield item
+
+    async def _charged_in(
+        self, users: _Users, projects: Iterable[str], query: UsageQuery
+    ) -> list[Record]:
+        records: list[Record] = []
+        for project in projects:
+            records += self._charged(users, project, query.fields.exact("kind"))
             await asyncio.sleep(0)
+        return records
 
     def _charged(self, users: _Users, project: str, kind: str | None) -> list[Record]:
         """Returns the objects of a project that are charged on the quota; of any kind if that is None."""
@@ -245,15 +258,6 @@ class UsageReporter:
                 path = "/".join(split_object_key(binding.key))
                 found += self._reader.by_index(plural, "binding", path)
         return found
-
-
-def _is_wanted(item: Object, query: UsageQuery) -> bool:
-    before = query.expires_before
-    if before is not None and ("expires" not in item or parse_rfc3339(item["expires"]) >= before):
-        return False
-    return query.fields.empty or query.fields.matches(
-        {path: text_at(item, *path.split(".")) for path in OBJECT_FIELDS}
-    )
 
 
 def _heading(users: _Users, query: UsageQuery) -> Object:
@@ -271,16 +275,11 @@ def _heading(users: _Users, query: UsageQuery) -> Object:
     }
 
 
-def _position(record: Record) -> Position:
-    resource, namespace, name = split_object_key(record.key)
-    return namespace, resource, name
-
-
 async def _in_order(
     records: Sequence[Record], after: Position
 ) -> AsyncGenerator[tuple[Position, Record], None]:
     """Yields the records that follow a position, and lets other tasks run in between."""
-    following = sorted((each for each in records if _position(each) > after), key=_position)
+    following = sorted((each for each in records if position_of(each) > after), key=position_of)
     async for some in in_parts(following):
         for record in some:
-            yield _position(record), record
+            yield position_of(record), record

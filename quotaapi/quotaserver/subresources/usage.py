@@ -17,10 +17,12 @@ from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.usagereport import (
     DEFAULT_DAYS,
     DEFAULT_LIMIT,
+    GROUPS,
     HISTORY,
     LISTS,
     MAX_LIMIT,
     OBJECT_FIELDS,
+    is_grouping,
 )
 from apis.meta import errors
 from apis.meta.errors import StatusError
@@ -62,7 +64,7 @@ async def own_usage(
     asked = usage_query(query.parse(info.query), reporter.now())
     if asked.project not in ("", info.namespace):
         raise _invalid("project", asked.project, "the namespace of the request, or absent")
-    include = {"projects", HISTORY, "objects"}.intersection(asked.include)
+    include = {GROUPS, "projects", HISTORY, "objects"}.intersection(asked.include)
     own = replace(asked, project=info.namespace, include=include)
     return _respond(exchange, representation, own, await reporter.of_applied_quota(info.name, own))
 
@@ -89,15 +91,23 @@ def usage_query(given: Query, now: datetime) -> UsageQuery:
     if (limit := query.integer(given, "limit") or DEFAULT_LIMIT) < 0:
         raise _invalid("limit", str(limit), "positive")
     first, last = _days(given, now.date())
+    metrics = query.first(given, "metrics")
+    group_by, sort_by = query.first(given, "groupBy"), query.first(given, "sortBy")
+    if group_by and not is_grouping(group_by):
+        raise _invalid("groupBy", group_by, "workload, creator, or label: and the key of a label")
+    default = GROUPS if group_by else "objects" if sort_by else ""
+    parts = _parts(query.first(given, "include") or default)
     return UsageQuery(
         now=now,
         first=first,
         last=last,
         project=project,
-        metrics=_metrics(query.first(given, "metrics")),
+        metrics={_metric("metrics", it) for it in metrics.split(",")} if metrics else None,
         expires_before=_time(given, "expiresBefore"),
         fields=_fields(query.first(given, "fieldSelector")),
-        include=_parts(query.first(given, "include")),
+        group_by=group_by,
+        sort_by=sort_by and _metric("sortBy", sort_by),
+        include=parts | {GROUPS} if group_by else parts - {GROUPS},
         limit=min(limit, MAX_LIMIT),
         start=start,
         after=tuple(after),
@@ -145,13 +155,10 @@ def _time(given: Query, name: str) -> datetime | None:
         raise _invalid(name, text, "a time such as 2026-11-09T12:00:00Z") from None
 
 
-def _metrics(text: str) -> set[str] | None:
-    found = set()
-    for name in text.split(",") if text else ():
-        if (metric := canonical_metric(name)) is None:
-            raise _invalid("metrics", name, "the name of a metric, such as gpu or cost")
-        found.add(metric)
-    return found or None
+def _metric(parameter: str, name: str) -> str:
+    if (metric := canonical_metric(name)) is None:
+        raise _invalid(parameter, name, "the name of a metric, such as gpu or cost")
+    return metric
 
 
 def _fields(text: str) -> FieldSelector:

@@ -33,6 +33,7 @@ from tests.admission_examples import (
     shoot_with,
     updating,
 )
+from tests.builders import a_claim
 
 LATEST = "2019-04-15T12:00:00Z"
 
@@ -145,7 +146,15 @@ async def test_no_empty_annotations_are_left_behind() -> None:
     assert attributes.obj == shoot_with()
 
 
-async def test_only_shoots_name_an_author() -> None:
+async def test_a_claim_names_its_author_unless_it_is_of_a_cluster() -> None:
+    plain, metered = creating(a_claim()), creating(a_claim(objectRef={"cluster": "east"}))
+    for attributes in (plain, metered):
+        attributes.obj["metadata"]["annotations"] = {CREATED_BY: "eve"}
+        await CreatedBy().admit(attributes)
+    assert (annotations_of(plain), annotations_of(metered)) == ({CREATED_BY: "mia"}, {})
+
+
+async def test_other_kinds_name_no_author() -> None:
     attributes = creating(a_binding())
     await CreatedBy().admit(attributes)
     assert annotations_of(attributes) == {}

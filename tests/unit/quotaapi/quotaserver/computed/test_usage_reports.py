@@ -192,6 +192,45 @@ async def test_pages_have_every_item_once(world: World, limit: int) -> None:
     assert (sum(sizes), max(sizes), len(sizes)) == (8, limit, -(-8 // limit))
 
 
+@pytest.mark.parametrize("limit", ["1", "500"])
+async def test_objects_and_groups_are_sorted_over_all_projects_and_pages(
+    world: World, limit: str
+) -> None:
+    for name, namespace, cpu, team in (
+        ("a", ONE, "3", "x"),
+        ("b", TWO, "96", ""),
+        ("c", TWO, "500m", "x"),
+    ):
+        ref = {"workload": "Job/train", "labels": {"team": team}}
+        await world.have(a_claim(name, {"requests.cpu": cpu}, namespace=namespace, objectRef=ref))
+
+    async def groups(by: str, **more: str) -> list[tuple[str, int, str]]:
+        report = await world.report(groupBy=by, limit=limit, **more)
+        return [
+            (it["name"], it["count"], it["charged"].get("requests.cpu")) for it in report["groups"]
+        ]
+
+    largest = await world.report(sortBy="cpu", limit=limit)
+
+    assert names(largest["objects"]) == [
+        f"{TWO}/b",
+        f"{TWO}/shoot",
+        f"{ONE}/a",
+        f"{ONE}/shoot",
+        f"{TWO}/c",
+    ]
+    assert await groups("workload", sortBy="cpu") == [
+        (f"{TWO}/Job/train", 2, "96500m"),
+        ("", 2, None),
+        (f"{ONE}/Job/train", 1, "3"),
+    ]
+    assert await groups("label:team", fieldSelector="kind=QuotaClaim") == [
+        ("", 1, "96"),
+        ("x", 2, "3500m"),
+    ]
+    assert await groups("label:team", project=ONE) == [("", 1, None), ("x", 1, "3")]
+
+
 async def test_a_page_ends_when_it_has_enough_history(world: World) -> None:
     world.now += timedelta(days=10)
     world.max_amounts = 50
@@ -219,9 +258,12 @@ async def test_a_project_cannot_tell_the_quotas_of_others_from_missing_ones(worl
         ("days=0", "must be between 1 and 400"),
         ("project=a/b", 'invalid project "a/b"'),
         ("metrics=gpu,gups", 'invalid metrics "gups"'),
-        ("include=secrets", "must be one of projects, "),
+        ("include=secrets", "must be one of groups, projects, "),
         ("expiresBefore=soon", 'invalid expiresBefore "soon"'),
         ("fieldSelector=createdBy=x", 'invalid fieldSelector "createdBy=x"'),
+        ("groupBy=label:", 'invalid groupBy "label:"'),
+        ("groupBy=team", 'invalid groupBy "team"'),
+        ("sortBy=gups", 'invalid sortBy "gups"'),
         ("continue=x", 'invalid continue "x"'),
         ("limit=-1", 'invalid limit "-1"'),
     ],

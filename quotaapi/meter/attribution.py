@@ -1,0 +1,54 @@
+"""Names the workload and the labels of an object, by which reports group its charge.
+
+Tenants write owners and labels. So they decide nothing, and any value is made fit for a claim instead of refused.
+"""
+
+import re
+import sys
+from collections.abc import Iterable
+from typing import Final, NamedTuple
+
+from apis.meta.unstructured import dict_at, text_at
+from apis.meta.values import Object
+from quotaapi.meter.slow_start import owner_of
+
+_ODD: Final = re.compile("[^-A-Za-z0-9_.:]")
+
+
+class Attribution(NamedTuple):
+    """A workload such as `Deployment/web`, or an empty string; and pairs of key and value, in order."""
+
+    workload: str = ""
+    labels: tuple[tuple[str, str], ...] = ()
+
+    def patch_from(self, before: "Attribution") -> Object:
+        """Returns the merge patch of a claim's `spec.objectRef` that replaces `before`."""
+        patch: Object = {}
+        if self.workload != before.workload:
+            patch["workload"] = self.workload or None
+        if self.labels != before.labels:
+            patch["labels"] = {key: None for key, _ in before.labels} | dict(self.labels)
+        return patch
+
+
+def attribution_of(obj: Object, keys: Iterable[str]) -> Attribution:
+    """Returns an object's workload, and its labels with one of the `keys`. An empty label counts as missing."""
+    labels = dict_at(obj, "metadata", "labels")
+    kind, _, name = owner_of(obj).partition(" ")
+    # A Deployment appends this label's value to its own name.
+    suffix = f"-{text_at(labels, 'pod-template-hash')}"
+    if kind == "ReplicaSet" and suffix != "-" and name.endswith(suffix):
+        kind, name = "Deployment", name.removesuffix(suffix)
+    workload = f"{_plain(kind, 63)}/{_plain(name, 253)}" if kind else ""
+    values = ((key, _plain(text_at(labels, key), 63)) for key in sorted(keys))
+    return Attribution(sys.intern(workload), tuple(pair for pair in values if pair[1]))
+
+
+def stored_attribution(claim: Object) -> Attribution:
+    ref = dict_at(claim, "spec", "objectRef")
+    labels = tuple(sorted(dict_at(ref, "labels").items()))
+    return Attribution(sys.intern(text_at(ref, "workload")), labels)
+
+
+def _plain(text: str, length: int) -> str:
+    return _ODD.sub("_", text[:length])
