@@ -26,6 +26,7 @@ from quotaapi.console.display import time_words
 from quotaapi.console.faults import faults
 from quotaapi.console.limits import applied_limits
 from quotaapi.console.names import full_name
+from quotaapi.console.periods import period_of
 from quotaapi.console.plugin import expiry, overview, report, requests, top
 from quotaapi.console.plugin.member_view import binding_warnings, print_each_limit
 from quotaapi.console.plugin.overview import elsewhere, place
@@ -84,8 +85,12 @@ async def _show(session: Session, options: Options) -> int:
 
 
 async def _top(session: Session, options: Options) -> int:
-    rankings = await top.read_rankings(session, options.quota)
-    metric = top.sort_metric(options.sort_by, rankings)
+    word = options.sort_by or ("cpu" if options.by else top.NAME)
+    read = top.read_largest if options.by else top.read_rankings
+    rankings = await read(
+        session, options.quota, top.Largest(options.by or top.OBJECT, word, options.limit)
+    )
+    metric = top.sort_metric(word, rankings)
     rankings = [top.ordered(each, metric) for each in rankings]
     if options.output:
         _print(options.output, {"items": [it.value for each in rankings for it in each.consumers]})
@@ -124,14 +129,14 @@ async def _extend(session: Session, options: Options) -> int:
 
 
 async def _report(session: Session, options: Options) -> int:
-    month = options.month or f"{session.clock():%Y-%m}"
-    rows = await report.read_spending(session, month, options.quota)
+    period = period_of(vars(options), session.clock().date())
+    bill = await report.read_bill(session, period, options.quota)
     if options.output == "csv":
-        report.print_csv(month, rows)
+        report.print_csv(bill)
     elif options.output:
-        _print(options.output, report.report_value(month, rows))
+        _print(options.output, report.report_value(bill))
     else:
-        report.print_tables(month, rows, View())
+        report.print_table(bill, View())
     return 0
 
 

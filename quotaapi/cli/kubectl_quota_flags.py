@@ -1,16 +1,16 @@
 """The commands and options of `kubectl quota`. Shell completion tells from a metavar what to offer."""
 
 import argparse
-import re
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos
+from apis.garden.v1beta1.usagereport import is_grouping
 from quotaapi.cli.connection_flags import add_connection_flags
 from quotaapi.cli.parser import CommandParser, non_negative, positive
 from quotaapi.console.names import metric_named
-from quotaapi.console.plugin.top import NAME
+from quotaapi.console.plugin.top import DEFAULT_LIMIT, OBJECT
 from quotaapi.console.plugin.words import parse_time
 
 LISTS: Final = ("show", "top", "expiring", "requests", "report")
@@ -18,10 +18,10 @@ LISTS: Final = ("show", "top", "expiring", "requests", "report")
 
 COMMANDS: Final = {
     "show": "show what is left here, and how full the quotas are that you sponsor",
-    "top": "show what each cluster, claim or project uses",
+    "top": "show what each object, workload or project uses",
     "expiring": "list the clusters, claims and grants that end soon",
     "extend": "keep a cluster or claim longer; by default as long as its quotas allow",
-    "report": "show what each project has spent in a month; also -o csv",
+    "report": "show what each project has spent in a month, a quarter or any days; also -o csv",
     "why": "say whether a cluster, a claim or a metered object fits, and if not, why",
     "request": "ask for more of a quota",
     "requests": "list requests and decisions",
@@ -31,6 +31,7 @@ COMMANDS: Final = {
 
 QUOTA: Final = "NAMESPACE/NAME"
 AMOUNT: Final = "METRIC=AMOUNT"
+_GROUPINGS: Final = "workload, label:KEY, creator or object"
 _DATE: Final = "such as 2027-03-31, which includes that day in UTC, or a time in RFC 3339"
 
 
@@ -90,12 +91,18 @@ def add_common(parser: argparse.ArgumentParser, *, again: bool = False) -> None:
 def _add_list_flags(commands: Mapping[str, argparse.ArgumentParser]) -> None:
     for name in LISTS:
         commands[name].add_argument("--quota", type=_quota, metavar=QUOTA, help="only this quota")
-    commands["top"].add_argument(
-        "--sort-by", default=NAME, metavar="METRIC", help="such as gpu; the largest comes first"
-    )
-    commands["report"].add_argument(
-        "--month", type=_month, metavar="YYYY-MM", help="in UTC; default: this one"
-    )
+    add = commands["top"].add_argument
+    add("--sort-by", metavar="METRIC", help="such as gpu; the largest comes first. With --by: cpu")
+    add("--by", type=_grouping, metavar="GROUP", help=f"rank all of a quota by {_GROUPINGS}")
+    add(
+        "--limit", type=positive, default=DEFAULT_LIMIT, metavar="N",
+        help=f"how many objects or groups the server picks; default: {DEFAULT_LIMIT}",
+    )  # fmt: skip
+    add = commands["report"].add_argument
+    add("--month", metavar="YYYY-MM", help="in UTC; default: this one")
+    add("--quarter", metavar="YYYY-QN", help="a calendar quarter, such as 2026-Q4")
+    add("--from", metavar="YYYY-MM-DD", help="the first day of any range")
+    add("--to", metavar="YYYY-MM-DD", help="its last day; default: today")
 
 
 def _add_expiry_flags(expiring: argparse.ArgumentParser, extend: argparse.ArgumentParser) -> None:
@@ -136,9 +143,9 @@ def _add_request_flags(
         add("--until", type=_time, metavar="DATE", help=f"the end of the grant, {_DATE}")
 
 
-def _month(text: str) -> str:
-    if not re.fullmatch(r"[0-9]{4}-(0[1-9]|1[0-2])", text):
-        raise argparse.ArgumentTypeError(f"{text!r} is not YYYY-MM, such as 2026-11")
+def _grouping(text: str) -> str:
+    if text != OBJECT and not is_grouping(text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not {_GROUPINGS}")
     return text
 
 

@@ -102,10 +102,12 @@ def of_report_item(item: Object) -> ChargedObject:
 
 
 def once_each(objects: Iterable[ChargedObject]) -> list[ChargedObject]:
-    """Drops repetitions, since several quotas report one object. What is in a cluster gets the cluster's owner."""
+    """Drops repetitions, since several quotas report one object. A claim without an owner gets that of its cluster."""
     unique = {each.item["metadata"]["uid"]: each for each in objects}.values()
     owners = {each.link: each.owner for each in unique if each.type == CLUSTER}
-    return [replace(it, owner=owners.get(it.link, "")) if it.shoot else it for it in unique]
+    return [
+        replace(it, owner=it.owner or owners.get(it.link, "")) if it.shoot else it for it in unique
+    ]
 
 
 def nanos_by_metric(amounts: Mapping[str, str]) -> dict[str, int]:

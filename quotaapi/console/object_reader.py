@@ -2,6 +2,7 @@
 
 Those who may list Shoots and claims do so, because a list can be watched and also has what no quota limits. Others
 read UsageReports. A Shoot does not show its charge, so the amounts of clusters always come from reports.
+If there are too many objects to read, the server picks the largest.
 """
 
 from collections.abc import Mapping, Sequence
@@ -24,6 +25,8 @@ from quotaapi.console.reads import Listing, ListRead, ReportsRead
 from quotaapi.console.usage_reports import usage_path
 
 MAX_PODS: Final = 2000
+LARGEST: Final = 200
+"""How many of the largest objects of each quota are read, if there are too many to read all."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,11 +85,13 @@ async def charged(
     quotas: Sequence[Object] | None = None,
     until: date | None = None,
     amounts: bool = True,
+    largest_by: str = "",
 ) -> ChargedObjects:
     """Returns each charged object once. If `quotas` are given, it returns only what is charged on them.
 
     `until` allows, but does not ensure, that objects are left out if they outlive that day. Without `amounts`,
-    clusters may lack theirs. Raises KubeError.
+    clusters may lack theirs. Even if some objects are cut off, it includes the largest of each quota by the metric
+    `largest_by`, if that is given. Raises KubeError.
     """
     items, cut, unlisted = list[Object](), [], []
     parameters = {"include": "objects", "project": project}
@@ -102,16 +107,28 @@ async def charged(
         if listed is None or (listed.items and amounts and query.plural == SHOOT.plural):
             after = found[0].version if found else ""
             found.append(await _reported(asker, query, quotas, parameters, after))
+        if not all(each.complete for each in found):
+            cut.append(query.noun)
+            if largest_by:
+                few, ranked = replace(query, limit=LARGEST), {**parameters, "sortBy": largest_by}
+                found.append(await _reported(asker, few, quotas, ranked, ""))
         items += (item for each in found for item in each.items)
-        cut += [] if all(each.complete for each in found) else [query.noun]
     return ChargedObjects(once_each(map(of_report_item, items)), cut, unlisted)
 
 
 async def findable(
-    asker: Asker, name: str, queries: Sequence[ObjectQuery] = EVERYTHING, *, project: str = ""
+    asker: Asker,
+    name: str,
+    queries: Sequence[ObjectQuery] = EVERYTHING,
+    *,
+    project: str = "",
+    largest_by: str = "",
 ) -> ChargedObjects:
     """Returns the charged objects. Even if some are cut off, it includes all that have the name."""
-    found, name = await charged(asker, queries, project=project), name.strip()
+    found, name = (
+        await charged(asker, queries, project=project, largest_by=largest_by),
+        name.strip(),
+    )
     if not found.cut or dns1123_subdomain(name):
         return found
     named = [each.having("metadata.name", name) for each in queries]

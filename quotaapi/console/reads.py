@@ -71,7 +71,8 @@ class ListRead:
 class ReportsRead:
     """Requests for the UsageReports at `paths`. Those that are gone or forbidden are left out.
 
-    With the parameter `limit`, only the first page of each is read, and only until all have enough objects together.
+    With the parameter `limit`, only the first page of each is read and, unless they are sorted, only until all have
+    enough objects together.
     Reports about the `past` change little and cost much, so they are kept for as long as possible. With another
     value of `after`, such as the version of a list, they are read anew. Only the first `most` are read, unless it is None.
     """
@@ -87,8 +88,9 @@ class ReportsRead:
         """Raises KubeError."""
         reports: list[Object] = []
         paths, limit = self.paths[: self.most], int(dict(self.parameters).get("limit", 0))
+        may_stop = limit and "sortBy" not in dict(self.parameters)
         for start in range(0, len(paths), _CONCURRENT_REPORTS):
-            if limit and sum(len(each["objects"]) for each in reports) >= limit * _REPETITIONS:
+            if may_stop and sum(len(each["objects"]) for each in reports) >= limit * _REPETITIONS:
                 return Listing(reports, complete=False)
             some = paths[start : start + _CONCURRENT_REPORTS]
             reports += filter(None, await asyncio.gather(*map(self._report, some)))

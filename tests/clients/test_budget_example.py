@@ -89,7 +89,7 @@ def test_the_example_runs_as_it_is_shown(server, clock, tmp_path) -> None:
     run_session("usage", server, tmp_path)
 
 
-def test_a_report_says_which_rows_count_the_same(server, clock, capsys) -> None:
+def test_a_report_counts_a_project_once_under_two_quotas(server, clock, capsys) -> None:
     for obj in (
         a_priced_profile(small="0.25"),
         a_quota(name="account"),
@@ -113,14 +113,13 @@ def test_a_report_says_which_rows_count_the_same(server, clock, capsys) -> None:
     one_quota, noted = report("--quota=garden-trial/account")
 
     rows = list(csv.DictReader(io.StringIO(everything)))
-    assert [(r["quota"], r["project"], r["cost"], r["also counted under"]) for r in rows] == [
-        ("garden-trial/account", "blue", "6", "garden-trial/share"),
-        ("garden-trial/account", "red", "12", ""),
-        ("garden-trial/share", "blue", "6", "garden-trial/account"),
+    assert [(r["project"], r["cost"], r["exact"]) for r in rows] == [
+        ("blue", "6.00", "yes"),
+        ("red", "12.00", "yes"),
     ]
     assert rows[0]["memory GiB hours"] == "192"
-    assert "Do not add their rows" in warned
-    assert [(each["project"], each["spent"]["cost"]) for each in own["items"]] == [("red", "12")]
+    assert "Warning" not in warned
+    assert [(each["project"], each["spent"]["cost"]) for each in own["items"]] == [("red", "12.00")]
     assert one_quota.splitlines()[-1].split() == ["(total)", "18.00", "144.00"]
     assert noted == "2026-11 has not ended: this is what was spent until 2026-11-03T00:00:00Z.\n"
 

@@ -58,14 +58,15 @@ def test_the_tree_is_as_documented_and_a_report_adds_no_child_to_its_parent(
             a_claim(metrics={"gpu": "6"}, namespace="ann", binding=None),
         )
         shown = [run("-n", "research"), run("-n", "platform"), run("-A")]
-        rows = decode_json(run("report", "-A", "-o", "json").encode()).value["items"]
+        spent = []
+        for which in (f"--quota={RESEARCH}", "-A", f"--quota={RESEARCH}"):
+            rows = decode_json(run("report", which, "-o", "json").encode()).value["items"]
+            (eyes,) = (it for it in rows if it["project"] == "eyes")
+            spent.append(float(eyes["spent"]["gpu"]))
 
     documented = without_spending(example("docs/kubectl-quota.md", "plugin-tree"))
     assert [without_spending(each[each.index("How ") :]) for each in shown] == [documented] * 3
-    assert {(it["quota"], *it["alsoCountedUnder"]) for it in rows if it["project"] == "eyes"} == {
-        (RESEARCH, "research/vision"),
-        ("research/vision", RESEARCH),
-    }
+    assert spent == sorted(spent)
 
 
 def without_spending(tree: str) -> str:

@@ -102,11 +102,24 @@ def test_a_sponsor_learns_what_a_project_cost_last_month_in_two_clicks(site) -> 
     page.press("Previous month, November")
 
     assert "Report for November 2090" in page.text()
-    assert (
-        "red 1,440.00 5,760.00 7,200.00 blue 720.00 2,880.00 \N{EN DASH} Total 2,160.00"
-        in page.text()
-    )
-    assert "do not add them up" in page.text()
+    red, blue, *_, total = page.rows()
+    assert [(row["Project"], row["cost"]) for row in (red, blue, total)] == [
+        ("red", "1,440.00"),
+        ("blue", "720.00"),
+        ("Total", "2,160.00"),
+    ]
+    assert "Nothing is counted twice" in page.text()
+
+
+def test_a_report_covers_a_quarter_or_any_days(site) -> None:
+    page = Reader(site.url, SPONSOR, f"{TOTAL}/report")
+
+    page.press("Whole quarter, 2090-Q4")
+    assert "Total 2,844.00" in page.text()
+    page.fill({"First day": "2090-11-30", "Last day": "2090-12-01"})
+    page.press("Show these days")
+    assert "Report for 2090-11-30 to 2090-12-01" in page.text()
+    assert "Total 144.00" in page.text()
 
 
 def test_the_report_has_the_csv_of_the_plugin(site, capsys) -> None:
@@ -126,7 +139,7 @@ def test_a_member_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -
     assert rows_of(page, "Cost of each day")[:3:2] == ["Day blue", "Sat 9 Dec 24.00"]
     page.press("November")
     assert (
-        "garden-trial/total May also be counted under garden-trial/share. cost 720.00"
+        "under garden-trial/share, garden-trial/total. Nothing is counted twice. cost 720.00"
         in page.text()
     )
     assert '"red"' not in download(page, "Export CSV", MEMBER)

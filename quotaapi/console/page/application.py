@@ -19,8 +19,8 @@ from quotaapi.console.page.views import (
     clusters,
     fit,
     inventory,
-    monthly_report,
     quota_forms,
+    report,
     requests,
     start,
     usage,
@@ -41,9 +41,9 @@ LIVE_VIEWS: Final[dict[str, ViewFunction]] = {
     f"/clusters/{_OBJECT}": clusters.detail,
     "/requests": requests.index,
     "/search": inventory.search,
-    "/report": monthly_report.of_all,
-    f"/quotas/{_OBJECT}/report": monthly_report.of_quota,
-    f"/projects/{_NAMESPACE}/report": monthly_report.of_project,
+    "/report": report.of_all,
+    f"/quotas/{_OBJECT}/report": report.of_quota,
+    f"/projects/{_NAMESPACE}/report": report.of_project,
 }
 FORM_VIEWS: Final[dict[str, ViewFunction]] = {
     "/namespace": start.choose,

@@ -1,41 +1,34 @@
-"""Lists what each project has spent in a month, for `kubectl quota report`."""
+"""Lists what each project has spent in a period, for `kubectl quota report`."""
 
 import sys
-from collections.abc import Sequence
 from contextlib import suppress
+from datetime import date
 from functools import partial
-from itertools import groupby
 
 from apis.garden.v1beta1.amounts import PlainUnit, decimal_text
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.metric_names import COST
 from apis.meta.values import Object
+from quotaapi.console.bill import Bill, bill_of
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.csv_export import csv_text
 from quotaapi.console.names import key_of, metric_word
+from quotaapi.console.periods import DayRange
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View, note
-from quotaapi.console.usage_reports import (
-    ProjectSpending,
-    main_metrics,
-    read_report,
-    spending_by_project,
-    spending_table,
-    total_spending,
-    usage_path,
-)
+from quotaapi.console.project_totals import ProjectTotal
+from quotaapi.console.usage_reports import read_report, usage_path
 from quotaapi.kube.errors import Forbidden, KubeError
 
 
-async def read_spending(
-    session: Session, month: str, quota: tuple[str, str] | None
-) -> list[ProjectSpending]:
+async def read_bill(session: Session, period: DayRange, quota: tuple[str, str] | None) -> Bill:
     """Reads one quota, or those that are in the session's namespace or apply to it.
 
     It covers all projects of a quota if the user may read them, and otherwise that of the namespace.
     """
     owned, applied = ([quota], []) if quota else await _quotas(session)
     reports = [
-        await _report(session, month, each, whole=each in owned) for each in {*owned, *applied}
+        await _report(session, period, each, whole=each in owned) for each in {*owned, *applied}
     ]
     if not reports:
         raise ConsoleError(
@@ -43,22 +36,24 @@ async def read_spending(
             "choose the namespace of the quotas with -n, or all with -A"
         )
     now = reports[0]["asOf"]
-    if month > now:
-        raise ConsoleError(f"{month} has not begun: the server's time is {now}")
-    if now.startswith(month):
-        note(f"{month} has not ended: this is what was spent until {now}.")
-    rows = spending_by_project(reports)
-    if any(row.overlaps for row in rows):
-        note(
-            "Warning: some projects are counted under several quotas. Do not add their rows: "
-            "bill from one quota, with --quota NAMESPACE/NAME."
-        )
-    return rows
+    today = date.fromisoformat(now[:10])
+    if period.first > today:
+        raise ConsoleError(f"{period.name} has not begun: the server's time is {now}")
+    if period.last >= today:
+        note(f"{period.name} has not ended: this is what was spent until {now}.")
+    bill = bill_of(period, reports)
+    if bill.caveat:
+        note(f"Warning: {bill.caveat} Use --quota NAMESPACE/NAME.")
+    return bill
 
 
-async def _report(session: Session, month: str, quota: tuple[str, str], *, whole: bool) -> Object:
+async def _report(
+    session: Session, period: DayRange, quota: tuple[str, str], *, whole: bool
+) -> Object:
     """Reads the `whole` report of a quota or, if that is forbidden, the part of the session's namespace."""
-    read = partial(read_report, session.read, parameters={"month": month, "include": "projects"})
+    read = partial(
+        read_report, session.read, parameters={**period.parameters, "include": "projects"}
+    )
     own = usage_path(*quota, member_of=session.namespace)
     if not whole:
         return await read(own)
@@ -87,52 +82,40 @@ async def _quotas(session: Session) -> tuple[list[tuple[str, str]], list[tuple[s
     return names, [quota_of(each) for each in applied or ()]
 
 
-def report_value(month: str, rows: Sequence[ProjectSpending]) -> Object:
-    """Returns the report for `-o json` and `-o yaml`. Amounts are those of the API."""
+def report_value(bill: Bill) -> Object:
+    """Returns the report for `-o json` and `-o yaml`. Amounts are those of the API, but money is rounded."""
     items = [
         {
-            "quota": row.quota,
-            "project": row.project,
-            "spent": {metric: decimal_text(nanos) for metric, nanos in row.spent.items()},
-            "alsoCountedUnder": list(row.overlaps),
+            "project": row.name,
+            "spent": {it: decimal_text(n, is_money=it == COST) for it, n in row.spent.items()},
+            "exact": row.spent_is_exact,
         }
-        for row in rows
+        for row in bill.rows
     ]
-    return {"month": month, "items": items}
+    value: Object = {**bill.period.parameters, "quotas": list(bill.quotas), "items": items}
+    if money := bill.units.get(COST):
+        total = decimal_text(bill.total.spent[COST], is_money=True)
+        value |= {"currency": money.currency, "totalCost": total}
+    return value
 
 
-def print_csv(month: str, rows: Sequence[ProjectSpending]) -> None:
-    sys.stdout.buffer.write(csv_text(spending_table(month, rows)).encode())
+def print_csv(bill: Bill) -> None:
+    sys.stdout.buffer.write(csv_text(bill.exported()).encode())
     sys.stdout.buffer.flush()
 
 
-def print_tables(month: str, rows: Sequence[ProjectSpending], view: View) -> None:
-    """Prints a table for each quota, with the cost and the metrics that it restricts.
-
-    There is no sum over quotas, since they may count the same.
-    """
-    if not rows:
-        note(f"Nothing was spent in {month}.")
-    for number, (quota, grouped) in enumerate(groupby(rows, key=lambda row: row.quota)):
-        projects = list(grouped)
-        units = main_metrics(projects)
-        overlaps = any(row.overlaps for row in projects)
-        if len(projects) > 1:
-            projects.append(ProjectSpending(quota, "(total)", total_spending(projects)))
-        if number:
-            view.line("")
-        view.line(f"{quota} in {month}")
-        view.columns(
-            [
-                {"Project": row.project}
-                | dict(_cell(row, *each) for each in units.items())
-                | ({"Also counted under": ", ".join(row.overlaps)} if overlaps else {})
-                for row in projects
-            ]
-        )
+def print_table(bill: Bill, view: View) -> None:
+    """Prints a row for each project and their total, with the cost and the restricted metrics."""
+    if not bill.rows:
+        note(f"Nothing was spent in {bill.period.name}.")
+        return
+    units, rows = bill.main_units.items(), [*bill.rows, *([bill.total] if bill.rows[1:] else [])]
+    several = f"{len(bill.quotas)} quotas, with nothing counted twice,"
+    view.line(f"{several if bill.quotas[1:] else bill.quotas[0]} in {bill.period.name}")
+    view.columns([{"Project": row.name} | dict(_cell(row, *it) for it in units) for row in rows])
 
 
-def _cell(row: ProjectSpending, metric: str, unit: PlainUnit) -> tuple[str, str]:
+def _cell(row: ProjectTotal, metric: str, unit: PlainUnit) -> tuple[str, str]:
     """Returns the title and the text. The text has no commas, so that scripts can read it."""
     number = unit.number(unit.rounded(row.spent.get(metric, 0)))
     return f"{metric_word(metric)} {unit.name_over_time}".strip(), f"{number:.2f}"

@@ -1,4 +1,4 @@
-"""Ranks the objects of a project, and the projects of a sponsor's quotas, for `kubectl quota top`."""
+"""Ranks objects, groups of them, and the projects of a sponsor's quotas, for `kubectl quota top`."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -6,13 +6,21 @@ from typing import Final
 
 from apis.garden.v1beta1.amounts import in_one_unit
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import COST, SUPPORTED, canonical_metric, is_fixed_name
-from apis.meta.types.quantity import Quantity, nanos_of
+from apis.garden.v1beta1.metric_names import (
+    COST,
+    SUPPORTED,
+    canonical_metric,
+    counts_as,
+    is_fixed_name,
+    measured,
+)
+from apis.garden.v1beta1.usagereport import GROUPS, LABEL_PREFIX
+from apis.meta.types.quantity import Quantity
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import reader
-from quotaapi.console.calls import ConsoleError
-from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject
+from quotaapi.console.calls import ConsoleError, if_allowed
+from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject, nanos_by_metric, of_report_item
 from quotaapi.console.limits import applied_limits
 from quotaapi.console.names import (
     canonical,
@@ -26,10 +34,15 @@ from quotaapi.console.plugin.scope import charged_here, chosen_quotas, warn_of_u
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import Row, View, note
 from quotaapi.console.plugin.words import nearest, suggestion
-from quotaapi.console.usage_reports import applied_in
+from quotaapi.console.usage_reports import applied_in, usage_path
 
 NAME: Final = "name"
 """The value of `--sort-by` that is not a metric."""
+
+OBJECT: Final = "object"
+"""The value of `--by` that groups nothing."""
+
+DEFAULT_LIMIT: Final = 50
 
 _LEADING: Final = (COST, "cpu", "gpu", "memory", "requests.cpu", "requests.memory")
 """The metrics that come first, and so stay on a narrow terminal."""
@@ -59,20 +72,107 @@ class Ranking:
         return {metric for each in self.consumers for metric in each.amounts}
 
 
-async def read_rankings(session: Session, only: tuple[str, str] | None) -> list[Ranking]:
-    """Reads the objects in the session's namespace, and the projects of the quotas in it, or of `only` one quota."""
+@dataclass(frozen=True, slots=True)
+class Largest:
+    """Asks the server for the first `limit` objects or groups, sorted by the word `sort_by`."""
+
+    by: str
+    sort_by: str
+    limit: int
+
+    async def read(self, session: Session, path: str) -> list[Ranking]:
+        """Returns the tables of the UsageReport at `path`. Raises KubeError."""
+        asked = {
+            "limit": str(self.limit),
+            "sortBy": canonical_metric(metric_named(self.sort_by)) or "",
+        }
+        asked |= {"include": "objects"} if self.by == OBJECT else {"groupBy": self.by}
+        report = await session.read(path, asked)
+        name = quota_name_of(report)
+        if "continue" in report:
+            note(f"These are the first {self.limit} of {name}. --limit shows more.")
+        if self.by == OBJECT:
+            return of_objects([*map(of_report_item, report["objects"])], session.namespace)
+        groups = [
+            Consumer(
+                it["name"] or "<none>",
+                it["charged"],
+                {"quota": name, **it},
+                {"Count": str(it["count"])},
+            )
+            for it in report[GROUPS]
+        ]
+        return [Ranking(self.by.removeprefix(LABEL_PREFIX), groups)]
+
+
+async def read_largest(
+    session: Session, only: tuple[str, str] | None, largest: Largest
+) -> list[Ranking]:
+    """Reads `only` one quota, or those that are in the session's namespace or apply to it.
+
+    Each quota has tables of its own, since several may count the same objects.
+    """
+    if only:
+        paths = {only: usage_path(*only)}
+    else:
+        paths = await _applied_paths(session)
+        paths = await _covering(session, paths) or paths
+        paths |= {key_of(it): usage_path(*key_of(it)) for it in await reader.own_quotas(session)}
+    if not paths:
+        raise ConsoleError(
+            f"--by needs a quota, and you see none in {place(session)}. {elsewhere(session)}"
+        )
+    return [
+        replace(ranking, title="/".join(quota))
+        for quota, path in paths.items()
+        for ranking in await largest.read(session, path)
+        if ranking.consumers
+    ]
+
+
+async def _applied_paths(session: Session) -> dict[reader.QuotaKey, str]:
+    """Returns the reports on the session's namespace, by quota."""
+    applied = await if_allowed(session.list("appliedquotas")) if session.namespace else None
+    return {
+        quota_of(it): usage_path(*quota_of(it), member_of=session.namespace) for it in applied or ()
+    }
+
+
+async def _covering(
+    session: Session, paths: Mapping[reader.QuotaKey, str]
+) -> dict[reader.QuotaKey, str]:
+    """Returns one of the reports that has all objects of the namespace, or none. Its quota has a selector."""
+    for quota, path in paths.items():
+        if (await session.read(path, {"include": "projects", "days": "1"}))["selectsNamespaces"]:
+            return {quota: path}
+    return {}
+
+
+async def read_rankings(
+    session: Session, only: tuple[str, str] | None, largest: Largest
+) -> list[Ranking]:
+    """Reads the objects in the session's namespace, and the projects of the quotas in it, or of `only` one quota.
+
+    If the objects are sorted by a metric and a quota selects the namespace, only the `largest` are read.
+    """
     quotas = await chosen_quotas(session, only)
-    objects = None
+    rankings = None
     if not only and (session.namespace or quotas is None):
-        objects = await charged_here(session)
-    if quotas is None and objects is None:
+        rankings = await _objects_here(session, largest)
+    if quotas is None and rankings is None:
         raise ConsoleError(f"You may not see usage in {place(session)}. {elsewhere(session)}")
     warn_of_unenforced(quotas or ())
-    rankings = of_objects(objects or (), session.namespace)
     reports = await reader.reports(session, map(key_of, quotas or ()), include="projects")
     warn_of_unread(quotas or (), set(map(quota_of, reports)))
-    rankings += map(of_projects, reports)
-    return [each for each in rankings if each.consumers]
+    return [each for each in (*(rankings or ()), *map(of_projects, reports)) if each.consumers]
+
+
+async def _objects_here(session: Session, largest: Largest) -> list[Ranking] | None:
+    if largest.sort_by != NAME:
+        for path in (await _covering(session, await _applied_paths(session))).values():
+            return await largest.read(session, path)
+    objects = await charged_here(session)
+    return None if objects is None else of_objects(objects, session.namespace)
 
 
 def of_objects(objects: Sequence[ChargedObject], here: str) -> list[Ranking]:
@@ -125,10 +225,10 @@ def sort_metric(word: str, rankings: Sequence[Ranking]) -> str:
 
 
 def ordered(ranking: Ranking, metric: str) -> Ranking:
-    """Sorts a table by a metric with the largest first, and then by name."""
+    """Sorts a table by a metric with the largest first, as the server does, and then by name."""
 
     def key(each: Consumer) -> tuple[int, str]:
-        return -nanos_of(each.amounts.get(metric, "0")), each.name
+        return -measured(nanos_by_metric(each.amounts), metric), each.name
 
     return replace(ranking, consumers=sorted(ranking.consumers, key=key))
 
@@ -156,9 +256,9 @@ def print_rankings(view: View, rankings: Sequence[Ranking], first: str = NAME) -
 
 def _metrics(ranking: Ranking, first: str) -> list[str]:
     def rank(metric: str) -> tuple[bool, bool, bool, int, str]:
-        counts = not ranking.title and (metric in _ONE_EACH or metric.startswith("count/"))
+        counts = ranking.noun != "project" and (metric in _ONE_EACH or metric.startswith("count/"))
         place = _LEADING.index(metric) if metric in _LEADING else len(_LEADING)
-        return metric != first, counts, metric not in ranking.limited, place, metric
+        return not counts_as(metric, first), counts, metric not in ranking.limited, place, metric
 
     return sorted(ranking.metrics(), key=rank)
 

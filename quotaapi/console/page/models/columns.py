@@ -7,13 +7,13 @@ from decimal import Decimal
 from typing import Final, TypeVar
 
 from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.metric_names import COST, canonical_metric, counts_as, measured
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.charged import CLUSTER, ChargedObject
 from quotaapi.console.names import metric_word
-from quotaapi.console.page.models.project_totals import ProjectTotal
 from quotaapi.console.page.models.tables import Cell, TableColumn, amount_cell
+from quotaapi.console.project_totals import ProjectTotal
 
 T = TypeVar("T")
 
@@ -30,11 +30,10 @@ class _Measure:
     title: str
 
     def covers(self, metric: str) -> bool:
-        is_gpu = self.key == "gpu" and metric.startswith("requests.") and metric.endswith("/gpu")
-        return is_gpu or metric in (self.key, f"requests.{self.key}")
+        return counts_as(metric, self.key)
 
     def of(self, amounts: Mapping[str, int]) -> int:
-        return sum(nanos for metric, nanos in amounts.items() if self.covers(metric))
+        return measured(amounts, self.key)
 
 
 _GPUS: Final = _Measure("gpu", "GPUs")
@@ -74,6 +73,14 @@ def charged_columns(
         *amounts,
         TableColumn("expires", "Expires", lambda row: Cell(row.expires), "expiry"),
     ]
+
+
+def largest_by(query: Mapping[str, str], key: str) -> str:
+    """Returns the metric whose largest objects the table `key` needs: the one that it is sorted by.
+
+    Otherwise it is `gpu`, since few objects have GPUs, and the table would lack their column.
+    """
+    return canonical_metric(query.get(f"{key}-sort", "").removeprefix("-")) or _GPUS.key
 
 
 def project_columns(

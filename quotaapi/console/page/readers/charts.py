@@ -31,8 +31,9 @@ from quotaapi.console.page.models.history import (
     chart,
 )
 from quotaapi.console.page.visit import Visit, download
+from quotaapi.console.periods import DayRange
 from quotaapi.console.reads import ReportsRead
-from quotaapi.console.usage_reports import daily_spending, months_around, size_metrics, usage_path
+from quotaapi.console.usage_reports import daily_spending, size_metrics, usage_path
 
 MAX_PROJECT_DAYS: Final = 40_000
 """The most projects times days that a chart reads, which takes the server about two seconds."""
@@ -223,7 +224,7 @@ def _days(report: Object, metric: str) -> Iterator[Sequence[str]]:
 async def _costs(visit: Visit, path: str, project: str, today: date) -> dict[date, int]:
     """Returns a project's cost in the last month and in this one, or nothing if it had none."""
     costs = {}
-    for month in (months_around(today)[0], today.replace(day=1)):
+    for month in (DayRange.month(today).neighbours()[0].first, today.replace(day=1)):
         parameters = {"month": f"{month:%Y-%m}", "include": "projects", "metrics": COST}
         report = await _report(visit, path, parameters | {"project": project})
         projects = report["projects"] if report else ()

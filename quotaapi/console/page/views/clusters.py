@@ -22,7 +22,7 @@ from quotaapi.console.allowances import allowance_of
 from quotaapi.console.calls import ConsoleError, if_allowed, path_of
 from quotaapi.console.charged import NODE, SERVICE, VOLUME, ChargedObject
 from quotaapi.console.extension import Bound, bounds_of, expiration_on
-from quotaapi.console.page.models.columns import charged_columns
+from quotaapi.console.page.models.columns import charged_columns, largest_by
 from quotaapi.console.page.models.form_fields import day_in
 from quotaapi.console.page.models.tables import table
 from quotaapi.console.page.visit import Screen, Visit
@@ -59,7 +59,9 @@ async def detail(visit: Visit) -> Screen:
         object_reader.CLUSTERS.having("metadata.name", name),
         *(each.having("shootRef.name", name) for each in object_reader.CLAIMS),
     )
-    found = await object_reader.charged(visit, selections, project=project)
+    found = await object_reader.charged(
+        visit, selections, project=project, largest_by=largest_by(visit.query, "objects")
+    )
     if (cluster := next((each for each in found.objects if not each.shoot), None)) is None:
         raise ConsoleError(f"There is no cluster {project}/{name}.", 404)
     inside = [each for each in found.objects if each.shoot]

@@ -14,14 +14,14 @@ from quotaapi.console import object_reader, reader
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.charged import CLUSTER, ChargedObject
 from quotaapi.console.page.models.attention import WEEK
-from quotaapi.console.page.models.columns import charged_columns, project_columns
+from quotaapi.console.page.models.columns import charged_columns, largest_by, project_columns
 from quotaapi.console.page.models.object_columns import REQUEST_COLUMNS
 from quotaapi.console.page.models.paging import matching
-from quotaapi.console.page.models.project_totals import ProjectTotal, project_totals
 from quotaapi.console.page.models.tables import Cell, Table, TableColumn, matching_rows, table
 from quotaapi.console.page.readers import listings
 from quotaapi.console.page.views import start
 from quotaapi.console.page.visit import Screen, Visit
+from quotaapi.console.project_totals import ProjectTotal, project_totals
 from quotaapi.console.reads import MAX_REPORTS, ReportsRead
 
 T = TypeVar("T")
@@ -54,7 +54,8 @@ async def charged(visit: Visit) -> Screen:
     project, kind = visit.query.get("project", ""), visit.query.get("type", "")
     if project and dns1123_label(project):
         raise ConsoleError(f'There is no project "{project}".', 404)
-    found = await object_reader.findable(visit, visit.query.get("objects", ""), project=project)
+    words, metric = visit.query.get("objects", ""), largest_by(visit.query, "objects")
+    found = await object_reader.findable(visit, words, project=project, largest_by=metric)
     if project and not found.objects:
         # A project that the visitor may not see must not look empty.
         await reader.quotas_of_project(visit, project)
@@ -62,7 +63,10 @@ async def charged(visit: Visit) -> Screen:
     types, expiring = Counter(it.type for it in rows), [it for it in rows if it.expires_before(end)]
     rows = expiring if visit.query.get("expires") else rows
     rows = [each for each in rows if kind in ("", each.type)]
-    cut_off = found.cut_off and f"{found.cut_off} Search for a whole name to find any of them."
+    cut_off = (
+        found.cut_off
+        and f"{found.cut_off} Sort by an amount to see the largest, or search for a whole name."
+    )
     columns = charged_columns(rows, project=not project)
     return Screen(
         "inventory",

@@ -3,18 +3,20 @@
 from collections.abc import Sequence
 
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.metric_names import measured
 from apis.garden.v1beta1.quota import selector_of
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of
+from apis.garden.v1beta1.usagereport import GROUPS, WORKLOAD
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import object_reader, reader
 from quotaapi.console.allowances import allowances, grants_of
-from quotaapi.console.charged import ChargedObject
+from quotaapi.console.charged import ChargedObject, nanos_by_metric
 from quotaapi.console.display import missing_quotas
 from quotaapi.console.fullness import Fullness, in_use, of_project, of_quota
 from quotaapi.console.names import key_of
 from quotaapi.console.object_reader import ChargedObjects
-from quotaapi.console.page.models.columns import charged_columns
+from quotaapi.console.page.models.columns import charged_columns, largest_by
 from quotaapi.console.page.models.object_columns import BINDING_COLUMNS
 from quotaapi.console.page.models.paging import excerpt
 from quotaapi.console.page.models.selections import selected, unknown_labels
@@ -34,7 +36,10 @@ async def quota_detail(visit: Visit) -> Screen:
     shown = excerpt(users, visit.query, "projects", lambda user: user.name)
     project = next((it.name for it in users if it.name == visit.query.get("project")), "")
     charged = await object_reader.charged(
-        visit, project=project, quotas=[quota] if reportable else []
+        visit,
+        project=project,
+        quotas=[quota] if reportable else [],
+        largest_by=largest_by(visit.query, "objects"),
     )
     namespaces, labels = (
         await pickers.namespaces(visit) if selects else None,
@@ -49,6 +54,7 @@ async def quota_detail(visit: Visit) -> Screen:
         projects=None if usages is None else shown,
         project=project,
         objects=_table(visit, "objects", charged, project=not project) if reportable else None,
+        workloads=await _largest_workloads(visit, quota, project),
         bindings=None
         if bindings is None
         else table("bindings", BINDING_COLUMNS, bindings, visit.query, order="project"),
@@ -65,9 +71,20 @@ async def project_detail(visit: Visit, namespace: str = "") -> Screen:
     applied, complete = seen.applied, seen.complete
     bindings = await reader.bindings(visit, namespace)
     requests = await reader.requests(visit, namespace)
-    clusters = await object_reader.charged(visit, [object_reader.CLUSTERS], project=namespace)
+    clusters = await object_reader.charged(
+        visit,
+        [object_reader.CLUSTERS],
+        project=namespace,
+        largest_by=largest_by(visit.query, "clusters"),
+    )
     words = visit.query.get("claims", "")
-    claims = await object_reader.findable(visit, words, object_reader.CLAIMS, project=namespace)
+    claims = await object_reader.findable(
+        visit,
+        words,
+        object_reader.CLAIMS,
+        project=namespace,
+        largest_by=largest_by(visit.query, "claims"),
+    )
     sponsors = {quota_of(quota)[0] for quota in applied}
     return Screen(
         "project",
@@ -97,6 +114,17 @@ def _table(
 ) -> Table[ChargedObject]:
     columns = charged_columns(found.objects, project=project)
     return table(key, columns, found.objects, visit.query, order="expires", cut_off=found.cut_off)
+
+
+async def _largest_workloads(visit: Visit, quota: Object, project: str) -> list[str]:
+    """Returns the three largest workloads, if the table of objects is sorted by the largest amounts."""
+    metric = largest_by(visit.query, "objects")
+    if visit.query.get("objects-sort") != f"-{metric}":
+        return []
+    asked = {"groupBy": WORKLOAD, "sortBy": metric, "limit": "4", "project": project}
+    reports = await reader.reports(visit, [key_of(quota)], **asked)
+    groups = (group for report in reports for group in report[GROUPS] if group["name"])
+    return [it["name"] for it in groups if measured(nanos_by_metric(it["charged"]), metric)][:3]
 
 
 async def _endable_accounts(visit: Visit, bindings: Sequence[Object]) -> list[str]:

@@ -2,7 +2,7 @@
 
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
-from quotaapi.console.page.models.project_totals import project_totals
+from quotaapi.console.project_totals import project_totals
 
 
 def report(name: str, scope: str, bindings: str, **charged: str) -> Object:

@@ -2,62 +2,101 @@
 
 import csv
 import io
+from datetime import date
 
 import pytest
 from rich.console import Console
 
 from apis.meta.values import Object
+from quotaapi.console.bill import bill_of
+from quotaapi.console.calls import ConsoleError
 from quotaapi.console.csv_export import csv_text
+from quotaapi.console.periods import DayRange, period_of
 from quotaapi.console.plugin.member_view import print_left
-from quotaapi.console.plugin.report import print_tables
+from quotaapi.console.plugin.report import print_table, report_value
 from quotaapi.console.plugin.view import View
-from quotaapi.console.usage_reports import spending_by_project, spending_table
+
+TODAY = date(2026, 11, 20)
 
 
-def a_report(name: str, scope: str, *, selects: bool = False) -> Object:
+def a_report(name: str, *, applies: bool = True, **costs: str) -> Object:
+    """Returns the report of a quota with a selector, with what each project has spent."""
+    applied = {"applied": {"hard": {"example.com/disk": "1Ti"}}} if applies else {}
     return {
         "quotaRef": {"namespace": "lab", "name": name},
-        "scope": scope,
-        "selectsNamespaces": selects,
-        "projects": [{"name": "blue", "spent": {"cost": "1"}}, {"name": "idle", "spent": {}}],
+        "scope": "shared",
+        "spec": {"scope": "shared", "currency": "EUR"},
+        "selectsNamespaces": True,
+        "projects": [
+            {
+                "name": project,
+                "charged": {},
+                "spent": {"cost": cost, "example.com/disk": str(3 * 2**30)},
+                **applied,
+            }
+            for project, cost in costs.items()
+        ],
     }
+
+
+def test_a_report_adds_up_as_it_is_shown_and_never_adds_a_child_to_its_parent() -> None:
+    reports = [a_report("child", blue="0.4"), a_report("parent", blue="1.005", red="1.005")]
+    bill, printed = bill_of(DayRange.quarter(TODAY), reports), io.StringIO()
+
+    print_table(bill, View(Console(file=printed, force_terminal=False)))
+
+    assert printed.getvalue().splitlines() == [
+        "2 quotas, with nothing counted twice, in 2026-Q4",
+        "PROJECT   COST EUR   EXAMPLE.COM/DISK GIB HOURS",
+        "blue      1.01       3.00",
+        "red       1.01       3.00",
+        "(total)   2.02       6.00",
+    ]
+    assert bill.exported()[:2] == [
+        ["from", "to", "project", "exact", "cost EUR", "example.com/disk GiB hours"],
+        ["2026-10-01", "2026-12-31", "blue", "yes", "1.01", "3"],
+    ]
+    assert (report_value(bill)["totalCost"], bill.caveat) == ("2.02", "")
+
+
+def test_a_report_asks_for_one_quota_if_a_project_may_have_moved_between_two() -> None:
+    reports = [a_report("old", applies=False, blue="2", gone="1"), a_report("new", blue="5")]
+
+    bill = bill_of(DayRange.month(TODAY), reports)
+
+    assert [line[2:5] for line in bill.exported()[1:]] == [
+        ["blue", "no", "5.00"],
+        ["gone", "yes", "1.00"],
+    ]
+    assert "The quotas of blue overlap in part" in bill.caveat
 
 
 @pytest.mark.parametrize(
-    ("other", "overlaps"),
+    ("given", "days"),
     [
-        (a_report("other", "project"), []),
-        (a_report("other", "secret"), ["lab/other"]),
-        (a_report("other", "project", selects=True), ["lab/other"]),
+        ({}, "2026-11-01 2026-11-30"),
+        ({"month": "2028-02"}, "2028-02-01 2028-02-29"),
+        ({"quarter": "2026-Q1"}, "2026-01-01 2026-03-31"),
+        ({"from": "2026-10-15"}, "2026-10-15 2026-11-20"),
+        ({"from": "2025-12-31", "to": "2026-01-01"}, "2025-12-31 2026-01-01"),
     ],
 )
-def test_quotas_overlap_if_one_object_can_be_charged_on_both(other, overlaps) -> None:
-    rows = spending_by_project([a_report("first", "project"), other])
-
-    assert [(row.project, row.overlaps) for row in rows if row.quota == "lab/first"] == [
-        ("blue", overlaps)
-    ]
+def test_a_period_is_a_month_a_quarter_or_any_days(given: dict[str, str], days: str) -> None:
+    assert " ".join(period_of(given, TODAY).parameters.values()) == days
 
 
-def test_a_report_adds_up_as_it_is_shown_and_has_all_sizes_in_gib_hours() -> None:
-    project = {
-        "spent": {"cost": "1.005", "example.com/disk": str(3 * 2**30)},
-        "applied": {"hard": {"example.com/disk": "1Ti"}},
-    }
-    projects = [project | {"name": name} for name in ("blue", "red")]
-    rows = spending_by_project([a_report("share", "project") | {"projects": projects}])
-    printed = io.StringIO()
-
-    print_tables("2026-11", rows, View(Console(file=printed, force_terminal=False)))
-
-    assert printed.getvalue().splitlines()[1:] == [
-        "PROJECT   COST   EXAMPLE.COM/DISK GIB HOURS",
-        "blue      1.01   3.00",
-        "red       1.01   3.00",
-        "(total)   2.02   6.00",
-    ]
-    header, blue, _ = spending_table("2026-11", rows)
-    assert (header[-1], blue[-2:]) == ("example.com/disk GiB hours", ["1.005", "3"])
+@pytest.mark.parametrize(
+    ("given", "message"),
+    [
+        ({"quarter": "2026-Q5"}, "a quarter such as 2026-Q4"),
+        ({"to": "2026-11-01"}, "a first day"),
+        ({"from": "2026-11-02", "to": "2026-11-01"}, "not before 2026-11-02"),
+        ({"month": "2026-11", "from": "2026-11-02"}, "either"),
+    ],
+)
+def test_a_wrong_period_is_explained(given: dict[str, str], message: str) -> None:
+    with pytest.raises(ConsoleError, match=message):
+        period_of(given, TODAY)
 
 
 @pytest.mark.parametrize("cell", ["=1+1", "+1", "-1+1", "@SUM(A1)", "\t=1", "\r=1", " =1"])

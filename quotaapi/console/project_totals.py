@@ -2,7 +2,7 @@
 
 A quota's sum covers the project's bindings that name the quota, or everything if the quota has a selector. So the sums
 of quotas without a common binding can be added. Each such choice of quotas is a lower bound, and it is exact if it
-covers all bindings.
+covers all bindings. A quota with a selector is a choice by itself, so a child is never added to its parent.
 """
 
 from collections import Counter, defaultdict
@@ -22,6 +22,7 @@ from quotaapi.console.usage_reports import applied_in
 class ProjectTotal:
     """The sums of a project, in nanos. Unless they are `exact`, they are lower bounds.
 
+    `spent_is_exact` also considers the quotas that no longer apply, which may have counted other days.
     `charged` leaves out what pods request inside the project's clusters, since their machines are charged already.
     `fullest` has the per cent and the name of the limit or budget that is nearest to its end. The name says if it is shared.
     """
@@ -32,6 +33,7 @@ class ProjectTotal:
     spent: Mapping[str, int]
     exact: bool = True
     fullest: tuple[int, str] = (0, "")
+    spent_is_exact: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,13 +82,18 @@ def _total(name: str, by_quota: Mapping[str, _Share]) -> ProjectTotal:
     if charged["shoots"]:
         inside = _largest(bound, "charged")
         charged -= Counter({it: inside[it] for it in inside if it.startswith("requests.")})
+    exact = bool(whole) or any(_bindings(choice) == _bindings(shares) for choice in bound)
+    spent = _largest([*bound, *whole], "spent")
+    all_apply = all("applied" in each.entry for each in shares if each.entry["spent"])
+    sums = (_largest([choice], "spent") for choice in (*bound, *whole))
     return ProjectTotal(
         name,
         sorted(quota for quota, share in by_quota.items() if "applied" in share.entry),
         charged,
-        _largest([*bound, *whole], "spent"),
-        bool(whole) or any(_bindings(choice) == _bindings(shares) for choice in bound),
+        spent,
+        exact,
         max((it for each in shares for it in each.percents()), default=(0, "")),
+        exact and (all_apply or all(each == spent for each in sums if each)),
     )
 
 

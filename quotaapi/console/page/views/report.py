@@ -1,0 +1,94 @@
+"""The report: what each project has spent on all quotas or on one, or what one project has spent.
+
+It has the rows of `kubectl quota report`, and its CSV is the same.
+"""
+
+from datetime import date, timedelta
+
+from admission.quota.history import KEPT_DAYS
+from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.common import quota_of
+from quotaapi.console import reader
+from quotaapi.console.bill import bill_of
+from quotaapi.console.names import key_of, metric_word
+from quotaapi.console.page.models.tables import Cell, TableColumn, table
+from quotaapi.console.page.visit import Screen, Visit, download
+from quotaapi.console.periods import DayRange, period_of
+from quotaapi.console.project_totals import ProjectTotal
+from quotaapi.console.reads import ReportsRead
+from quotaapi.console.usage_reports import usage_path
+
+
+async def of_all(visit: Visit) -> Screen:
+    """Reports on the visitor's quotas, and on their own project under those of others."""
+    return await _screen(visit, "", await reader.report_paths(visit))
+
+
+async def of_quota(visit: Visit) -> Screen:
+    key = key_of(await visit.named("quotas"))
+    await visit.require("get", "quotas/usage", *key)
+    return await _screen(visit, "/".join(key), (usage_path(*key),))
+
+
+async def of_project(visit: Visit) -> Screen:
+    project = visit.namespace
+    found = await reader.quotas_of_project(visit, project)
+    member_of = project if found.complete else ""
+    paths = (usage_path(*quota_of(it), member_of=member_of) for it in found.applied)
+    return await _screen(visit, project, (*paths,), project)
+
+
+async def _screen(visit: Visit, subject: str, paths: tuple[str, ...], project: str = "") -> Screen:
+    today = await _today(visit, paths)
+    period, oldest = period_of(visit.query, today), today - timedelta(KEPT_DAYS)
+    parameters = *period.parameters.items(), ("include", "projects"), ("project", project)
+    reports = (await visit.fetch(ReportsRead(visit.visitor, paths, parameters, past=True))).items
+    bill, missing = bill_of(period, reports), len(paths) - len(reports)
+    if visit.exports("report"):
+        name = f"report-{period.name.replace(' ', '-')}{'-incomplete' if missing else ''}.csv"
+        raise await download(name, bill.exported())
+    amounts, total = [_column(*each) for each in bill.main_units.items()], bill.total
+    columns = [TableColumn[ProjectTotal]("project", "Project", _project_cell), *amounts]
+    previous, following = period.neighbours()
+    return Screen(
+        "report",
+        subject=subject,
+        bill=bill,
+        projects=table(
+            "projects", columns, bill.rows, visit.query, order=f"-{next(iter(bill.main_units), '')}"
+        ),
+        totals=[(column, column.cell(total)) for column in amounts],
+        previous=previous if period.kind and period.first > oldest else None,
+        following=following if period.kind and following.first <= today else None,
+        quarter=DayRange.quarter(min(period.last, today)),
+        has_ended=period.last < today,
+        kept_from=oldest if period.first < oldest else None,
+        missing=missing,
+    )
+
+
+async def _today(visit: Visit, paths: tuple[str, ...]) -> date:
+    """Returns the day on the server's clock, which decides when a month ends."""
+    least = ("include", "requests"), ("limit", "1")
+    found = (await visit.fetch(ReportsRead(visit.visitor, paths[:1], least, past=True))).items
+    return date.fromisoformat(found[0]["to"]) if found else visit.clock().date()
+
+
+def _project_cell(row: ProjectTotal) -> Cell:
+    """Returns the project's name. A sponsor may not be allowed to open one that the quota no longer restricts."""
+    return Cell(
+        row.name,
+        link=f"/projects/{row.name}" if row.quotas else "",
+        note="" if row.spent_is_exact else "at least these amounts",
+    )
+
+
+def _column(metric: str, unit: PlainUnit) -> TableColumn[ProjectTotal]:
+    """Returns a column of money, or of hours."""
+
+    def cell(row: ProjectTotal) -> Cell:
+        nanos = row.spent.get(metric, 0)
+        number = unit.number(unit.rounded(nanos))
+        return Cell(f"{number:,.2f}" if nanos else "", number)
+
+    return TableColumn(metric, metric_word(metric), cell, "number", unit.name_over_time)

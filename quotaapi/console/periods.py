@@ -1,0 +1,77 @@
+"""The days that a report covers: a calendar month, a calendar quarter, or any range. All are in UTC."""
+
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import date, timedelta
+from typing import Literal
+
+from apis.meta.types.times import month_around
+from quotaapi.console.calls import ConsoleError
+
+
+@dataclass(frozen=True, slots=True)
+class DayRange:
+    """The days from `first` to `last` inclusive. `kind` is empty for a range that is not of the calendar."""
+
+    first: date
+    last: date
+    kind: Literal["month", "quarter", ""] = ""
+
+    @classmethod
+    def month(cls, day: date) -> "DayRange":
+        first, following = month_around(day)
+        return cls(first, following - timedelta(1), "month")
+
+    @classmethod
+    def quarter(cls, day: date) -> "DayRange":
+        first = date(day.year, day.month - (day.month - 1) % 3, 1)
+        return cls(first, cls.month(first.replace(month=first.month + 2)).last, "quarter")
+
+    @property
+    def name(self) -> str:
+        """`2026-11`, `2026-Q4`, or `2026-11-09 to 2026-11-15`."""
+        if self.kind == "quarter":
+            return f"{self.first.year}-Q{self.last.month // 3}"
+        return f"{self.first:%Y-%m}" if self.kind else f"{self.first} to {self.last}"
+
+    @property
+    def parameters(self) -> dict[str, str]:
+        """The parameters of a UsageReport for these days."""
+        return {"from": self.first.isoformat(), "to": self.last.isoformat()}
+
+    def neighbours(self) -> tuple["DayRange", "DayRange"]:
+        """Returns the quarters before and after a quarter, and otherwise the months."""
+        around = self.quarter if self.kind == "quarter" else self.month
+        return around(self.first - timedelta(1)), around(self.last + timedelta(1))
+
+
+def period_of(given: Mapping[str, str | None], today: date) -> DayRange:
+    """Returns the period that `month`, `quarter`, or `from` and `to` name; by default, the present month.
+
+    Raises ConsoleError.
+    """
+    month, quarter, first, last = map(given.get, ("month", "quarter", "from", "to"))
+    if sum(map(bool, (month, quarter, first or last))) > 1:
+        raise ConsoleError("Choose either a month, or a quarter, or a range of days.", 400)
+    if month:
+        return DayRange.month(_day(f"{month}-01", f"a month such as {today:%Y-%m}"))
+    if quarter:
+        found = re.fullmatch("(.{4})-[Qq]([1-4])", quarter)
+        day = f"{found[1]}-{int(found[2]) * 3:02}-01" if found else ""
+        return DayRange.quarter(_day(day, f"a quarter such as {DayRange.quarter(today).name}"))
+    if not (first or last):
+        return DayRange.month(today)
+    start = _day(first or "", f"a first day such as {today}")
+    end = _day(last, f"a last day such as {today}") if last else max(start, today)
+    if end < start:
+        raise ConsoleError(f"Enter a last day that is not before {start}.", 400)
+    return DayRange(start, end)
+
+
+def _day(text: str, expected: str) -> date:
+    with suppress(ValueError):
+        if re.fullmatch("2[0-9]{3}-[0-9]{2}-[0-9]{2}", text):
+            return date.fromisoformat(text)
+    raise ConsoleError(f"Enter {expected}.", 400)

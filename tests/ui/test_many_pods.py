@@ -1,0 +1,61 @@
+"""Page and plugin name the largest pod and workload, although there are more pods than the page reads."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from quotaapi.console.object_reader import MAX_PODS
+from tests.ui.installation import SPONSOR, Installation, installed
+from tests.ui.many_pods import (
+    LARGEST_POD,
+    LARGEST_WORKLOAD,
+    PROJECT,
+    QUOTA,
+    fill,
+    first_in_the_plugin,
+    first_on_the_page,
+)
+from tests.ui.reader import Reader
+
+pytestmark = pytest.mark.integration
+
+MEMBER = f"view@{PROJECT}"
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
+    with installed(tmp_path_factory.mktemp("ui")) as site:
+        fill(site, MAX_PODS + 100)
+        site.user(MEMBER)
+        yield site
+
+
+@pytest.mark.parametrize(
+    ("user", "path"),
+    [
+        (SPONSOR, "/inventory?objects-sort=-cpu"),
+        (SPONSOR, f"/quotas/{QUOTA}?objects-sort=-cpu"),
+        (MEMBER, f"/projects/{PROJECT}?claims-sort=-cpu"),
+    ],
+)
+def test_a_table_of_the_page_begins_with_the_largest_pod(site, user: str, path: str) -> None:
+    assert first_on_the_page(site, user, path).startswith(LARGEST_POD)
+
+
+def test_a_quota_names_its_largest_workloads(site) -> None:
+    text = Reader(site.url, SPONSOR, f"/quotas/{QUOTA}?objects-sort=-cpu").text()
+
+    assert f"Largest workloads by this amount: {PROJECT}/{LARGEST_WORKLOAD}, " in text
+
+
+@pytest.mark.parametrize(
+    ("user", "arguments", "first"),
+    [
+        (SPONSOR, f"--quota {QUOTA} --by workload", f"{PROJECT}/{LARGEST_WORKLOAD} 100 200 "),
+        (SPONSOR, "-A --by object", f"pods/{PROJECT}/{LARGEST_POD} "),
+        (MEMBER, f"-n {PROJECT} --by label:team", f"<none> {MAX_PODS + 101} "),
+        (MEMBER, f"-n {PROJECT} --sort-by cpu --limit 1", f"pods/{LARGEST_POD} "),
+    ],
+)
+def test_top_begins_with_the_largest(site, user: str, arguments: str, first: str) -> None:
+    assert first_in_the_plugin(site, user, arguments).startswith(first)
