@@ -4,8 +4,8 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
 
-from apis.garden.v1beta1.meter import NODES, PODS, SERVICES, VOLUME_CLAIMS
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS, SERVICES, VOLUME_CLAIMS
+from apis.garden.v1beta1.metric_names import COST, DEVICES_OF_CLASS
 from apis.meta.encoding import codec
 from apis.meta.values import Object
 
@@ -18,6 +18,8 @@ def meter_for(metric: str) -> str:
         return metric.removeprefix("count/")
     if metric.rpartition(".storageclass.storage.k8s.io/")[2] in (VOLUME_CLAIMS, "requests.storage"):
         return VOLUME_CLAIMS
+    if metric.endswith(DEVICES_OF_CLASS):
+        return RESOURCE_CLAIMS
     if metric == PODS or _is_pod_resource(metric):
         return PODS
     stem = metric.partition(".")[0]

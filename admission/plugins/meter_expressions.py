@@ -1,14 +1,27 @@
-"""Refuses a Meter whose expressions do not compile. It would otherwise refuse every object in every cluster."""
+"""Refuses a Meter whose expressions do not compile. It would otherwise refuse every object in every cluster.
+
+It also warns of the mistakes in a bill that only compiled expressions show: a price for a metric that the Meter does not
+charge, and requests that two Meters charge.
+"""
+
+from collections.abc import Iterable, Iterator
 
 from admission.attributes import Attributes
-from apis.garden.v1beta1.meter import METER
+from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics, meter_for
+from admission.plugins.lookups import MeteredClusters
+from apis.garden.v1beta1.meter import METER, PODS, VOLUME_CLAIMS
+from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta import errors
 from apis.meta.resource import Resource
-from apis.meta.unstructured import at
+from apis.meta.unstructured import at, list_at
+from apis.meta.values import Object
 
 
 class MeterExpressions:
     """Compiles the expressions of a new or changed spec. This is validation, so it cannot be disabled."""
+
+    def __init__(self, clusters: MeteredClusters) -> None:
+        self._clusters = clusters
 
     def handles(self, resource: Resource, _operation: str) -> bool:
         return resource is METER
@@ -21,3 +34,37 @@ class MeterExpressions:
 
         if found := Program(attributes.obj["spec"]).errors:
             raise errors.invalid(METER.kind, METER.group, attributes.name, found)
+        attributes.warnings.extend(unused_prices(attributes.obj))
+        others = [each.metrics for each in (await self._clusters.metering()).meters.values()]
+        attributes.warnings.extend(counted_twice(attributes.obj, others))
+
+
+def unused_prices(meter: Object) -> Iterator[str]:
+    """Yields a warning for each price whose metric a valid Meter does not seem to charge."""
+    charged = charged_metrics(meter)
+    for index, price in enumerate(list_at(meter, "spec", "prices")):
+        if (metric := canonical_metric(price["metric"]) or "") not in charged:
+            hint = f": put it into the Meter {other}" if (other := meter_for(metric)) else ""
+            yield (
+                f"spec.prices[{index}]: has no effect, since this Meter does not charge {metric}, "
+                f"unless an expression computes that name{hint}"
+            )
+
+
+def counted_twice(meter: Object, others: Iterable[ChargedMetrics]) -> Iterator[str]:
+    """Yields a warning for each Meter that charges the requests of pods or volume claims which have a Meter too.
+
+    Only pairs that include `meter` count.
+    """
+    own = meter["metadata"]["name"]
+    meters = {each.meter: each for each in (*others, charged_metrics(meter))}
+    for name, charged in sorted(meters.items()):
+        for metric in filter(charged.__contains__, ("requests.cpu", *sorted(charged.named))):
+            child = meter_for(metric)
+            is_twice = child in (PODS, VOLUME_CLAIMS) and child != name and child in meters
+            if is_twice and own in (name, child) and "requests." in metric:
+                yield (
+                    f"the Meters {name} and {child} both seem to charge {metric}, so the {child} that such an "
+                    f"object creates count twice: leave requests.* to the Meter {child}"
+                )
+                break

@@ -39,3 +39,7 @@ rules:
 - apiGroups: [""]
   resources: [pods, persistentvolumeclaims, services]
   verbs: [get, list, watch]
+# Only read if the Meter pods has prices with nodeLabels.
+- apiGroups: [""]
+  resources: [nodes]
+  verbs: [get, list, watch]

@@ -19,7 +19,7 @@ from apis.garden.v1beta1.shoot import binding_of
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta.encoding import codec
 from apis.meta.types.selectors import escape_field_value
-from apis.meta.unstructured import dict_at, text_at
+from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import Conflict, Forbidden, NotFound, NotServed, Refused
@@ -28,7 +28,7 @@ from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.kube.objects import find
 from quotaapi.meter.attribution import Attribution, stored_attribution
 from quotaapi.meter.keys import CLAIMS, ApiResource
-from quotaapi.meter.rule import NOTHING, AdmittedWrite, Holding, Version, maximum
+from quotaapi.meter.rule import NOTHING, AdmittedWrite, Holding, NodeRecord, Version, maximum
 from quotaapi.meter.settings import MeterSettings
 
 PENDING_WRITES: Final = f"quota.{GROUP}/pending-writes"
@@ -95,11 +95,24 @@ def parse_claim(obj: Object) -> Claim:
         )
     return Claim(
         metadata["resourceVersion"],
-        Holding(asked, observed, writes, decode(dict_at(obj, "status", "running"))),
+        Holding(
+            asked, observed, writes, decode(dict_at(obj, "status", "running")), _parse_node(obj)
+        ),
         tuple(metadata.get("finalizers") or ()),
         "deletionTimestamp" in metadata,
         stored_attribution(obj),
     )
+
+
+def _parse_node(claim: Object) -> NodeRecord | None:
+    node = dict_at(claim, "status", "node")
+    labels = {each["key"]: each.get("value") for each in list_at(node, "labels")}
+    return NodeRecord(text_at(node, "podUID"), labels) if node else None
+
+
+def _node_status(node: NodeRecord) -> Object:
+    labels = ({"key": k} if v is None else {"key": k, "value": v} for k, v in node.labels.items())
+    return {"podUID": node.pod_uid, "labels": list(labels)}
 
 
 def _parse_write(entry: Object) -> AdmittedWrite:
@@ -251,7 +264,11 @@ class ClaimStore:
             "observed": (before.observed, after.observed),
             "running": (before.running, after.running),
         }
-        status = {name: _replacing(old, new) for name, (old, new) in fields.items() if old != new}
+        status: Object = {
+            name: _replacing(old, new) for name, (old, new) in fields.items() if old != new
+        }
+        if before.node != after.node:
+            status["node"] = after.node and _node_status(after.node)
         if not status:
             return version
         patch = {"metadata": {"resourceVersion": version}, "status": status}

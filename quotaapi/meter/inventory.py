@@ -4,6 +4,7 @@ import asyncio
 import time
 from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Collection, Container, Iterable, Iterator
+from dataclasses import replace
 from itertools import islice
 from typing import Any, Final
 
@@ -22,6 +23,7 @@ from quotaapi.meter.claims import Claim, ClaimStore, parse_claim
 from quotaapi.meter.context import Labels, MeterContext
 from quotaapi.meter.evaluator import Evaluator, PricedObject
 from quotaapi.meter.keys import ApiResource
+from quotaapi.meter.node_prices import NodePrices
 from quotaapi.meter.pricing.pricer import Pricer
 from quotaapi.meter.slow_start import SlowStart, Workload
 
@@ -63,9 +65,9 @@ class Inventory:
 
         self.store = ClaimStore(context.server, settings, self.resource, self.shoot)
         self.labels: list[str] = spec.get("labels", [])
-        self.evaluator = Evaluator(
-            context, Pricer(meter, self.shoot), self.labels, self._reference_changed
-        )
+        pricer = Pricer(meter, self.shoot)
+        self.evaluator = Evaluator(context, pricer, self.labels, self._reference_changed)
+        self.nodes = NodePrices(context.cluster, pricer, self._nodes_found)
         self.objects = Informer(
             context.cluster,
             self.resource.path(),
@@ -85,7 +87,7 @@ class Inventory:
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as tasks:
-            references = self.evaluator.informers.values()
+            references = (*self.evaluator.informers.values(), *self.nodes.informers)
             tasks.create_task(self.claims.run())
             for informer in references:
                 tasks.create_task(informer.run())
@@ -99,7 +101,7 @@ class Inventory:
         """The reason why the inventory is incomplete or may be stale, or an empty string if it is current."""
         optional = (each for each in self.evaluator.informers.values() if not each.missing)
         faults = [each.fault for each in (*self.context.informers, self.claims)]
-        in_cluster: list[Informer[Any]] = [*optional, self.objects]
+        in_cluster: list[Informer[Any]] = [*optional, *self.nodes.informers, self.objects]
         faults += (each.fault + (_GRANT if each.forbidden else "") for each in in_cluster)
         return next(filter(None, faults), "")
 
@@ -124,6 +126,7 @@ class Inventory:
 
         An object without a price is charged its count and its built-in amounts, and no less than before.
         """
+        found = self.nodes.priced(found, claim)
         amounts = found.amounts(limited)
         if isinstance(amounts, str):
             charged = claim.holding.charged if claim else {}
@@ -133,7 +136,7 @@ class Inventory:
 
     def running(self, found: PricedObject, claim: Claim | None, limited: Container[str]) -> Usage:
         """Returns what a selected object spends. One that loses its price while it runs spends no less than before."""
-        running = found.price.spends(limited)
+        running = self.nodes.priced(found, claim).price.spends(limited)
         if running and claim and found.problem:
             running = rule.maximum(running, claim.holding.running)
         return dict(islice(running.items(), MAX_CLAIMED_METRICS))
@@ -155,7 +158,9 @@ class Inventory:
         if found is None or not is_selected:
             return rule.settle(holding, version, {}, {}, over)
         cost, running = self.cost(found, claim, limited), self.running(found, claim, limited)
-        return rule.settle(holding, version, cost, running, over)
+        after = rule.settle(holding, version, cost, running, over)
+        node = self.nodes.record(found, claim)
+        return after if after.node == node else replace(after, node=node)
 
     def cached_cost(self, key: Key) -> Usage:
         found = self.objects.values.get(key)
@@ -261,6 +266,11 @@ class Inventory:
     def _reference_changed(self, reference: ObjectKey) -> None:
         for key, found in self.objects.values.items():
             if any(used == reference for used, _ in found.references):
+                self._touch(key)
+
+    def _nodes_found(self, is_found: Callable[[str], bool]) -> None:
+        for key, found in self.objects.values.items():
+            if is_found(found.price.node):
                 self._touch(key)
 
     def _object_changed(self, key: Key, before: PricedObject | None) -> None:

@@ -30,7 +30,7 @@ one more write when an object starts, of the status alone.
 cost of every object and change no amount. It is recognised as ended whenever it matters.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -79,16 +79,25 @@ class AdmittedWrite:
 
 
 @valueclass
+class NodeRecord:
+    """The labels that a pod's node had when the pod began to spend. None stands for a label that it lacked."""
+
+    pod_uid: str
+    labels: Mapping[str, str | None]
+
+
+@valueclass
 class Holding:
     """The content of a claim: its `spec.metrics`, its `status.observed`, the writes that it records, and its `status.running`.
 
-    Quotas can refuse growth of `asked`, but not of `observed`.
+    Quotas can refuse growth of `asked`, but not of `observed`. `node` is its `status.node`, which the rule does not read.
     """
 
     asked: Usage
     observed: Usage
     writes: tuple[AdmittedWrite, ...]
     running: Usage = field(default_factory=dict)
+    node: NodeRecord | None = None
 
     @property
     def charged(self) -> Usage:

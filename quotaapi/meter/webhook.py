@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final
 from weakref import WeakValueDictionary
 
+from admission.meter_pricing.quote import quote, wants_quote
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.meter import OBSERVE, WARN, fails_closed, meter_name
 from apis.meta import metrics
@@ -81,6 +82,8 @@ class Webhook:
             except StatusError as error:
                 response, result = _after_refusal(inventory, error)
         _REVIEWS.labels(name, result).inc()
+        if response["allowed"] and wants_quote(request):
+            response.setdefault("warnings", []).extend(_quote(inventory, request["object"]))
         return response
 
     async def _respond_for_unknown(self, name: str) -> Object:
@@ -203,8 +206,14 @@ class Webhook:
         """Returns the write to record in the claim, or None if the write costs no more than the old version."""
         evaluator, limited = inventory.evaluator, self._context.limited
         now_seconds = self._context.settings.unix_time()
-        amounts = (await evaluator.confirmed(new, now_seconds, trust_cache=True)).amounts(limited)
-        before = None if old is None else evaluator.cached(old, now_seconds).amounts(limited)
+        priced = await evaluator.confirmed(new, now_seconds, trust_cache=True)
+        before = None
+        if old is not None:
+            claim = inventory.claims.values.get(key_of(old))
+            priced = inventory.nodes.priced(priced, claim)
+            was = inventory.nodes.priced(evaluator.cached(old, now_seconds), claim)
+            before = was.amounts(limited)
+        amounts = priced.amounts(limited)
         if isinstance(amounts, str):
             if old and isinstance(before, str) and (shrinks or _is_harmless(new, old)):
                 return None
@@ -269,6 +278,14 @@ async def _record(
                 raise
             is_outdated |= error.response_lost
             await asyncio.sleep(pauses.next())
+
+
+def _quote(inventory: Inventory, obj: Object) -> list[str]:
+    """Returns the warning that tells what an object is charged, or nothing if it has no price."""
+    context, claim = inventory.context, inventory.claims.values.get(key_of(obj))
+    found = inventory.evaluator.cached(obj, context.settings.unix_time())
+    amounts = inventory.nodes.priced(found, claim).amounts(context.limited)
+    return [] if isinstance(amounts, str) else [quote(amounts)]
 
 
 def _is_harmless(new: Object, old: Object) -> bool:

@@ -135,7 +135,7 @@ def build_plugins(
         access.references, newest, newest.count, max_objects=config.max_objects_per_namespace
     )
     for_clients = [
-        MeterExpressions(),
+        MeterExpressions(metered),
         *_clients_only(config, newest, access),
         *validating,
         *_enabled(config, limits),

@@ -1,7 +1,7 @@
 """A real kube-apiserver, kube-controller-manager and etcd on loopback ports.
 
-There is no kubelet and no scheduler. The tests only need the API and the garbage collector, namespace controller and
-quota controller.
+There is no kubelet, and a scheduler only during `scheduling`. Most tests only need the API and the garbage collector,
+namespace controller and quota controller.
 """
 
 import os
@@ -9,7 +9,8 @@ import signal
 import ssl
 import subprocess
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -95,6 +96,18 @@ class RealCluster:
         self._run("kube-apiserver", self._api_server(port), name="second-kube-apiserver")
         self._wait_ready(url := f"https://127.0.0.1:{port}")
         return url
+
+    @contextmanager
+    def scheduling(self) -> Iterator[None]:
+        """Runs kube-scheduler meanwhile."""
+        flags = (f"--kubeconfig={self.admin}", "--secure-port=0", "--leader-elect=false")
+        self._run("kube-scheduler", flags)
+        try:
+            yield
+        finally:
+            scheduler = self._processes.pop("kube-scheduler")
+            scheduler.kill()
+            scheduler.wait()
 
     def session(self, url: str = "") -> aiohttp.ClientSession:
         """Returns the admin's session with kube-apiserver, or with the one at `url`. Close it."""

@@ -1,6 +1,6 @@
 """One real cluster for all e2e tests. Its kube-apiserver proxies the API group to quotaapi.
 
-KUBE_BIN must be a folder with kube-apiserver and kube-controller-manager. kubectl must be on the PATH.
+KUBE_BIN must be a folder with kube-apiserver, kube-controller-manager and kube-scheduler. kubectl must be on the PATH.
 """
 
 import os
@@ -29,14 +29,14 @@ from tests.harness.etcd import running_etcd
 from tests.harness.ports import reserved_port
 from tests.harness.server import PROGRAM, ROOT, ServerProcess
 
-BINARIES = ("kube-apiserver", "kube-controller-manager")
+BINARIES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 
 
 @pytest.fixture(scope="session")
 def kube_bin() -> Path:
     folder = os.environ.get("KUBE_BIN", "")
     if not folder:
-        pytest.skip("KUBE_BIN names no folder with kube-apiserver and kube-controller-manager")
+        pytest.skip(f"KUBE_BIN names no folder with {', '.join(BINARIES)}")
     for name in BINARIES:
         assert Path(folder, name).is_file(), f"KUBE_BIN has no {name}"
     assert shutil.which("kubectl"), "kubectl is not on the PATH"

@@ -1,6 +1,6 @@
 """The schema and validation of a metav1.LabelSelector in a stored object."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from apis.meta import field_errors
@@ -54,12 +54,17 @@ def selector_errors(path: str, selector: object) -> Iterator[FieldError]:
     for name in sorted(dict_at(selector).keys() - {"matchLabels", "matchExpressions"}):
         why = "a selector has only matchLabels and matchExpressions: put labels under matchLabels"
         yield field_errors.forbidden(f"{path}.{name}", why)
-    for key, value in dict_at(selector, "matchLabels").items():
-        yield from _invalid(f"{path}.matchLabels", key, names.label_key(key))
-        if type(value) is str:
-            yield from _invalid(f"{path}.matchLabels", value, names.label_value(value))
+    yield from label_errors(f"{path}.matchLabels", dict_at(selector, "matchLabels"))
     for index, requirement in enumerate(list_at(selector, "matchExpressions")):
         yield from _requirement_errors(f"{path}.matchExpressions[{index}]", requirement)
+
+
+def label_errors(path: str, labels: Mapping[str, object]) -> Iterator[FieldError]:
+    """Yields an error for each key and value that no label can have."""
+    for key, value in labels.items():
+        yield from _invalid(path, key, names.label_key(key))
+        if type(value) is str:
+            yield from _invalid(path, value, names.label_value(value))
 
 
 def _requirement_errors(path: str, requirement: object) -> Iterator[FieldError]:

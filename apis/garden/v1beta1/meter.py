@@ -8,6 +8,7 @@ from apis.garden.v1beta1.claim_owners import OWNER_INDEX
 from apis.garden.v1beta1.claim_owners import meter_name as meter_name
 from apis.garden.v1beta1.label_selector import label_selector, selector_errors
 from apis.garden.v1beta1.meter_charges import CHARGES, REFERENCES, VARIABLES, charge_errors
+from apis.garden.v1beta1.meter_prices import PRICES, price_errors, price_warnings
 from apis.garden.v1beta1.meter_status import (
     STATUS,
     clusters_of,
@@ -35,6 +36,7 @@ PODS: Final = "pods"
 VOLUME_CLAIMS: Final = "persistentvolumeclaims"
 SERVICES: Final = "services"
 NODES: Final = "nodes"
+RESOURCE_CLAIMS: Final = "resourceclaims.resource.k8s.io"
 
 DENY: Final = "Deny"
 WARN: Final = "Warn"
@@ -95,6 +97,7 @@ _SPEC = Struct(
             semantics=ListType.SET,
             max_items=MAX_LABELS,
         ),
+        "prices": PRICES,
         "references": REFERENCES,
         "variables": VARIABLES,
         "charges": CHARGES,
@@ -128,13 +131,15 @@ def _rules(new: Object, _old: Object | None) -> Iterator[FieldError]:
         for message in label_key(key) if type(key) is str else ():
             yield field_errors.invalid(f"spec.labels[{number}]", key, message)
     yield from charge_errors(new)
+    of_pods = text_at(new, "metadata", "name") == PODS
+    yield from price_errors(list_at(new, "spec", "prices"), of_pods=of_pods)
 
 
 def _warnings(new: Object, old: Object | None) -> list[str]:
     name, spec = new["metadata"]["name"], new["spec"]
     if old is not None and spec == old["spec"]:
         return []
-    warnings = list(name_warnings(group_and_resource(name)[0]))
+    warnings = [*name_warnings(group_and_resource(name)[0]), *price_warnings(spec)]
     if fails_closed(spec) and name != NODES and not any(spec["namespaceSelector"].values()):
         warnings.append(
             f"spec.namespaceSelector selects all namespaces: while the meter is down, {name} cannot be "

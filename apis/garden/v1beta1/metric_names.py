@@ -31,6 +31,9 @@ CLAIM_COUNT: Final = "quotaclaims"
 COST: Final = "cost"
 """Money per hour, in the one currency in which all prices of an installation are given: `--currency`."""
 
+DEVICES_OF_CLASS: Final = ".deviceclass.resource.k8s.io/devices"
+"""Follows the name of a DeviceClass in the metric that counts its devices."""
+
 _PLACEHOLDER = "<class>"
 _CLASS = re.compile(CLASS_PATTERN)
 _LABEL = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
@@ -148,7 +151,8 @@ def _resolve(name: str) -> tuple[QuotaMetric, str] | None:
 
 def _qualified(name: str) -> QuotaMetric:
     """Returns the unit of a qualified name, as far as Kubernetes defines it or the name tells."""
-    if name.startswith("count/") or name.endswith(f"{_OF_STORAGE_CLASS}persistentvolumeclaims"):
+    counts = (f"{_OF_STORAGE_CLASS}persistentvolumeclaims", DEVICES_OF_CLASS)
+    if name.startswith("count/") or name.endswith(counts):
         return _COUNT
     sizes = (f"{_OF_STORAGE_CLASS}requests.storage", "/memory", "/storage")
     return _SIZE if name.endswith(sizes) else _AMOUNT

@@ -9,6 +9,7 @@ from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER as METER_FINALIZER
 from apis.garden.v1beta1.claim_owners import OWNER_INDEX, is_metered, owner_index, resource_of
 from apis.garden.v1beta1.common import EXPIRING, amounts_text, metric_name_errors, metric_quantities
+from apis.garden.v1beta1.meter_prices import MAX_LABEL_KEYS
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_metric, describe_metrics
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND
@@ -19,7 +20,7 @@ from apis.meta.field_errors import FieldError, bounded
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.common_fields import object_name
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import Format, MapOf, String, Struct
+from apis.meta.schema.structural import Format, ListOf, MapOf, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.types import names
 from apis.meta.types.quantity import NANOS
@@ -117,6 +118,25 @@ _SPEC = Struct(
     },
 )
 
+_NODE = Struct(
+    doc="The node of a running pod, as it was when the pod began to spend. It chooses among a Meter's prices.",
+    fields={
+        "podUID": String(doc="The uid of the pod.", max_length=128),
+        "labels": ListOf(
+            doc="The labels that the prices name.",
+            items=Struct(
+                doc="A label.",
+                fields={
+                    "key": String(doc="The key of the label.", max_length=317),
+                    "value": String(doc="Its value. Absent if the node lacked it.", max_length=63),
+                },
+                required=("key",),
+            ),
+            max_items=MAX_LABEL_KEYS,
+        ),
+    },
+)
+
 _STATUS = Struct(
     doc="What exists, and what is charged.",
     fields={
@@ -130,6 +150,7 @@ _STATUS = Struct(
             "through the subresource status. Any other claim spends its charge.",
             most=MAX_CLAIMED_METRICS,
         ),
+        "node": _NODE,
         "charged": metric_quantities(
             "The amounts that count on quotas: for each metric, the larger of `spec.metrics` and "
             "`observed`. Only the server sets it."

@@ -1,22 +1,25 @@
-"""Prices the objects of one Meter: their count, what is built in for their resource, and the Meter's charges."""
+"""Prices the objects of one Meter: their count, what is built in for their resource, the Meter's charges, and its prices."""
 
 from collections.abc import Container
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from typing import Final
 
 from admission.meter_pricing.expression import Unpriceable
 from admission.meter_pricing.keys import ObjectKey
 from admission.meter_pricing.pod_resources import LARGEST
+from admission.meter_pricing.price_list import NodeLabels, PriceList, Rates, cost_of
 from admission.meter_pricing.program import COST_LIMIT, Program
 from admission.meter_pricing.references import Lookup
+from admission.meter_pricing.resource_claims import allocated_devices, requested_devices
 from admission.meter_pricing.volume_claims import bound_volume_usage, volume_claim_usage
 from admission.quota.usage import Usage
 from apis.garden.v1beta1 import meter as meters
-from apis.garden.v1beta1.metric_names import MAX_NAME_LENGTH, canonical_metric, is_fixed_name
+from apis.garden.v1beta1.metric_names import COST, MAX_NAME_LENGTH, canonical_metric, is_fixed_name
 from apis.garden.v1beta1.quotaclaim import MAX_CLAIMED_METRICS
 from apis.meta.types.quantity import NANOS
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.meter.pricing import built_in
 from quotaapi.meter.pricing.built_in import Amounts
@@ -38,6 +41,9 @@ class Price:
 
     `usage` is charged against limits, and assumes the worst. `running` is what the object spends of budgets. It is
     empty unless the object runs, and lacks the amounts that were cut to `LARGEST`.
+
+    `node` is the node of a running pod, if its labels matter for `Pricer.on_node`. `own_cost` is the part of `cost`
+    that expressions charge.
     """
 
     usage: Usage
@@ -45,6 +51,8 @@ class Price:
     read: frozenset[ObjectKey] = _NO_KEYS
     changes_at: float | None = None
     running: Usage = field(default_factory=dict)
+    node: str = ""
+    own_cost: int = 0
 
     def charged(self, limited: Container[str]) -> Usage:
         """Returns the usage without the dynamic names that no quota limits.
@@ -80,11 +88,13 @@ class Pricer:
         self._program = Program(meter["spec"])
         self._shoot, self._cost_limit = shoot, cost_limit
         self.resources = frozenset(self._program.resources)
+        self.prices = PriceList(meter["spec"])
+        self._written = {self._count, *self._program.written_metrics, *self.prices.metrics}
 
     def price(self, obj: Object, now_seconds: float, lookup: Lookup) -> Price:
         """Returns the price at `now_seconds`, in seconds since 1970. Raises Unpriceable."""
         if self._is_gated(obj):
-            return self._price_of(Amounts({}, None))
+            return self._price_of(obj, Amounts({}, None))
         read: set[ObjectKey] = set()
 
         def noting(key: ObjectKey) -> Object | None:
@@ -95,7 +105,7 @@ class Pricer:
             amounts = self._built_in(obj, now_seconds)
             amounts = _plus(amounts, self._program.evaluate(obj, noting, self._cost_limit))
             _check_names({**amounts.charged, self._count: NANOS})
-            price = self._price_of(amounts, frozenset(read))
+            price = self._price_of(obj, amounts, frozenset(read))
             price.charged(_NO_NAMES)
         except Unpriceable as error:
             error.read = frozenset(read)
@@ -113,9 +123,15 @@ class Pricer:
         usage = _chargeable(amounts.charged)
         names = sorted(usage, key=lambda name: (self._is_dynamic(name), name not in limited, name))
         kept = {name: usage[name] for name in names[: MAX_NAMES - 1]}
-        return self._price_of(amounts._replace(charged=kept))
+        return self._price_of(obj, amounts._replace(charged=kept))
 
-    def _price_of(self, amounts: Amounts, read: frozenset[ObjectKey] = _NO_KEYS) -> Price:
+    def on_node(self, price: Price, labels: NodeLabels) -> Price:
+        """Returns the price of a pod on a node with these labels."""
+        return _at_rates(price, self.prices.on_node(labels))
+
+    def _price_of(
+        self, obj: Object, amounts: Amounts, read: frozenset[ObjectKey] = _NO_KEYS
+    ) -> Price:
         count = {self._count: NANOS}
         usage = _chargeable(amounts.charged) | count
         running = {} if amounts.running is None else _chargeable(amounts.running) | count
@@ -123,7 +139,13 @@ class Pricer:
         running = {m: n for m, n in running.items() if n < LARGEST and m in usage}
         dynamic = frozenset(filter(self._is_dynamic, usage)) or _NO_NAMES
         shared = usage if running == usage else running
-        return Price(usage, dynamic, read or _NO_KEYS, amounts.changes_at, shared)
+        price = Price(usage, dynamic, read or _NO_KEYS, amounts.changes_at, shared)
+        is_inactive_pod = self._name == meters.PODS and meters.PODS not in usage
+        if not self.prices.metrics or is_inactive_pod:
+            return price
+        node = text_at(obj, "spec", "nodeName") if running and self.prices.keys else ""
+        price = replace(price, node=node, own_cost=usage.get(COST, 0))
+        return _at_rates(price, self.prices.highest(dict_at(obj, "spec", "nodeSelector")))
 
     def _is_gated(self, obj: Object) -> bool:
         return self._name == meters.PODS and built_in.is_gated(obj)
@@ -138,6 +160,8 @@ class Pricer:
                     in_shoot = self._shoot is not None
                     usage = volume_claim_usage(obj, in_shoot=in_shoot)
                     return Amounts(usage, bound_volume_usage(obj, in_shoot=in_shoot))
+                case meters.RESOURCE_CLAIMS:
+                    return Amounts(requested_devices(obj), allocated_devices(obj))
                 case meters.SERVICES:
                     usage = built_in.service_usage(obj, self._shoot)
                 case meters.NODES:
@@ -147,8 +171,21 @@ class Pricer:
         return Amounts(usage, usage)
 
     def _is_dynamic(self, metric: str) -> bool:
-        is_written = metric == self._count or metric in self._program.written_metrics
-        return not is_written and not is_fixed_name(metric)
+        return metric not in self._written and not is_fixed_name(metric)
+
+
+def _at_rates(price: Price, rates: Rates) -> Price:
+    """Returns the price with `cost` computed anew, for the charge and for what is running."""
+
+    def with_cost(usage: Usage, *, cut: bool) -> Usage:
+        cost = price.own_cost + cost_of(usage, rates) if usage else 0
+        is_kept = cost and (cut or cost < LARGEST)
+        # It comes first, since the last metrics are dropped if an object has too many.
+        first = {COST: min(cost, LARGEST)} if is_kept else {}
+        return first | {metric: nanos for metric, nanos in usage.items() if metric != COST}
+
+    usage, running = with_cost(price.usage, cut=True), with_cost(price.running, cut=False)
+    return replace(price, usage=usage, running=usage if running == usage else running)
 
 
 def _plus(amounts: Amounts, more: Usage) -> Amounts:

@@ -1,4 +1,4 @@
-"""The examples of docs/writing-meters.md."""
+"""The examples of docs/writing-meters.md and docs/meter-recipes.md."""
 
 import re
 
@@ -6,6 +6,7 @@ import pytest
 import yaml
 
 from admission.meter_pricing.expression import Unpriceable
+from admission.meter_pricing.pod_resources import with_default_requests
 from apis.meta.values import Object
 from tests.builders import a_meter
 from tests.documented import example
@@ -13,11 +14,13 @@ from tests.harness.server import ROOT
 from tests.prices import cost_of, nanos
 
 PAGE = "docs/writing-meters.md"
-POD = {
+POD: Object = {
     "containers": [{"resources": {"requests": {"cpu": "500m"}, "limits": {"nvidia.com/gpu": 1}}}]
 }
+T4 = {"nvidia.com/gpu.product": "Tesla-T4"}
+SHARED_CARDS = {"resources": {"limits": {"nvidia.com/gpu": "2", "nvidia.com/gpumem": "3k"}}}
 DISK = {"type": "persistent-claim", "size": "100Gi"}
-CLAIM = {"spec": {"resources": {"requests": {"storage": "5Gi"}}}}
+CLAIM: Object = {"spec": {"resources": {"requests": {"storage": "5Gi"}}}}
 REFERENCED = (
     {"kind": "Plan", "metadata": {"name": "s"}, "spec": {"memory": "1Gi"}},
     {"kind": "ClusterDiskType", "metadata": {"name": "d"}, "spec": {"size": "9Gi"}},
@@ -77,7 +80,6 @@ def documented(name: str) -> Object:
             {"planName": "s", "diskRef": {"kind": "ClusterDiskType", "name": "d"}},
             {"example.com/memory": "1Gi", "example.com/disk": "9Gi"},
         ),
-        ("cost", POD, {"cost": 0.02}),
     ],
 )  # fmt: skip
 def test_the_examples_price_their_objects(name, spec, amounts) -> None:
@@ -86,14 +88,56 @@ def test_the_examples_price_their_objects(name, spec, amounts) -> None:
     assert cost_of(documented(name), obj, *REFERENCED) == nanos(amounts)
 
 
-@pytest.mark.parametrize(("phase", "cost"), [("Running", 2.52), ("Succeeded", 0)])
-def test_the_guide_to_budgets_prices_pods_until_they_finish(phase: str, cost: float) -> None:
-    spec = next(yaml.safe_load_all(example("docs/budgets.md", "pods")))["spec"]
-    meter = a_meter("widgets.example.com", variables=spec["variables"], charges=spec["charges"])
+@pytest.mark.parametrize(("selector", "cost"), [({}, 2.52), (T4, 0.37)])
+def test_the_guide_to_budgets_prices_pods(selector: Object, cost: float) -> None:
+    meter = next(yaml.safe_load_all(example("docs/budgets.md", "pods")))
+    pod = {"metadata": {}, "spec": with_default_requests(POD) | {"nodeSelector": selector}}
 
-    charged = cost_of(meter, {"spec": POD, "status": {"phase": phase}})
+    assert cost_of(meter, pod)["cost"] == nanos({"cost": cost})["cost"]
 
-    assert charged.get("cost", 0) == nanos({"cost": cost}).get("cost", 0)
+
+def by_recipe(name: str, obj: Object) -> dict[str, int]:
+    """Returns what a recipe charges, without anything built in."""
+    parts = (example("docs/meter-recipes.md", each) for each in ("gpus", name))
+    meter = a_meter("widgets.example.com", **yaml.safe_load("".join(parts)))
+    return cost_of(meter, obj, {"kind": "Node", "metadata": {"name": "n", "labels": T4}})
+
+
+@pytest.mark.parametrize(
+    ("name", "spec", "amounts"),
+    [
+        ("gpu-type", POD | {"nodeSelector": T4}, {"example.com/gpu.Tesla-T4": 1}),
+        ("gpu-node", POD | {"nodeName": "n"}, {"example.com/gpu.Tesla-T4": 1}),
+        ("gpu-node", POD, {"example.com/gpu.unknown": 1}),
+        ("priority", POD | {"priorityClassName": "high"}, {"example.com/gpu.priority-high": 1}),
+        ("priority", POD, {"example.com/gpu.priority-none": 1}),
+        ("gpu-memory", {"containers": [SHARED_CARDS, {}]}, {"gpu.example.com/memory": "6000Mi"}),
+    ],
+)
+def test_the_recipes_charge_only_unfinished_pods_with_gpus(name, spec, amounts) -> None:
+    assert by_recipe(name, {"spec": spec}) == nanos(amounts)
+    assert by_recipe(name, {"spec": spec, "status": {"phase": "Failed"}}) == {}
+    assert by_recipe(name, {"spec": {"containers": [{}]}}) == {}
+
+
+@pytest.mark.parametrize(("name", "why"), [("gpu-type", "^choose"), ("gpu-memory", ": set the")])
+def test_a_recipe_refuses_a_pod_that_would_escape_it(name: str, why: str) -> None:
+    with pytest.raises(Unpriceable, match=why):
+        by_recipe(name, {"spec": POD})
+
+
+@pytest.mark.parametrize(
+    ("wanted", "current", "charged"),
+    [(None, None, []), ("", "a", ["a"]), ("a", "a", ["a"]), ("b", "a", ["a", "b"])],
+)
+def test_the_recipe_charges_a_volume_once_in_each_of_its_classes(wanted, current, charged) -> None:
+    claim = CLAIM
+    if current:
+        spec = CLAIM["spec"] | {"volumeAttributesClassName": wanted}
+        claim = {"spec": spec, "status": {"currentVolumeAttributesClassName": current}}
+
+    expected = {f"{name}.example.com/storage": "5Gi" for name in charged}
+    assert by_recipe("attributes", claim) == nanos(expected)
 
 
 def test_the_refusal_is_as_documented() -> None:

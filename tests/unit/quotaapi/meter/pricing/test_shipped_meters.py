@@ -4,7 +4,9 @@ from ast import literal_eval
 
 import pytest
 
+from admission.meter_pricing.charged_metrics import charged_metrics
 from admission.meter_pricing.expression import Unpriceable
+from admission.plugins.meter_expressions import counted_twice
 from apis.garden.v1beta1.meter import group_and_resource
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Pricer
@@ -19,6 +21,7 @@ def test_each_role_lets_the_meter_read_exactly_what_the_meters_of_its_file_need(
     *meters, role = SHIPPED[file]
     needed = {group_and_resource(meter["metadata"]["name"]) for meter in meters}
     needed |= {(each.group, each.resource) for meter in meters for each in Pricer(meter).resources}
+    needed |= {("", "nodes")} if ("", "pods") in needed else set()  # for prices with nodeLabels
     rules = role["rules"]
 
     assert {
@@ -33,6 +36,10 @@ def test_namespaces_must_opt_in(name) -> None:
     labels = {"quota.garden.sapcloud.io/metered": "true"}
 
     assert METERS[name]["spec"]["namespaceSelector"] == {"matchLabels": labels}
+
+
+def test_no_two_of_them_charge_the_same_requests() -> None:
+    assert list(counted_twice(METERS["pods"], map(charged_metrics, METERS.values()))) == []
 
 
 def test_control_planes_and_workers_of_cluster_api_have_the_same_prices() -> None:

@@ -1,0 +1,69 @@
+"""Computes the metric `cost` from a Meter's `spec.prices`.
+
+Each metric has the rate of its first entry whose `nodeLabels` the node has. Before a pod has a node, each metric has
+the highest rate on any node that the pod's nodeSelector admits, so that no limit on `cost` is exceeded later.
+"""
+
+from collections.abc import Mapping
+from fractions import Fraction
+from functools import lru_cache
+from typing import NamedTuple
+
+from admission.quota.usage import Usage
+from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.meta.types.quantity import nanos_of
+from apis.meta.unstructured import dict_at, list_at
+from apis.meta.values import Object
+
+NodeLabels = Mapping[str, str | None]
+"""Labels of a node. None stands for a label that the node is known to lack."""
+
+Rates = Mapping[str, Fraction]
+"""The price per hour of 1 of each canonical metric."""
+
+
+class _Entry(NamedTuple):
+    labels: Mapping[str, str]
+    rate: Fraction
+
+
+class PriceList:
+    """The prices of a valid Meter. `metrics` are the canonical names that have one, and `keys` the labels that matter."""
+
+    def __init__(self, spec: Object) -> None:
+        self._entries: dict[str, list[_Entry]] = {}
+        for price in list_at(spec, "prices"):
+            rate = Fraction(nanos_of(price["perHour"]), nanos_of(price.get("per", "1")))
+            entries = self._entries.setdefault(canonical_metric(price["metric"]) or "", [])
+            entries.append(_Entry(dict_at(price, "nodeLabels"), rate))
+        self.metrics = frozenset(self._entries)
+        self.keys = sorted({k for each in self._entries.values() for it in each for k in it.labels})
+        # The search is quadratic in the entries, and most pods have one of a few selectors.
+        self._highest = lru_cache(maxsize=256)(self._find_highest)
+
+    def on_node(self, labels: NodeLabels) -> Rates:
+        """Returns the rates on a node with these labels."""
+        return {metric: _first(entries, labels) for metric, entries in self._entries.items()}
+
+    def highest(self, node_selector: Mapping[str, str]) -> Rates:
+        """Returns the highest rate of each metric on any node that has the labels of `node_selector`."""
+        return self._highest(tuple((k, node_selector[k]) for k in self.keys if k in node_selector))
+
+    def _find_highest(self, required: tuple[tuple[str, str], ...]) -> Rates:
+        # If an entry applies on any such node, it applies on the one that has no further labels.
+        return {
+            metric: max(_first(entries, {**each.labels, **dict(required)}) for each in entries)
+            for metric, entries in self._entries.items()
+        }
+
+
+def cost_of(usage: Usage, rates: Rates) -> int:
+    """Returns what amounts cost per hour, in nanos. The cost of each metric is rounded up."""
+    return sum(
+        -(-usage.get(metric, 0) * rate.numerator // rate.denominator)
+        for metric, rate in rates.items()
+    )
+
+
+def _first(entries: list[_Entry], labels: NodeLabels) -> Fraction:
+    return next(each.rate for each in entries if each.labels.items() <= labels.items())

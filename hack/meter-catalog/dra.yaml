@@ -1,0 +1,22 @@
+# The devices that ResourceClaims ask for, such as GPUs, counted as a ResourceQuota counts them. It needs Kubernetes 1.34.
+# See docs/writing-meters.md.
+apiVersion: garden.sapcloud.io/v1beta1
+kind: Meter
+metadata:
+  name: resourceclaims.resource.k8s.io
+spec:
+  version: v1
+  namespaceSelector:
+    matchLabels:
+      quota.garden.sapcloud.io/metered: "true"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: quotaapi:meter:dra
+  labels:
+    quota.garden.sapcloud.io/aggregate-to-meter: "true"
+rules:
+- apiGroups: [resource.k8s.io]
+  resources: [resourceclaims]
+  verbs: [get, list, watch]

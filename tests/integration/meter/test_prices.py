@@ -1,0 +1,141 @@
+"""Prices with a real meter: by nodeSelector at admission, and by the node once a pod has started."""
+
+import asyncio
+from collections.abc import Mapping
+
+import pytest
+
+from apis.meta.types.quantity import nanos_of
+from tests.builders import a_core, a_meter, a_pod
+from tests.harness.api import Api, Object
+from tests.harness.metered_cluster import MeteredCluster
+from tests.waiting import until
+
+MERGE = {"Content-Type": "application/merge-patch+json"}
+STARTED = {"status": {"phase": "Running", "startTime": "2030-01-01T00:00:00Z"}}
+CPU = {"metric": "requests.cpu", "perHour": "5"}
+CHEAP = CPU | {"perHour": "1", "nodeLabels": {"pool": "cheap"}}
+CHARGES_PODS = [{"metrics": "podResources(object.spec.template.spec)"}]
+
+
+async def test_the_node_chooses_the_price_once(metered: MeteredCluster) -> None:
+    team = await metered.namespace({"cost": "11"})
+
+    async def create(name: str, **spec: object) -> int:
+        pod = a_pod(name, team, {"cpu": "1"})
+        pod["spec"] |= spec
+        return (await metered.kube.request("POST", f"/api/v1/namespaces/{team}/pods", pod)).status
+
+    async def start(name: str) -> None:
+        assert (await metered.patch_pod(f"{name}/status", team, STARTED)).status == 200
+
+    async def add_node(name: str, **labels: str) -> None:
+        node = a_core("Node", name)
+        node["metadata"]["labels"] = labels
+        assert (await metered.kube.request("POST", "/api/v1/nodes", node)).status == 201
+
+    async def until_spending(costs: Mapping[str, int]) -> None:
+        async def are_spent() -> bool:
+            claims = await metered.api.items("QuotaClaim", team)
+            running = {
+                it["spec"]["objectRef"]["name"]: it["status"].get("running") for it in claims
+            }
+            found = {name: nanos_of(it["cost"]) for name, it in running.items() if it}
+            return found == {name: cost * 10**9 for name, cost in costs.items()}
+
+        await until(are_spent)
+
+    await add_node("n1", pool="cheap", zone="a")
+    meter = await metered.start_meter()
+    await metered.enforce(prices=[CHEAP, CPU])
+    assert await create("first", nodeName="n1") == await create("lost", nodeName="n2") == 201
+    assert await create("anywhere") == 403
+    assert await create("selective", nodeSelector={"pool": "cheap"}) == 201
+    assert await metered.used(team) == {"cost": "11"}
+
+    await start("first")
+    await start("lost")
+    await until_spending({"first": 1, "lost": 5})
+    await metered.until_used(team, {"cost": "7"})
+    await add_node("n2", pool="cheap")
+    await until_spending({"first": 1, "lost": 1})
+
+    # At the admitted price, this would need 10 more.
+    resize = {"spec": a_pod("lost", team, {"cpu": "3"})["spec"]}
+    assert (await metered.patch_pod("lost/resize", team, resize)).status == 200
+    await until_spending({"first": 1, "lost": 3})
+    await metered.delete_pod("lost", team)
+
+    relabelled = {"metadata": {"labels": {"pool": "dear"}}}
+    await metered.kube.request("PATCH", "/api/v1/nodes/n1", relabelled, headers=MERGE)
+    meter.kill9()
+    await asyncio.to_thread(meter.start)
+    await until_spending({"first": 1})
+    assert await create("second", nodeName="n1") == 201
+    await start("second")
+    await until_spending({"first": 1, "second": 5})
+
+    in_zone = CHEAP | {"perHour": "2", "nodeLabels": {"pool": "cheap", "zone": "a"}}
+    patch = {"spec": {"prices": [in_zone, CHEAP, CPU | {"perHour": "6"}]}}
+    assert (await metered.api.request("PATCH", "meters/pods", patch, headers=MERGE)).status == 200
+    await until_spending({"first": 2, "second": 6})
+
+
+@pytest.mark.parametrize(
+    ("name", "prices", "field"),
+    [
+        ("pods", [CPU | {"perHour": "-1"}], "[0].perHour"),
+        ("pods", [CPU | {"per": "0"}], "[0].per"),
+        ("pods", [CPU | {"metric": "request.cpu"}], "[0].metric"),
+        ("pods", [CPU | {"metric": "cost"}], "[0].metric"),
+        ("pods", [CPU, CHEAP], "[1].nodeLabels"),
+        ("pods", [CPU | {"nodeLabels": {"a b": ""}}, CPU], "[0].nodeLabels"),
+        ("pods", [CPU | {"nodeLabels": {f"k{n}": "" for n in range(17)}}, CPU], ""),
+        ("pods", [7], "[0]"),
+        ("services", [CHEAP, CPU], "[0].nodeLabels"),
+    ],
+)
+async def test_invalid_prices_are_refused(api: Api, name: str, prices, field: str) -> None:
+    answer = await api.create(a_meter(name, prices=prices), dry_run=True)
+
+    assert answer.status == 422, answer
+    assert [it["field"] for it in answer.body["details"]["causes"]] == [f"spec.prices{field}"]
+
+
+@pytest.mark.parametrize(
+    ("prices", "warning"),
+    [
+        ([CPU | {"metric": "requests.memory"}], "is `per: 1Gi` missing?"),
+        ([CHEAP, CHEAP, CPU], "spec.prices[1]: never applies"),
+        ([CPU | {"metric": "services"}], "put it into the Meter services"),
+    ],
+)
+async def test_doubtful_prices_get_a_warning(api: Api, prices, warning: str) -> None:
+    [text] = (await api.create(a_meter(action="Warn", prices=prices), dry_run=True)).warnings
+
+    assert warning in text
+
+
+@pytest.mark.parametrize(
+    ("spec", "warns"),
+    [
+        ({"charges": CHARGES_PODS}, True),
+        ({"charges": [{"metrics": "true ? {'requests.memory': 1} : {}"}]}, True),
+        (
+            {
+                "variables": [{"name": "pod", "expression": "podResources(object.spec)"}],
+                "charges": [{"metrics": "variables.pod"}],
+            },
+            True,
+        ),
+        ({"charges": [{"metrics": "{'ray.io/cpu': podResources(object)['requests.cpu']}"}]}, False),
+    ],
+)
+async def test_requests_that_count_twice_get_a_warning(api: Api, spec: Object, warns: bool) -> None:
+    pods, jobs = a_meter(action="Warn"), a_meter("rayjobs.ray.io", action="Warn", **spec)
+
+    for first, second in ((pods, jobs), (jobs, pods)):
+        assert (await api.create(first)).warnings == ()
+        warnings = (await api.create(second, dry_run=True)).warnings
+        assert ["count twice" in text for text in warnings] == [True] * warns
+        await api.delete_object(first)

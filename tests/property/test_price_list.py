@@ -1,0 +1,51 @@
+"""A pod is admitted at exactly the highest price of the nodes that it can get."""
+
+from fractions import Fraction
+from itertools import product
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from admission.meter_pricing.price_list import PriceList, cost_of
+from apis.meta.values import Object
+
+KEYS, VALUES, METRICS = "abc", ("x", "y"), ("requests.cpu", "pods")
+NODES = [dict(zip(KEYS, each, strict=True)) for each in product((*VALUES, "z", None), repeat=3)]
+
+labels = st.dictionaries(st.sampled_from(KEYS), st.sampled_from(VALUES))
+selectors = st.dictionaries(st.sampled_from(KEYS), st.sampled_from((*VALUES, "z")))
+usages = st.dictionaries(st.sampled_from(METRICS), st.integers(0, 10**12))
+
+
+@st.composite
+def price_lists(draw: st.DrawFn) -> list[Object]:
+    heads = draw(st.lists(st.tuples(st.sampled_from(METRICS), labels), max_size=8))
+    return [
+        {
+            "metric": metric,
+            "nodeLabels": wanted,
+            "perHour": str(draw(st.integers(0, 99))),
+            "per": str(draw(st.integers(1, 7))),
+        }
+        for metric, wanted in (*heads, *((each, {}) for each in METRICS))
+    ]
+
+
+@given(price_lists(), selectors)
+def test_the_admitted_rate_is_the_highest_on_any_node_that_matches(prices, selector) -> None:
+    listed = PriceList({"prices": prices})
+    possible = [listed.on_node(node) for node in NODES if selector.items() <= node.items()]
+
+    assert listed.highest(selector) == {m: max(rates[m] for rates in possible) for m in METRICS}
+
+
+@given(price_lists(), st.sampled_from(NODES), usages)
+def test_the_cost_is_the_sum_of_the_first_entries_that_match(prices, node, usage) -> None:
+    left, exact = dict(usage), Fraction()
+    for each in prices:
+        if all(node[key] == value for key, value in each["nodeLabels"].items()):
+            exact += left.pop(each["metric"], 0) * Fraction(int(each["perHour"]), int(each["per"]))
+
+    cost = cost_of(usage, PriceList({"prices": prices}).on_node(node))
+
+    assert exact <= cost < exact + len(METRICS)

@@ -1,0 +1,81 @@
+"""What a Meter's `spec.prices` make of an object, and the devices of a ResourceClaim."""
+
+import pytest
+
+from apis.meta.values import Object
+from quotaapi.meter.pricing.pricer import Price, Pricer
+from tests.builders import a_meter, a_pod
+from tests.prices import lookup_in, nanos
+
+CPU = {"metric": "requests.cpu", "perHour": "2"}
+STARTED = {"startTime": "2030-01-01T00:00:00Z"}
+DEVICES = "gpu.deviceclass.resource.k8s.io/devices"
+
+
+def price(requests: dict[str, str], status: Object, **spec: object) -> Price:
+    pod = a_pod("web", "dev", requests) | {"status": status}
+    return Pricer(a_meter("pods", **spec)).price(pod, 0, lookup_in())
+
+
+def test_a_priced_metric_is_counted_although_no_quota_names_it() -> None:
+    prices = [{"metric": "requests.example.com/a", "perHour": "3"}]
+
+    found = price({"example.com/a": "2", "example.com/b": "1"}, STARTED, prices=prices)
+
+    expected = nanos({"cost": 6, "requests.example.com/a": 2, "pods": 1, "count/pods": 1})
+    assert found.charged(()) == found.spends(()) == expected
+
+
+def test_prices_add_to_the_cost_of_expressions_also_on_a_node() -> None:
+    prices = [CPU | {"perHour": "1", "nodeLabels": {"spot": ""}}, CPU]
+    pricer = Pricer(a_meter(prices=prices, charges=[{"metrics": "{'cost': 10}"}]))
+    admitted = pricer.price(a_pod("web", "dev", {"cpu": "1"}) | {"status": STARTED}, 0, lookup_in())
+
+    for labels, cost in (({"spot": ""}, 11), ({"spot": None}, 12)):
+        found = pricer.on_node(admitted, labels)
+        assert found.usage["cost"] == found.running["cost"] == cost * 10**9
+
+
+def test_a_pod_whose_expressions_fail_is_charged_its_prices() -> None:
+    pricer = Pricer(a_meter(prices=[CPU], charges=[{"metrics": "fail('no')"}]))
+
+    assert pricer.least_price(a_pod("web", "dev", {"cpu": "1"}), 0, ()).usage["cost"] == 2 * 10**9
+
+
+def test_a_pod_that_waits_spends_nothing_and_a_finished_one_is_free() -> None:
+    prices = [CPU, {"metric": "count/pods", "perHour": "1"}]
+
+    waiting = price({"cpu": "1"}, {}, prices=prices)
+    finished = price({"cpu": "1"}, STARTED | {"phase": "Failed"}, prices=prices)
+
+    assert (waiting.usage["cost"], waiting.running) == (3 * 10**9, {})
+    assert finished.usage == nanos({"count/pods": 1})
+
+
+@pytest.mark.parametrize("cpu", ["1e999", "8e18"])
+def test_a_cost_that_is_too_large_is_cut_and_not_spent(cpu: str) -> None:
+    found = price({"cpu": cpu}, STARTED, prices=[CPU])
+
+    assert found.usage["cost"] == (2**63 - 1) * 10**9
+    assert "cost" not in found.running
+
+
+def test_a_resource_claim_is_charged_the_worst_case_and_spends_what_is_allocated() -> None:
+    def wanted(name: str, **more: object) -> Object:
+        return {"name": name, "deviceClassName": "gpu", **more}
+
+    requests = [
+        {"name": "one", "exactly": {"deviceClassName": "gpu"}},
+        {"name": "all", "exactly": {"deviceClassName": "gpu", "allocationMode": "All"}},
+        {"name": "any", "firstAvailable": [wanted("a", count=4), wanted("b", count=2)]},
+    ]
+    claim = {"metadata": {}, "spec": {"devices": {"requests": requests}}}
+    results = [{"request": name} for name in ("one", "all", "any/b", "any/b")]
+    allocated = claim | {"status": {"allocation": {"devices": {"results": results}}}}
+    meter = a_meter("resourceclaims.resource.k8s.io", prices=[{"metric": DEVICES, "perHour": "2"}])
+
+    before, after = (Pricer(meter).price(each, 0, lookup_in()) for each in (claim, allocated))
+
+    count = {"count/resourceclaims.resource.k8s.io": 1}
+    assert before.usage == after.usage == nanos({DEVICES: 37, "cost": 74, **count})
+    assert (before.running, after.running) == ({}, nanos({DEVICES: 4, "cost": 8, **count}))
