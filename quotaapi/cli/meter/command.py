@@ -14,6 +14,7 @@ import uvloop
 
 from quotaapi.cli.log_format import set_up_logging
 from quotaapi.cli.meter import flags, preflight
+from quotaapi.cli.meter.try_out import InvalidFile, try_out
 from quotaapi.cli.meter.uninstall import uninstall
 from quotaapi.https.service_certificate import issue_service_certificate
 from quotaapi.kube.api_client import KubeClient
@@ -36,8 +37,11 @@ def run(arguments: Sequence[str]) -> int:
     set_up_logging(options.logging_format, "INFO")
     code = 0
     try:
-        uvloop.run(uninstall(options) if options.uninstall else _meter(options))
-    except* (ClusterAccessError, InstallationError, KubeError, OSError) as errors:
+        if options.try_files:
+            code = try_out(options.try_files[0], options.try_files[1:])
+        else:
+            uvloop.run(uninstall(options) if options.uninstall else _meter(options))
+    except* (ClusterAccessError, InstallationError, InvalidFile, KubeError, OSError) as errors:
         print(f"quotaapi meter: {errors.exceptions[0]}", file=sys.stderr)
         code = 1
     return code

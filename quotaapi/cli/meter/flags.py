@@ -36,7 +36,10 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         parser.error(faults[0])
     if options.shoot and not options.quota_kubeconfig:
         parser.error("--shoot needs --quota-kubeconfig: the Shoot is stored outside its cluster")
-    if not (options.observe or options.uninstall) and (fault := _complete_address(options)):
+    if options.try_files and len(options.try_files) < 2:
+        parser.error("--try needs a file with Meters, and at least one with objects")
+    needs_address = not (options.observe or options.uninstall or options.try_files)
+    if needs_address and (fault := _complete_address(options)):
         parser.error(fault)
     return options
 
@@ -93,6 +96,11 @@ def _add_what(parser: CommandParser) -> None:
         "--uninstall", action="store_true",
         help="after all replicas have stopped: remove the webhook, release the cluster's claims, and exit. "
         "If the cluster is gone, name it with --cluster",
+    )  # fmt: skip
+    mode(
+        "--try", type=Path, nargs="+", metavar=("METER.yaml", "OBJECT.yaml"), dest="try_files",
+        help="print what the Meters in the first file charge for the objects in the others, and exit. "
+        "It needs no cluster and no server",
     )  # fmt: skip
 
 

@@ -1,0 +1,119 @@
+"""Runs `quotaapi meter --try`, which prints what objects in files would be charged. It needs no cluster and no server."""
+
+import sys
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from admission.meter_pricing.charged_metrics import charged_metrics
+from admission.meter_pricing.expression import Unpriceable
+from admission.meter_pricing.keys import ObjectKey
+from admission.meter_pricing.pod_resources import with_default_requests
+from admission.meter_pricing.program import Program
+from admission.plugins.meter_expressions import counted_twice, unused_prices
+from apis.garden.v1beta1.amounts import shown_amount
+from apis.garden.v1beta1.meter import METER, PODS, group_and_resource
+from apis.meta.encoding import codec
+from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
+from apis.meta.values import Object
+from quotaapi.meter.pricing.pricer import Price, Pricer
+
+
+class InvalidFile(Exception):
+    """A file cannot be used. The message says why."""
+
+
+def try_out(meter_file: Path, object_files: Sequence[Path]) -> int:
+    """Prints the charge of each object that has a Meter. Returns 1 if any has no price, and otherwise 0.
+
+    References and the nodes of running pods are looked up among all objects. Raises InvalidFile or OSError.
+    """
+    meters = _read_meters(meter_file)
+    objects = [obj for file in object_files for obj in _read(file)]
+    metered = [
+        (meter, obj)
+        for obj in objects
+        for meter in meters
+        if _is_of(obj, *group_and_resource(meter["metadata"]["name"]))
+    ]
+    if not metered:
+        names = ", ".join(meter["metadata"]["name"] for meter in meters)
+        raise InvalidFile(f"the apiVersion and kind of no object belong to {names}")
+    code = 0
+    for meter, obj in metered:
+        print(f"{obj['kind']} {text_at(obj, 'metadata', 'name')}".strip())
+        try:
+            usage = _price(meter, obj, objects).usage
+        except Unpriceable as error:
+            print(f"  cannot be priced: {error}")
+            code = 1
+        else:
+            width = max(map(len, usage))
+            for metric, nanos in sorted(usage.items()):
+                print(f"  {metric:{width}}  {shown_amount(metric, nanos)}")
+    return code
+
+
+def _price(meter: Object, obj: Object, objects: Sequence[Object]) -> Price:
+    def find(group: str, resource: str, namespace: str, name: str) -> Object | None:
+        named = (it for it in objects if text_at(it, "metadata", "name") == name)
+        found = (it for it in named if own_namespace(it) == namespace)
+        return next((it for it in found if _is_of(it, group, resource)), None)
+
+    def lookup(key: ObjectKey) -> Object | None:
+        return find(key.resource.group, key.resource.resource, key.namespace, key.name)
+
+    pricer, obj = Pricer(meter), {"metadata": {}, **obj}
+    version = text_at(obj, "apiVersion").rpartition("/")[2]
+    if version != meter["spec"]["version"]:
+        raise Unpriceable(f"write it in the Meter's version, {meter['spec']['version']}")
+    try:
+        if meter["metadata"]["name"] == PODS:
+            obj["spec"] = with_default_requests(obj.get("spec") or {})
+        price = pricer.price(obj, 0, lookup)
+    except (AttributeError, KeyError, TypeError, ValueError) as error:
+        # No kube-apiserver has validated this object.
+        raise Unpriceable(f"it is not a valid {obj['kind']}: {error}") from None
+    node = find("", "nodes", "", price.node) if price.node else None
+    return price if node is None else pricer.on_node(price, dict_at(node, "metadata", "labels"))
+
+
+def _is_of(obj: Object, group: str, resource: str) -> bool:
+    """Reports whether an object belongs to a resource. Without discovery, the plural is guessed from the kind."""
+    kind = text_at(obj, "kind").lower()
+    plurals = (kind, f"{kind}s", f"{kind}es", f"{kind[:-1]}ies")
+    return text_at(obj, "apiVersion").rpartition("/")[0] == group and resource in plurals
+
+
+def _read_meters(file: Path) -> list[Object]:
+    """Returns the Meters of a file with their defaults, and prints the warnings that the server would give."""
+    meters = [each for each in _read(file) if each.get("kind") == METER.kind]
+    if not meters:
+        raise InvalidFile(f"{file} has no Meter; it must be the first file")
+    warnings = []
+    for meter in meters:
+        warnings += [f'unknown field "{path}"' for path in METER.schema.prune(meter)]
+        METER.schema.default(meter)
+        METER.defaults(meter)
+        errors = [*METER.schema.validate(meter), *METER.rules(meter, None)]
+        if errors := errors or Program(meter["spec"]).errors:
+            raise InvalidFile(f"{file}: the Meter is invalid: {'; '.join(map(str, errors))}")
+        warnings += [*METER.warnings(meter, None), *unused_prices(meter)]
+    warnings += (
+        text for meter in meters for text in counted_twice(meter, map(charged_metrics, meters))
+    )
+    for text in dict.fromkeys(warnings):
+        print(f"Warning: {text}", file=sys.stderr)
+    return meters
+
+
+def _read(file: Path) -> Iterator[Object]:
+    """Yields the objects of a file, including the items of a List such as `kubectl get -o yaml` prints."""
+    try:
+        values = [each.value for each in codec.decode_yaml_stream(file.read_bytes())]
+    except codec.DecodeError as error:
+        raise InvalidFile(f"{file}: {error}") from None
+    for value in filter(None, values):
+        for obj in list_at(value, "items") if text_at(value, "kind") == "List" else [value]:
+            if not text_at(obj, "kind"):
+                raise InvalidFile(f"{file}: each document must be an object with a kind")
+            yield obj

@@ -1,0 +1,87 @@
+"""`quotaapi meter --try`."""
+
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from apis.meta.encoding.codec import encode_yaml
+from apis.meta.values import Object
+from quotaapi.cli.meter import command
+from tests.builders import a_core, a_meter
+from tests.documented import example
+
+Try = Callable[..., tuple[int, str]]
+GUIDE = "docs/writing-meters.md"
+GPU = {"containers": [{"resources": {"limits": {"nvidia.com/gpu": 2}}}]}
+ORDERS: Object = {
+    "apiVersion": "acid.zalan.do/v1",
+    "kind": "postgresql",
+    "metadata": {"name": "orders"},
+    "spec": {"numberOfInstances": 3, "volume": {"size": "10Gi"}},
+}
+
+
+@pytest.fixture
+def try_out(tmp_path: Path, capsys, monkeypatch) -> Try:
+    """Runs the command, and returns its exit code and all that it has printed."""
+    monkeypatch.setattr(command, "set_up_logging", lambda *_: None)
+
+    def run(meter: str | Object, *objects: Object) -> tuple[int, str]:
+        files = tmp_path / "meter.yaml", tmp_path / "objects.yaml"
+        files[0].write_bytes(meter.encode() if isinstance(meter, str) else encode_yaml(meter))
+        files[1].write_bytes(encode_yaml({"kind": "List", "items": list(objects)}))
+        return command.run(["--try", *map(str, files)]), "".join(capsys.readouterr())
+
+    return run
+
+
+def test_it_prints_what_the_guide_shows(try_out: Try) -> None:
+    shown = example(GUIDE, "try").partition("\n")[2]
+
+    assert try_out(example(GUIDE, "first"), ORDERS) == (0, shown)
+
+
+def test_a_running_pod_has_the_price_of_its_node(try_out: Try) -> None:
+    node = a_core("Node", "n")
+    node["metadata"]["labels"] = {"nvidia.com/gpu.product": "Tesla-T4"}
+    running = a_core("Pod", "b", spec=GPU | {"nodeName": "n"}, status={"startTime": "2030"})
+
+    code, text = try_out(
+        example("docs/budgets.md", "pods"), a_core("Pod", "a", spec=GPU), running, node
+    )
+
+    assert code == 0
+    assert [it.split()[1] for it in text.splitlines() if "cost" in it] == ["5.00", "0.70"]
+
+
+def test_references_are_found_among_the_objects(try_out: Try) -> None:
+    group = {"apiVersion": "example.com/v1"}
+    cache = a_core("Cache", "c", "dev", spec={"planName": "s"}) | group
+    plan = a_core("Plan", "s", spec={"memory": "1Gi"}) | group
+
+    assert "example.com/memory 1Gi" in " ".join(
+        try_out(example(GUIDE, "references"), cache, plan)[1].split()
+    )
+
+
+@pytest.mark.parametrize(
+    ("meter", "obj", "told"),
+    [
+        (example(GUIDE, "first"), ORDERS | {"spec": {}}, "no such key"),
+        (example(GUIDE, "first"), ORDERS | {"apiVersion": "acid.zalan.do/v2"}, "version, v1"),
+        (a_meter(), ORDERS, "no object belong to pods"),
+        (a_meter(), a_core("Pod", "a", spec={"containers": "x"}), "not a valid Pod"),
+        (a_meter(prices=[{"metric": "pods"}]), ORDERS, "spec.prices[0].perHour"),
+        (a_meter(charges=[{"metrics": "{"}]), ORDERS, "compilation failed"),
+        ("kind: Meter", ORDERS, "the Meter is invalid"),
+        (ORDERS, ORDERS, "has no Meter"),
+        ("- 1", ORDERS, "must be an object"),
+    ],
+    ids=lambda _value: "",
+)
+def test_each_mistake_is_named(try_out: Try, meter: str | Object, obj: Object, told: str) -> None:
+    code, text = try_out(meter, obj)
+
+    assert code == 1
+    assert told in text
