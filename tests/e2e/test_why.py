@@ -86,13 +86,15 @@ def test_defaults_count_and_stored_replicas_do_not(cluster, team, why: Why) -> N
 def test_the_meter_judges_a_pod_and_reserves_nothing(metering: Metering, team, why: Why) -> None:
     (namespace,) = team.namespaces
     metering.start()
-    metering.enforce(team.meter("pods"))
+    metering.enforce(team.meter("pods", prices=[{"metric": "requests.cpu", "perHour": "0.04"}]))
 
     fits, refused = (why(a_pod("web", namespace, {"cpu": cpu})) for cpu in ("4", "5"))
     unknown = why(a_core("Pot", "web"))
 
     assert (fits[0], refused[0], unknown[0]) == (0, 3, 1)
     assert "Warning: " in fits[1]
+    assert "cost (per hour) 0.16 " in " ".join(fits[1].split())
+    assert "cost (per hour) 0.04 0.12 " in " ".join(why(a_workload("Deployment", 3))[1].split())
     assert f"it needs 5, and {namespace}/{team.name} has 4 of 4 left." in refused[1]
     assert 'has no kind "Pot" in version "v1"' in unknown[1]
     assert team.claims() == []

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from apis.garden.v1beta1.amounts import in_one_unit
+from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit, readable, shown_amount
 from apis.garden.v1beta1.refusal_causes import ExceededLimit, shortages_of
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.types.quantity import Quantity, nanos_of, text_of
@@ -20,7 +20,7 @@ EXCEEDED_QUOTA: Final = "exceeded quota"
 
 
 def print_review(view: View, status: Object) -> None:
-    """Prints a QuotaReview's status, which may also have `notes` and `unchecked`."""
+    """Prints a QuotaReview's status, which may also have the fields of `object_review.Verdict`."""
     view.line(_verdict(status))
     for reason in (*_shortages(status), *objections(status)):
         view.line(f"  {reason}", hanging=4)
@@ -28,6 +28,9 @@ def print_review(view: View, status: Object) -> None:
         view.line(text)
     for warning in status.get("warnings", ()):
         view.line(f"Warning: {warning}")
+    for each in status.get("charged", ()):
+        view.line(f"\nEach {each['kind']} is charged")
+        view.columns(list(_charged_rows(each, status.get("currency", ""))))
     for quota in status.get("quotas", ()):
         if quota["metrics"]:
             view.line(f"\n{quota['namespace']}/{quota['name']}")
@@ -59,6 +62,16 @@ def _shortages(status: Object) -> Iterator[str]:
             yield f"{row['Metric']}: it needs {row['Needs']}, and {room}."
         else:
             yield f"{quota}: {each}"
+
+
+def _charged_rows(charged: Object, currency: str) -> Iterator[Row]:
+    for metric, text in sorted(charged["metrics"].items()):
+        unit = PlainUnit.of(metric, currency=currency)
+        name = f"{metric} ({unit.name})" if unit.is_money else metric_word(metric)
+        row, count = {"Metric": name, "Amount": readable(metric, text)}, charged["count"]
+        yield row | (
+            {f"All {count}": shown_amount(metric, nanos_of(text) * count)} if count > 1 else {}
+        )
 
 
 def _metric_row(metric: str, amounts: Mapping[str, str]) -> Row:

@@ -2,9 +2,9 @@
 
 A workload costs what its pods cost, and a dry run creates none. So one pod, and one of each volume
 claim, is a dry run of its own. That shows what admission adds, such as defaults and sidecars. All
-replicas together are then compared with what the namespace's quotas have left. Members cannot read
-Meters, so this comparison assumes that pods and volume claims are metered, and lacks what their
-expressions charge. The verdict says so if a quota limits such a metric.
+replicas together are then compared with what the namespace's quotas have left. The meter tells what each
+dry run is charged. Where it does not, the comparison assumes that pods and volume claims are metered,
+and lacks what prices and expressions charge. The verdict says so if a quota limits such a metric.
 """
 
 from collections import Counter
@@ -13,8 +13,10 @@ from dataclasses import asdict, dataclass, field
 from typing import Final
 from urllib.parse import quote
 
+from admission.meter_pricing.quote import FIELD_MANAGER, parse_quote
 from admission.quota.refusal import exceeded
-from admission.quota.usage import Usage, limits_of
+from admission.quota.usage import Usage, encode, limits_of
+from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.meter import METER, PODS, meter_name
 from apis.garden.v1beta1.metric_names import COST
@@ -32,9 +34,10 @@ from quotaapi.kube.errors import Refused
 
 _BUILT_IN: Final = ("requests.", "limits.", "count/")
 _BY_CLASS: Final = ".k8s.io/"
+_DRY_RUN: Final = {"dryRun": "All", "fieldManager": FIELD_MANAGER}
 _APPLY: Final = {
     "content_type": "application/apply-patch+yaml",
-    "query": {"dryRun": "All", "fieldManager": "kubectl-quota", "force": "true"},
+    "query": _DRY_RUN | {"force": "true"},
 }
 
 
@@ -42,7 +45,8 @@ _APPLY: Final = {
 class Verdict:
     """The result of a review. `notes` say what was judged, in sentences.
 
-    `unchecked` has the limited metrics that were judged for one replica only.
+    `unchecked` has the limited metrics that were judged for one replica only. `charged` has an entry for each dry run
+    that the meter has priced: the `kind`, the `count` of such objects, and the `metrics` of one.
     """
 
     reason: str = ""
@@ -50,9 +54,11 @@ class Verdict:
     warnings: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     unchecked: list[str] = field(default_factory=list)
+    charged: list[Object] = field(default_factory=list)
+    currency: str = ""
 
     def status(self) -> Object:
-        """Returns the verdict in the fields of a QuotaReview's status, with `notes` and `unchecked`."""
+        """Returns the verdict in the fields of a QuotaReview's status, and its further fields."""
         warnings = list(dict.fromkeys(self.warnings))
         more = {
             "reason": self.reason,
@@ -60,6 +66,8 @@ class Verdict:
             "warnings": warnings,
             "notes": self.notes,
             "unchecked": self.unchecked,
+            "charged": self.charged,
+            "currency": self.currency if self.charged else "",
         }
         return {"allowed": not self.reason} | {key: value for key, value in more.items() if value}
 
@@ -91,16 +99,20 @@ class _Review:
         path = f"{collection}/{quote(name, safe='')}"
         stored = await self._session.read_if_possible(path) if name else None
         if stored is None:
-            admitted = await self._dry_run("POST", collection, obj, query={"dryRun": "All"})
+            admitted, _ = await self._dry_run("POST", collection, obj, 1, query=_DRY_RUN)
         else:
-            admitted = await self._dry_run("PATCH", path, obj, **_APPLY)
+            admitted, _ = await self._dry_run("PATCH", path, obj, 1, **_APPLY)
         templates = templates_of(admitted)
         own = meter_name(text_at(obj, "apiVersion").rpartition("/")[0], collection.split("/")[-1])
         await self._explain_metering(own, [each.plural for each in templates.values()])
+        quotas = await self._session.read_if_possible(
+            path_of("appliedquotas", self._session.namespace)
+        )
+        self._verdict.currency = currency_of(*quotas["items"]) if quotas else ""
         if templates:
             # Each run of a CronJob needs all of its pods anew.
             before = {} if stored is None or obj["kind"] == "CronJob" else templates_of(stored)
-            await self._judge_replicas(admitted, templates, before)
+            await self._judge_replicas(admitted, templates, before, quotas)
 
     async def _explain_metering(self, own: str, created: list[str]) -> None:
         """Notes which Meters are not enforced. A workload needs none of its own, only those of what it creates."""
@@ -128,26 +140,35 @@ class _Review:
     def _namespace(self) -> str:
         return f"namespaces/{quote(self._session.namespace, safe='')}"
 
-    async def _dry_run(self, method: str, path: str, obj: Object, **options: object) -> Object:
+    async def _dry_run(
+        self, method: str, path: str, obj: Object, count: int, **options: object
+    ) -> tuple[Object, Usage | None]:
+        """Returns the admitted object, which stands for `count` of them, and its charge if the meter tells it."""
         response = await self._session.call(method, path, obj, **options)
-        self._verdict.warnings += response.warnings
-        admitted: Object = response.body
-        return admitted
+        charge = next(filter(None, map(parse_quote, response.warnings)), None)
+        self._verdict.warnings += (it for it in response.warnings if not parse_quote(it))
+        if charge:
+            entry = {"kind": obj["kind"], "count": count, "metrics": encode(charge)}
+            self._verdict.charged.append(entry)
+        return response.body, charge
 
     async def _judge_replicas(
-        self, workload: Object, templates: dict[str, Template], before: dict[str, Template]
+        self,
+        workload: Object,
+        templates: dict[str, Template],
+        before: dict[str, Template],
+        quotas: Object | None,
     ) -> None:
         self._verdict.notes += _what_is_judged(workload, templates[""], before.get(""))
         growth: dict[str, Counter[str]] = {}
+        is_complete = True
         for key, template in templates.items():
             try:
-                more = await self._growth(template, before.get(key))
+                more, is_priced = await self._growth(template, before.get(key))
             except ValueError as error:  # The schema of a custom resource may allow any text.
                 raise ConsoleError(f"its template for {template.plural}: {error}") from error
             growth.setdefault(template.plural, Counter()).update(more)
-        quotas = await self._session.read_if_possible(
-            path_of("appliedquotas", self._session.namespace)
-        )
+            is_complete &= is_priced or not _grows_unseen(template, before.get(key))
         for plural, more in growth.items():
             if quotas is None:
                 self._verdict.notes.append(
@@ -155,11 +176,12 @@ class _Review:
                 )
             else:
                 self._compare(plural, dict(more), quotas["items"])
-        if quotas and any(_grows_unseen(it, before.get(key)) for key, it in templates.items()):
+        if quotas and not is_complete:
             self._verdict.unchecked = _priced_by_meters(quotas["items"])
 
-    async def _growth(self, new: Template, old: Template | None) -> Counter[str]:
-        """Returns by how much the objects of a template will cost more than those that exist."""
+    async def _growth(self, new: Template, old: Template | None) -> tuple[Counter[str], bool]:
+        """Returns by how much the objects of a template will cost more, and whether the meter has priced all of that."""
+        charge = None
         replaced = 0 if old is None else min(old.count, new.count)
         growth = Counter({metric: n * replaced for metric, n in new.cost().items()})
         if old is not None:
@@ -167,13 +189,16 @@ class _Review:
         if added := new.count - replaced:
             path = f"/api/v1/{self._namespace}/{new.plural}"
             try:
-                admitted = await self._dry_run("POST", path, new.obj, query={"dryRun": "All"})
+                admitted, charge = await self._dry_run(
+                    "POST", path, new.obj, new.count, query=_DRY_RUN
+                )
             except Refused as error:
                 self._verdict.notes.append(f"Even the first of its new {new.plural} is refused.")
                 why = f"the first of its new {new.plural}: {error.message}"
                 raise ConsoleError(why, error.status, error.causes) from error
-            growth.update({metric: n * added for metric, n in new.cost(admitted).items()})
-        return growth
+            each = charge or new.cost(admitted)
+            growth.update({metric: n * added for metric, n in each.items()})
+        return growth, charge is not None and (old is None or old.obj == new.obj)
 
     def _compare(self, plural: str, growth: Usage, quotas: list[Object]) -> None:
         exceeded_quotas = list(_exceeded_quotas(growth, quotas))
@@ -205,7 +230,7 @@ def _grows_unseen(new: Template, old: Template | None) -> bool:
 
 
 def _priced_by_meters(applied: list[Object]) -> list[str]:
-    """Returns the limited metrics that only a Meter's expressions can charge: `cost`, and names with a domain."""
+    """Returns the limited metrics that only a Meter's prices or expressions can charge: `cost`, and names with a domain."""
     return sorted(
         {
             metric

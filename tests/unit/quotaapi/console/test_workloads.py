@@ -4,6 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from admission.meter_pricing.quote import quote
+from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View
@@ -38,19 +40,23 @@ def test_each_kind_of_workload_has_its_number_of_pods(workload: Object, counts: 
 
 
 @pytest.mark.parametrize(
-    ("limited", "replicas", "verdict"),
+    ("limited", "replicas", "cost", "verdict"),
     [
-        ("cost", 5, "It may not fit: cost cannot be summed over its replicas."),
-        ("cost", 1, "It fits."),
-        ("requests.nvidia.com/gpu", 5, "It fits."),
+        ("cost", 5, "", "It may not fit: cost cannot be summed over its replicas."),
+        ("cost", 1, "", "It fits."),
+        ("requests.nvidia.com/gpu", 5, "", "It fits."),
+        ("cost", 4, "500m", "It fits."),
+        ("cost", 5, "500m", "It does not fit."),
     ],
 )
 async def test_a_sum_that_lacks_a_limited_metric_is_not_said_to_fit(
-    capsys, limited: str, replicas: int, verdict: str
+    capsys, limited: str, replicas: int, cost: str, verdict: str
 ) -> None:
     async def request(method: str, path: str, body: object, **_options) -> KubeResponse:
         if method == "POST":
-            return KubeResponse(201, body)
+            is_priced = cost and path.endswith("/pods")
+            quotes = (quote({"cost": nanos_of(cost)}),) if is_priced else ()
+            return KubeResponse(201, body, warnings=quotes)
         if path.endswith("/appliedquotas"):
             quota = applied("team", (), scope="shared", days=None, **{limited: "0/2"})
             return KubeResponse(200, {"items": [quota]})
