@@ -14,7 +14,7 @@ from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.budget_use import uses_at
 from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, ready_condition, selector_of
-from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
+from apis.garden.v1beta1.register import QUOTA, QUOTA_REQUEST, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import metrics
 from apis.meta.storage.record import Record
@@ -54,6 +54,16 @@ _WARN_RATIO = metrics.sampled(
     ("quota_namespace", "quota"),
     stability="BETA",
 )
+_INFO = metrics.sampled(
+    "quotaapi_quota_info",
+    "1 for each quota. `contact` is its `spec.contact`, or empty if that has unprintable characters.",
+    ("quota_namespace", "quota", "contact"),
+)
+_PENDING = metrics.sampled(
+    "quotaapi_quota_pending_requests",
+    "The QuotaRequests of a project that wait for a decision. Omitted if there are none.",
+    ("quota_namespace", "quota", "project"),
+)
 _READY = metrics.sampled(
     "quotaapi_quota_ready",
     "1 if all namespaces follow the selector of a quota, otherwise 0. Quotas without a selector are omitted.",
@@ -85,9 +95,24 @@ def quota_metrics(
     quotas = reader.cached(resource_prefix(QUOTA.plural)) or ()
     usages = reader.cached(resource_prefix(QUOTA_USAGE.plural)) or ()
     bindings = [reader.cached(resource_prefix(plural)) or () for plural in BINDING_PLURALS.values()]
+    pending = {
+        quota: reader.by_index(QUOTA_REQUEST.plural, "pendingQuota", "/".join(quota))
+        for quota in (split_object_key(record.key)[1:] for record in quotas)
+    }
     return chain(
-        _families(quotas, usages, max_project_quotas, clock()), _omitting(quotas, bindings)
+        _families(quotas, usages, max_project_quotas, clock()),
+        _omitting(quotas, bindings),
+        _pending(pending),
     )
+
+
+def _pending(requests: Mapping[tuple[str, str], Sequence[Record]]) -> Iterator[Metric]:
+    counts = Counter(
+        (*quota, split_object_key(each.key)[1])
+        for quota, found in requests.items()
+        for each in found
+    )
+    yield _PENDING.by(dict(counts.items()))
 
 
 def _omitting(quotas: Sequence[Record], bindings: Sequence[Sequence[Record]]) -> Iterator[Metric]:
@@ -108,9 +133,12 @@ def _families(
 ) -> Iterator[Metric]:
     statuses: dict[tuple[str, str, str], Object] = {}
     ratios, ready, enforced, per_project = {}, {}, {}, []
+    infos = {}
     for record in quotas:
         obj = record.object()
         quota = obj["metadata"]["namespace"], obj["metadata"]["name"]
+        contact = obj["spec"].get("contact", "")
+        infos[*quota, contact if contact.isprintable() else ""] = 1
         ratios[quota] = obj["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT) / 100
         if selector_of(obj) is not None:
             ready[quota] = int((ready_condition(obj) or {}).get("status") == "True")
@@ -133,6 +161,7 @@ def _families(
             }
         )
     yield from _budgets(statuses, now)
+    yield _INFO.by(infos)
     yield _WARN_RATIO.by(ratios)
     yield _READY.by(ready)
     yield _ENFORCED.by(enforced)

@@ -9,33 +9,56 @@ from types import TracebackType
 from typing import Any
 
 import requests
+import yaml
 
 from apis.meta.encoding.codec import encode_yaml
+from tests.harness.meter import MeterProcess
 from tests.harness.ports import reserved_port
-from tests.harness.server import ServerProcess
+from tests.harness.server import ROOT, ServerProcess
 
 Object = dict[str, Any]
 BINARY = shutil.which("prometheus")
 PROMTOOL = shutil.which("promtool")
 JOB = "quotaapi"
+RULES = ROOT / "hack" / "helm-chart" / "monitoring" / "alerts.yaml"
+
+
+def impatient_rules() -> Sequence[Object]:
+    """Returns the rules, changed so that alerts fire at once."""
+    groups: Sequence[Object] = yaml.safe_load(RULES.read_text())["groups"]
+    for group in groups:
+        for rule in group["rules"]:
+            rule.pop("for", None)
+    return groups
 
 
 class Prometheus:
     """Use it as a context manager, which always ends the process."""
 
     def __init__(
-        self, directory: Path, servers: Sequence[ServerProcess], *, rules: Sequence[Object] = ()
+        self,
+        directory: Path,
+        servers: Sequence[ServerProcess],
+        *,
+        rules: Sequence[Object] = (),
+        meters: Sequence[MeterProcess] = (),
+        alertmanager: int = 0,
     ) -> None:
-        """`rules`: groups of a rule file."""
+        """`rules` are the groups of a rule file. `alertmanager` is a port on loopback."""
         directory.mkdir()
         self._directory = directory
         self._port = reserved_port(self)
         rule_file = directory / "rules.yaml"
         rule_file.write_bytes(encode_yaml({"groups": list(rules)}))
+        managers = [{"static_configs": [{"targets": [f"127.0.0.1:{alertmanager}"]}]}]
         settings = {
+            "alerting": {"alertmanagers": managers if alertmanager else []},
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
             "rule_files": [str(rule_file)],
-            "scrape_configs": [_scraping(number, each) for number, each in enumerate(servers)],
+            "scrape_configs": [
+                *(_scraping(number, each) for number, each in enumerate(servers)),
+                _scraping_meters(meters),
+            ],
         }
         (directory / "prometheus.yaml").write_bytes(encode_yaml(settings))
         self._process: subprocess.Popen[bytes] | None = None
@@ -49,6 +72,7 @@ class Prometheus:
                     BINARY or "prometheus",
                     f"--config.file={self._directory / 'prometheus.yaml'}",
                     f"--storage.tsdb.path={self._directory / 'data'}",
+                    "--rules.alert.resend-delay=1s",
                     f"--web.listen-address=127.0.0.1:{self._port}",
                 ],
                 stdin=subprocess.DEVNULL,
@@ -95,6 +119,15 @@ class Prometheus:
         except TimeoutError:
             log = (self._directory / "log").read_text()[-2000:]
             raise AssertionError(f"no result of {expression}; the log: {log}") from None
+
+
+def _scraping_meters(meters: Sequence[MeterProcess]) -> Object:
+    return {
+        "job_name": "quotaapi-meter",
+        "scheme": "https",
+        "tls_config": {"insecure_skip_verify": True},
+        "static_configs": [{"targets": [f"127.0.0.1:{each.port}" for each in meters]}],
+    }
 
 
 def _scraping(number: int, server: ServerProcess) -> Object:

@@ -11,7 +11,6 @@ from pathlib import Path
 
 import pytest
 import requests
-import yaml
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -24,10 +23,9 @@ from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.etcd_process import EtcdProcess
 from tests.harness.admission_folder import AdmissionFolder
 from tests.harness.api import Api
-from tests.harness.server import ROOT, ServerProcess
-from tests.monitoring.prometheus import BINARY, PROMTOOL, Object, Prometheus
+from tests.harness.server import ServerProcess
+from tests.monitoring.prometheus import BINARY, PROMTOOL, RULES, Object, Prometheus, impatient_rules
 
-RULES = ROOT / "hack" / "helm-chart" / "monitoring" / "alerts.yaml"
 ETCD_BYTES = 8 << 20
 QUOTA_KEY = base64.b64encode(b"/registry/garden.sapcloud.io/quotas/garden-trial/quota").decode()
 
@@ -54,15 +52,6 @@ def test_promtool_finds_no_fault_in_the_rules() -> None:
     )
 
     assert done.returncode == 0, (done.stdout + done.stderr).decode()
-
-
-def impatient_rules() -> Sequence[Object]:
-    """Returns the rules, changed so that alerts fire at once."""
-    groups: Sequence[Object] = yaml.safe_load(RULES.read_text())["groups"]
-    for group in groups:
-        for rule in group["rules"]:
-            rule.pop("for", None)
-    return groups
 
 
 def old_certificate(data_dir: Path) -> Sequence[str]:

@@ -3,13 +3,16 @@
 import asyncio
 import re
 from collections.abc import AsyncIterator, Iterable
+from contextlib import AsyncExitStack
 from itertools import count
 
 import pytest
 import pytest_asyncio
 
 from apis.meta.encoding.codec import decode_json
+from tests.fakes.kube_apiserver import FakeKubeApiserver
 from tests.harness.api import Api
+from tests.harness.metered_cluster import MeteredCluster
 from tests.harness.server import ROOT, ServerProcess
 from tests.monitoring.load import prepare, watch, work
 from tests.monitoring.prometheus import BINARY, JOB, Prometheus
@@ -57,22 +60,36 @@ MOMENTARY = ("workqueue_depth",)
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def prometheus(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Prometheus]:
-    """It has scraped a server under load. Queries see the last successful scrape: a slow one would hide all series."""
+    """It has scraped a server and a meter under load. Queries see the last successful scrape: a slow one would hide all series."""
     directory = tmp_path_factory.mktemp("monitoring")
-    with (
-        ServerProcess(directory / "data") as server,
-        Prometheus(directory / "prometheus", [server]) as scraping,
-    ):
-        async with server.client() as session:
-            await prepare(Api(session))
-            watching = asyncio.ensure_future(watch(session))
-            rounds = count()
-            enough = f"timestamp(up) and up == 1 and sum_over_time(up[5m]) > {SCRAPES}"
-            while not (last := await asyncio.to_thread(scraping.query, enough)):
-                await work(session, next(rounds))
-            scraping.time = last[0]["value"][1]
-            yield scraping
-            watching.cancel()
+    async with AsyncExitStack() as ending:
+        server = ending.enter_context(ServerProcess(directory / "data"))
+        session = await ending.enter_async_context(server.client())
+        fake = FakeKubeApiserver(directory)
+        kube = Api(await ending.enter_async_context(fake.serving()))
+        arguments = (
+            f"--kubeconfig={fake.kubeconfig}",
+            f"--quota-kubeconfig={server.data_dir / 'admin.kubeconfig'}",
+        )
+        metered = await ending.enter_async_context(
+            MeteredCluster(kube, Api(session), directory, *arguments)
+        )
+        team = await metered.namespace({"pods": "10"})
+        await metered.create_pod("earlier", team)
+        meter = await metered.start_meter()
+        await metered.enforce()
+        await prepare(Api(session))
+        scraping = ending.enter_context(
+            Prometheus(directory / "prometheus", [server], meters=[meter])
+        )
+        ending.callback(asyncio.ensure_future(watch(session)).cancel)
+        rounds = count()
+        enough = f"max(timestamp(up)) and min(up) == 1 and min(sum_over_time(up[5m])) > {SCRAPES}"
+        while not (last := await asyncio.to_thread(scraping.query, enough)):
+            await work(session, number := next(rounds))
+            await metered.create_pod(f"pod-{number}", team)
+        scraping.time = last[0]["value"][1]
+        yield scraping
 
 
 def queries() -> Iterable[tuple[str, str]]:
@@ -89,8 +106,8 @@ async def test_a_query_of_a_dashboard_has_a_result(prometheus, query) -> None:
 
     found = prometheus.query(re.sub(r"\$\w+", ".*", query))
 
-    assert found
-    assert all(series["value"][1] != "NaN" for series in found)
+    # A percentile is NaN for an operation that has not occurred lately.
+    assert any(series["value"][1] != "NaN" for series in found)
 
 
 async def test_what_is_queried_for_kube_apiserver_exists_and_moves_here(prometheus) -> None:

@@ -143,7 +143,7 @@ _SPEC = Struct(
         ),
         "contact": String(
             doc="Whom projects should ask about this quota, such as a name, an address or a chat channel. "
-            "Their members see it in the AppliedQuota.",
+            "Their members see it in the AppliedQuota and in refusals. Alerts about the quota carry it as a label.",
             max_length=256,
         ),
         "warnAtPercent": Integer(

@@ -177,6 +177,13 @@ def _granted_quotas(obj: Object) -> tuple[str, ...]:
     return ("/".join(quota_of(obj)),) if is_granted(obj) else ()
 
 
+def _pending_quotas(obj: Object) -> tuple[str, ...]:
+    waits = (
+        text_at(obj, "status", "phase") == PENDING and "deletionTimestamp" not in obj["metadata"]
+    )
+    return ("/".join(quota_of(obj)),) if waits else ()
+
+
 QUOTA_REQUEST = Resource(
     GARDEN_V1BETA1,
     kind="QuotaRequest",
@@ -229,5 +236,5 @@ QUOTA_REQUEST = Resource(
         "spec.quotaRef.name": lambda obj: quota_of(obj)[1],
         "status.phase": lambda obj: text_at(obj, "status", "phase"),
     },
-    indexes={"grantedQuota": _granted_quotas},
+    indexes={"grantedQuota": _granted_quotas, "pendingQuota": _pending_quotas},
 )

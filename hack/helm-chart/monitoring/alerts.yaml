@@ -2,12 +2,18 @@
 groups:
 - name: quotaapi-quotas
   rules:
+  - record: quota:quotaapi_quota_info:max
+    # Gives alerts the label `contact`, by which alertmanager.yaml routes them. While replicas report different contacts,
+    # `topk` keeps one: two would make the rules fail for all quotas.
+    expr: topk by (quota_namespace, quota) (1, max by (quota_namespace, quota, contact) (quotaapi_quota_info))
   - alert: QuotaNearLimit
     # From the quota's warnAtPercent on, like its condition NearLimit.
     expr: |
-      max by (quota_namespace, quota, project, metric) (quotaapi_quota_used / quotaapi_quota_hard)
-        >= on (quota_namespace, quota) group_left () max by (quota_namespace, quota) (quotaapi_quota_warn_ratio)
-        < 1
+      (
+        max by (quota_namespace, quota, project, metric) (quotaapi_quota_used / quotaapi_quota_hard)
+          >= on (quota_namespace, quota) group_left () max by (quota_namespace, quota) (quotaapi_quota_warn_ratio)
+          < 1
+      ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
     for: 10m
     labels:
       severity: info
@@ -17,7 +23,9 @@ groups:
         {{ $value | humanizePercentage }} of {{ $labels.metric }} are used.
   - alert: QuotaExhausted
     expr: |
-      max by (quota_namespace, quota, project, metric) (quotaapi_quota_used / quotaapi_quota_hard) >= 1
+      (
+        max by (quota_namespace, quota, project, metric) (quotaapi_quota_used / quotaapi_quota_hard) >= 1
+      ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
     for: 10m
     labels:
       severity: warning
@@ -27,9 +35,11 @@ groups:
         {{ $labels.metric }} is used up. Requests for more {{ $labels.metric }} are refused.
   - alert: QuotaBudgetNearlySpent
     expr: |
-      max by (quota_namespace, quota, project, metric) (quotaapi_quota_budget_spent / quotaapi_quota_budget_hard)
-        >= on (quota_namespace, quota) group_left () max by (quota_namespace, quota) (quotaapi_quota_warn_ratio)
-        < 1
+      (
+        max by (quota_namespace, quota, project, metric) (quotaapi_quota_budget_spent / quotaapi_quota_budget_hard)
+          >= on (quota_namespace, quota) group_left () max by (quota_namespace, quota) (quotaapi_quota_warn_ratio)
+          < 1
+      ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
     for: 10m
     labels:
       severity: info
@@ -40,8 +50,10 @@ groups:
   - alert: QuotaBudgetRunsOutSoon
     # At the present rate, within three days, and before it renews.
     expr: |
-      max by (quota_namespace, quota, project, metric) (quotaapi_quota_budget_runs_out_timestamp_seconds) - time()
-        < 3 * 24 * 3600
+      (
+        max by (quota_namespace, quota, project, metric) (quotaapi_quota_budget_runs_out_timestamp_seconds) - time()
+          < 3 * 24 * 3600
+      ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
     for: 10m
     labels:
       severity: warning
@@ -51,7 +63,9 @@ groups:
         the budget for {{ $labels.metric }} runs out in {{ $value | humanizeDuration }}.
   - alert: QuotaBudgetSpent
     expr: |
-      max by (quota_namespace, quota, project, metric) (quotaapi_quota_budget_spent / quotaapi_quota_budget_hard) >= 1
+      (
+        max by (quota_namespace, quota, project, metric) (quotaapi_quota_budget_spent / quotaapi_quota_budget_hard) >= 1
+      ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
     for: 10m
     labels:
       severity: warning
@@ -59,6 +73,17 @@ groups:
       summary: >-
         Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, project {{ . }}{{ end }}:
         {{ $value | humanizePercentage }} of the budget for {{ $labels.metric }} is spent. Growth is refused.
+  - alert: QuotaRequestWaiting
+    expr: |
+      max by (quota_namespace, quota, project) (quotaapi_quota_pending_requests)
+        * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
+    for: 10m
+    labels:
+      severity: info
+    annotations:
+      summary: >-
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}, project {{ $labels.project }}:
+        requests waiting for a decision: {{ $value }}. `kubectl quota requests -n {{ $labels.quota_namespace }}` lists them.
   - alert: QuotaOmittedByBinding
     expr: max by (quota_namespace, quota) (quotaapi_quota_omitting_bindings) > 0
     for: 10m

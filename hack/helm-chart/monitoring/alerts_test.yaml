@@ -6,6 +6,8 @@ tests:
 - name: a quota of a project fills up
   interval: 1m
   input_series:
+  - series: 'quotaapi_quota_info{instance="a", quota_namespace="trial", quota="each"}'
+    values: '1x61'
   - series: 'quotaapi_quota_used{instance="a", quota_namespace="trial", quota="each", project="blue", metric="cpu"}'
     values: '7x20 8x20 10x20'
   - series: 'quotaapi_quota_hard{instance="a", quota_namespace="trial", quota="each", project="blue", metric="cpu"}'
@@ -40,6 +42,8 @@ tests:
 - name: a budget is spent, overdrawn and renewed
   interval: 1m
   input_series:
+  - series: 'quotaapi_quota_info{instance="a", quota_namespace="trial", quota="each"}'
+    values: '1x83'
   - series: 'quotaapi_quota_budget_spent{instance="a", quota_namespace="trial", quota="each", project="blue", metric="gpu"}'
     values: '350x20 400x20 510x20 0x20'
   - series: 'quotaapi_quota_budget_hard{instance="a", quota_namespace="trial", quota="each", project="blue", metric="gpu"}'
@@ -89,6 +93,8 @@ tests:
 - name: claims use up a quota of scope shared
   interval: 1m
   input_series:
+  - series: 'quotaapi_quota_info{instance="a", quota_namespace="platform", quota="blue"}'
+    values: '1x15'
   - series: 'quotaapi_quota_used{instance="a", quota_namespace="platform", quota="blue", metric="example.com/licenses"}'
     values: '20x15'
   - series: 'quotaapi_quota_hard{instance="a", quota_namespace="platform", quota="blue", metric="example.com/licenses"}'
@@ -100,6 +106,26 @@ tests:
     - exp_labels: {severity: warning, quota_namespace: platform, quota: blue, metric: example.com/licenses}
       exp_annotations:
         summary: 'Quota platform/blue: example.com/licenses is used up. Requests for more example.com/licenses are refused.'
+
+- name: a request waits, and for a moment two replicas report different contacts
+  interval: 1m
+  input_series:
+  - series: 'quotaapi_quota_pending_requests{instance="a", quota_namespace="platform", quota="blue", project="ci"}'
+    values: '2x30 stale'
+  - series: 'quotaapi_quota_info{instance="a", quota_namespace="platform", quota="blue", contact="ada@example.com"}'
+    values: '1x40'
+  - series: 'quotaapi_quota_info{instance="b", quota_namespace="platform", quota="blue", contact="old@example.com"}'
+    values: '1x2 stale'
+  alert_rule_test:
+  - eval_time: 20m
+    alertname: QuotaRequestWaiting
+    exp_alerts:
+    - exp_labels: {severity: info, quota_namespace: platform, quota: blue, project: ci, contact: ada@example.com}
+      exp_annotations:
+        summary: 'Quota platform/blue, project ci: requests waiting for a decision: 2. `kubectl quota requests -n platform` lists them.'
+  - eval_time: 35m
+    alertname: QuotaRequestWaiting
+    exp_alerts: []
 
 - name: one selector is applied within minutes, and another is not
   interval: 1m

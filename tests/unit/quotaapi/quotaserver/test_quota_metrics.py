@@ -14,7 +14,7 @@ from tests.builders import a_binding, a_quota, an_object
 
 
 class Cached:
-    """A Reader of which only `cached` is used. `records`: by key."""
+    """A Reader of which only `cached` is used, and whose indexes are empty. `records`: by key."""
 
     def __init__(self, *objects: Object) -> None:
         self.records: dict[str, Record] = {}
@@ -30,6 +30,9 @@ class Cached:
 
     def cached(self, prefix: str, *, not_older_than: int = 0) -> Sequence[Record]:
         return [r for key, r in sorted(self.records.items()) if key.startswith(prefix)]
+
+    def by_index(self, _resource: str, _index: str, _value: str) -> Sequence[Record]:
+        return ()
 
 
 def quota(name: str, **status: Mapping[str, str]) -> Object:

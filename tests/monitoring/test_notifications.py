@@ -1,0 +1,186 @@
+"""With the shipped rules and route, a real Prometheus and Alertmanager tell each quota's contact, and nobody else."""
+
+import asyncio
+import email
+import email.policy
+import re
+import shutil
+import subprocess
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
+from pathlib import Path
+
+import pytest
+import yaml
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
+
+from apis.meta.types.quantity import NANOS, nanos_of, text_of
+from apis.meta.values import Object
+from tests.builders import a_claim, a_quota, a_request
+from tests.harness.api import Api
+from tests.harness.ports import reserved_port
+from tests.harness.server import ServerProcess
+from tests.monitoring.prometheus import BINARY, RULES, Prometheus, impatient_rules
+from tests.waiting import until
+
+ALERTMANAGER = shutil.which("prometheus-alertmanager") or shutil.which("alertmanager")
+GPU = "requests.nvidia.com/gpu"
+HOSTILE = (
+    "eve@elsewhere.invalid",
+    "eve@example.com.elsewhere.invalid",
+    "eve@elsewhere.invalid, idle@example.com",
+    "idle@example.com\r\nBcc: eve@elsewhere.invalid",
+    '"{{ .Alerts }}\\" <idle@example.com>',
+    "#general",
+)
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.integration,
+    pytest.mark.skipif(
+        not (BINARY and ALERTMANAGER), reason="there is no prometheus or no alertmanager"
+    ),
+]
+
+
+class Inbox:
+    """Stands for a mail server and a chat service. `texts` has what each address or channel has received."""
+
+    def __init__(self) -> None:
+        self.texts: dict[str, str] = {}
+
+    def _deliver(self, recipient: str, text: str) -> None:
+        self.texts[recipient] = self.texts.get(recipient, "") + text
+
+    async def smtp(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        recipients = []
+        writer.write(b"220 sink\r\n")
+        while (line := await reader.readline()) and not line.startswith(b"QUIT"):
+            if line.startswith(b"RCPT TO:"):
+                recipients.append(line.decode().removeprefix("RCPT TO:").strip("<>\r\n"))
+            elif line.startswith(b"DATA"):
+                writer.write(b"354 go on\r\n")
+                data = await reader.readuntil(b"\r\n.\r\n")
+                parts = email.message_from_bytes(data, policy=email.policy.SMTP).iter_parts()
+                text = "".join(part.get_content() for part in parts)
+                for recipient in recipients:
+                    self._deliver(recipient, text)
+            writer.write(b"250 ok\r\n")
+        writer.write(b"221 bye\r\n")
+        writer.close()
+
+    async def http(self, request: web.BaseRequest) -> web.Response:
+        body = await request.json()
+        if request.path == "/operators":
+            for alert in body["alerts"]:
+                self._deliver("operators", f"{alert['labels'].get('quota')}\n")
+        else:
+            self._deliver(body["channel"], body["attachments"][0]["text"])
+        return web.json_response({"ok": True})
+
+
+@asynccontextmanager
+async def alertmanager(directory: Path, inbox: Inbox) -> AsyncIterator[int]:
+    """Runs the shipped configuration, without its delays and with `inbox` for all services. Yields the port."""
+    async with (
+        await asyncio.start_server(inbox.smtp, "127.0.0.1", 0) as smtp,
+        RawTestServer(inbox.http) as http,
+    ):
+        settings = yaml.safe_load(RULES.with_name("alertmanager.yaml").read_text())
+        settings["global"] |= {
+            "smtp_smarthost": f"127.0.0.1:{smtp.sockets[0].getsockname()[1]}",
+            "smtp_require_tls": False,
+            "slack_api_url": str(http.make_url("/chat")),
+        }
+        settings["route"] |= {"group_wait": "0s", "group_interval": "1s"}
+        operators, _, chat = settings["receivers"]
+        operators["webhook_configs"] = [{"url": str(http.make_url("/operators"))}]
+        chat["slack_configs"][0]["http_config"]["authorization"] = {"credentials": "token"}
+        (directory / "alertmanager.yaml").write_text(yaml.safe_dump(settings))
+        port = reserved_port(inbox)
+        process = await asyncio.create_subprocess_exec(
+            ALERTMANAGER or "alertmanager",
+            f"--config.file={directory / 'alertmanager.yaml'}",
+            f"--storage.path={directory / 'alertmanager'}",
+            f"--web.listen-address=127.0.0.1:{port}",
+            "--cluster.listen-address=",
+            stdin=subprocess.DEVNULL,
+        )
+        try:
+            yield port
+        finally:
+            process.kill()
+            await process.wait()
+
+
+def a_team(name: str, contact: str, **spec: object) -> Object:
+    """Returns the quota of the namespace `name`."""
+    by_name = {"kubernetes.io/metadata.name": name}
+    quota = a_quota(name=name, scope="shared", metrics={GPU: "8"}, selects=by_name)
+    quota["spec"] |= {"contact": contact, **spec}
+    return quota
+
+
+def gpus(team: str, count: int) -> Object:
+    return a_claim(metrics={GPU: str(count)}, namespace=team, binding=None)
+
+
+async def spend_80_percent(api: Api, team: str) -> None:
+    """Lets a GPU run for a moment, and then sets a budget of which 80 % are spent."""
+
+    async def spent() -> int:
+        [applied] = await api.items("AppliedQuota", team)
+        return nanos_of(applied["status"]["budget"]["metrics"][GPU]["spent"])
+
+    async def has_spent() -> bool:
+        return await spent() >= 2 * NANOS // 1000
+
+    await api.have(gpus(team, 4))
+    await until(has_spent)
+    await api.delete("QuotaClaim", team, "claim")
+    budget = {"metrics": {GPU: text_of(await spent() * 1245 // 1000, "DecimalSI")}}
+    answer = await api.patch("Quota", "garden-trial", team, {"spec": {"budget": budget}})
+    assert answer.status == 200, answer
+
+
+async def test_each_contact_is_told_about_its_own_quota(tmp_path: Path) -> None:
+    inbox, budget = Inbox(), {"metrics": {GPU: "1000"}, "period": "Once"}
+    hostile = {f"hostile-{number}": contact for number, contact in enumerate(HOSTILE)}
+    async with AsyncExitStack() as ending:
+        server = ending.enter_context(ServerProcess(tmp_path / "data"))
+        api = Api(await ending.enter_async_context(server.client()))
+        await api.have(
+            a_team("vision", "vision@example.com", budget=budget),
+            a_team("idle", "idle@example.com", budget=budget),
+            a_team("speech", "#quota-speech"),
+            *(a_team(name, contact) for name, contact in hostile.items()),
+        )
+        await api.have(gpus("idle", 1), gpus("speech", 8), *(gpus(name, 8) for name in hostile))
+        await api.have(a_request(namespace="speech", quota="speech", metrics={GPU: "2"}))
+        await spend_80_percent(api, "vision")
+        port = await ending.enter_async_context(alertmanager(tmp_path, inbox))
+        ending.enter_context(
+            Prometheus(
+                tmp_path / "prometheus", [server], rules=impatient_rules(), alertmanager=port
+            )
+        )
+
+        async def all_are_told() -> bool:
+            return (
+                "vision@example.com" in inbox.texts
+                and all(
+                    words in inbox.texts.get("#quota-speech", "")
+                    for words in ("used up", "waiting")
+                )
+                and hostile.keys() <= set(inbox.texts.get("operators", "").split())
+            )
+
+        await until(all_are_told, seconds=120)
+
+    assert inbox.texts.keys() == {"vision@example.com", "#quota-speech", "operators"}
+    [line] = set(filter(None, inbox.texts["vision@example.com"].splitlines()))
+    assert re.fullmatch(
+        rf"Quota garden-trial/vision: 80\.\d+% of the budget for {GPU} is spent\.", line
+    )
+    assert set(re.findall(r"garden-trial/(\w+)", inbox.texts["#quota-speech"])) == {"speech"}
