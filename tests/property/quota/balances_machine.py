@@ -10,7 +10,7 @@ from admission.quota.grants import grant_of
 from admission.quota.usage import Usage, add, decode
 from admission.quota.views import quota_references
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_metric
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from tests import builders
@@ -126,7 +126,7 @@ class BalancesMachine(RuleBasedStateMachine):
         key = object_key("crosssecretbindings", namespace, name)
         if key not in self.simulator.records:
             return
-        used = any(self.binding_of(shoot) == key for shoot in self.objects("shoots").values())
+        used = any(self.binding_of(shoot) == key for shoot in self.charged().values())
         assert self.removed("CrossSecretBinding", namespace, name) == (not used)
 
     @rule(
@@ -199,7 +199,7 @@ class BalancesMachine(RuleBasedStateMachine):
 
     @staticmethod
     def binding_of(shoot: Object) -> str:
-        ref = shoot["spec"]["cloud"]["secretBindingRef"]
+        ref = shoot["spec"].get("cloud", shoot["spec"])["secretBindingRef"]
         return object_key("crosssecretbindings", shoot["metadata"]["namespace"], ref["name"])
 
     def selected_quotas(self, _namespace: str, /) -> list[str]:
@@ -208,8 +208,17 @@ class BalancesMachine(RuleBasedStateMachine):
     def is_left_behind(self, _usage: Object, /) -> bool:
         return False
 
-    def cost(self, shoot: Object) -> Usage:
-        return decode(charge_by(shoot, self.profile).charge)
+    def charged(self) -> dict[str, Object]:
+        return self.objects("shoots") | self.objects("quotaclaims")
+
+    def cost(self, obj: Object) -> Usage:
+        """Returns what a Shoot or a pod's claim adds to a ledger, with the adjustments of spending."""
+        if obj["kind"] == "Shoot":
+            return decode(charge_by(obj, self.profile).charge)
+        asked, runs = int(obj["spec"]["metrics"]["pods"]), int(obj["status"]["running"]["pods"])
+        entries = {"pods": asked, "-pods": asked - runs, "+pods": runs - asked}
+        entries |= {CLAIM_COUNT: 1, f"-{CLAIM_COUNT}": int(not runs)}
+        return decode({name: str(count) for name, count in entries.items() if count > 0})
 
     def sums(self) -> tuple[dict[str, Usage], dict[tuple[str, str], Usage], dict[str, Usage]]:
         """By quota, by (quota, namespace), by binding."""
@@ -217,7 +226,7 @@ class BalancesMachine(RuleBasedStateMachine):
         whole: dict[str, Usage] = defaultdict(dict)
         parts: dict[tuple[str, str], Usage] = defaultdict(dict)
         ledgers: dict[str, Usage] = defaultdict(dict)
-        for shoot in self.objects("shoots").values():
+        for shoot in self.charged().values():
             binding, cost = self.binding_of(shoot), self.cost(shoot)
             add(ledgers[binding], cost)
             selected = self.selected_quotas(shoot["metadata"]["namespace"])

@@ -128,6 +128,23 @@ class SelectionMachine(BalancesMachine):
         super().delete_shoot(namespace, name)
         self.forget_if_empty(namespace)
 
+    @rule(namespace=st.sampled_from(NAMESPACES), asked=st.integers(0, 2), running=st.integers(0, 3))
+    def write_pod(self, namespace: str, asked: int, running: int) -> None:
+        """Writes the claim of a pod that waits, or runs with less or more than it is charged."""
+        if self.resolved.get(namespace, ("",))[0] != self.uid(namespace):
+            return
+        ref = {"cluster": "east", "resource": "pods"}
+        claim = builders.a_claim(
+            "pod", {"pods": str(asked)}, namespace=namespace, binding=BINDINGS[0], objectRef=ref
+        )
+        self.attempt(claim | {"status": {"running": {"pods": str(running)}}})
+
+    @rule(namespace=st.sampled_from(NAMESPACES))
+    def delete_pod(self, namespace: str) -> None:
+        if object_key("quotaclaims", namespace, "pod") in self.pure.records:
+            self.pure.delete("QuotaClaim", namespace, "pod")
+            self.forget_if_empty(namespace)
+
     # -- the model ---------------------------------------------------------------------------
 
     def uid(self, namespace: str) -> str:
@@ -149,8 +166,8 @@ class SelectionMachine(BalancesMachine):
         return {quota["metadata"]["uid"] for quota in quotas.values() if selects(quota["spec"], 3)}
 
     def forget_if_empty(self, namespace: str) -> None:
-        has_shoots = any(f"/{namespace}/" in key for key in self.objects("shoots"))
-        if namespace in self.resolved and not (has_shoots or self.resolved[namespace][1]):
+        is_used = any(f"/{namespace}/" in key for key in self.charged())
+        if namespace in self.resolved and not (is_used or self.resolved[namespace][1]):
             del self.resolved[namespace]
 
     def selected_quotas(self, namespace: str) -> list[str]:
