@@ -237,6 +237,8 @@ def test_the_form_keeps_a_budget_and_extends_it(site, own) -> None:
 
     more = {"Metric of the budget": "pods", "Amount times hours": "5", "Renews": "Month"}
     page = edited(site, own, {"cost budget": "1099.5", **more})
+    assert "spec.budget.metrics[pods]: has no limit" in page.text()
+    page.press("Save anyway")
 
     assert "cost budget 0.00 of 1,099.50" in page.text()
     assert budget_of(site, own) == {

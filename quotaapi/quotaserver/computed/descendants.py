@@ -2,7 +2,7 @@
 
 from collections import Counter, defaultdict
 
-from admission.quota.usage import Usage, add, decode, encode
+from admission.quota.usage import Usage, add, decode, encode, without_adjustments
 from admission.quota.view_cache import ViewCache
 from apis.garden.storage_keys import namespace_ledgers_prefix, split_object_key
 from apis.garden.v1beta1.quota import MAX_DEPTH, PARENT_INDEX, QUOTA, Scope
@@ -36,7 +36,7 @@ class Descendants:
             for quota in views.selection(ledger).quotas:
                 if quota.key in found:
                     self._namespaces[quota.uid] += 1
-                    add(self._charged[quota.uid], decode(ledger.header.charge))
+                    add(self._charged[quota.uid], without_adjustments(decode(ledger.header.charge)))
 
     def item(self, record: Record) -> Object:
         """Returns the report's item for one of `records`."""

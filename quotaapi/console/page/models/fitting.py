@@ -8,7 +8,7 @@ from apis.garden.v1beta1.amounts import exact_text, in_one_unit
 from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, format_of
-from apis.garden.v1beta1.refusal_causes import shortages_of
+from apis.garden.v1beta1.refusal_causes import TooFastForBudget, refusal_message, shortages_of
 from apis.meta.types.quantity import NANOS, Quantity, coerce, nanos_of
 from apis.meta.values import Object
 from quotaapi.console.allowances import Allowance
@@ -68,6 +68,12 @@ def refusing_budgets(review: Object, allowance: Allowance) -> list[AppliedBudget
     """Returns the spent budgets among the causes of a QuotaReview."""
     named = {(it.quota, it.metric) for it in shortages_of(review.get("causes", ()))}
     return [it for it in allowance.spent if (quota_of(it.quota), it.metric) in named]
+
+
+def too_fast(review: Object) -> list[str]:
+    """Returns a sentence for each budget that the object of a QuotaReview would spend within a minute."""
+    shortages = shortages_of(review.get("causes", ()))
+    return [refusal_message([it]) for it in shortages if isinstance(it, TooFastForBudget)]
 
 
 def allowed_types(types: Iterable[Object], allowance: Allowance) -> list[Object]:

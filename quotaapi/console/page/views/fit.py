@@ -60,7 +60,7 @@ async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dic
         reason = _reason(shoot)
     return {
         "review": review,
-        "objections": objections(review),
+        "objections": [*fitting.too_fast(review), *objections(review)],
         "other_types": other_types,
         "reason": reason,
         **await _verdict(visit, needs, fitting.refusing_budgets(review, allowance)),
