@@ -30,7 +30,7 @@ _NO_SELECTOR: Final = (
 
 
 class EnforcementWarnings:
-    """A validating plugin that refuses nothing. It looks at writes that change a spec."""
+    """A validating plugin that refuses nothing. It is silent about a write that only changes amounts."""
 
     def __init__(self, clusters: MeteredClusters) -> None:
         self._clusters = clusters
@@ -45,7 +45,8 @@ class EnforcementWarnings:
         if attributes.resource is METER:
             attributes.warnings.extend(await self._of_meter(obj))
         elif selector_of(obj) is not None:
-            attributes.warnings.extend(await self._of_quota(obj))
+            if attributes.old is None or _reach(obj) != _reach(attributes.old):
+                attributes.warnings.extend(await self._of_quota(obj))
         elif isinstance(attributes, CreateAttributes):
             # Only the pods inside Shoots reach a quota through a binding.
             pods = (await self._clusters.metering()).meters.get(PODS)
@@ -78,6 +79,10 @@ class EnforcementWarnings:
             ),
             *(f"spec.metrics: {each}" for each in advice),
         ]
+
+
+def _reach(quota: Object) -> object:
+    return selector_of(quota), limited_metrics(quota["spec"])
 
 
 def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:

@@ -11,7 +11,7 @@ from apis.garden.v1beta1.secretbindings import quotas_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.names import full_name, worded
+from quotaapi.console.names import full_name, quota_name_of, worded
 
 END_OF_DAY: Final = time(23, 59, 59)
 
@@ -28,6 +28,16 @@ def why_not_enforced(quota: Object) -> str:
         return ""
     verb = "is not" if condition["status"] == "False" else "may not be"
     return f"{verb} enforced: {condition['message']}"
+
+
+def unenforced(quotas: Iterable[Object]) -> list[tuple[str, str]]:
+    """Returns `namespace/name` and `why_not_enforced` of those Quotas and AppliedQuotas that are in doubt."""
+    found = (
+        (quota_name_of(it) if "quotaRef" in it["spec"] else full_name(it), why)
+        for it in quotas
+        if (why := why_not_enforced(it))
+    )
+    return list(dict.fromkeys(found))
 
 
 def missing_quotas(bindings: Iterable[Object], applied: Iterable[Object]) -> list[tuple[str, str]]:

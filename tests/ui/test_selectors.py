@@ -103,6 +103,9 @@ def test_a_member_is_told_that_a_quota_is_not_enforced(site, team, capsys) -> No
     said = f"quota {team}/budget is not enforced: no Meter charges requests.cpu"
 
     assert said in Reader(site.url, member, f"/projects/{team}").text()
+    start = Reader(site.url, member, f"/?namespace={team}").text()
+    assert "Not enforced" in start
+    assert "Nothing needs attention" not in start
     assert site.plugin(member, "-n", team) == 0
     assert said in capsys.readouterr().err
 

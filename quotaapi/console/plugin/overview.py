@@ -7,7 +7,7 @@ from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed
-from quotaapi.console.display import why_not_enforced
+from quotaapi.console.display import unenforced
 from quotaapi.console.names import full_name, key_of, quota_name_of
 from quotaapi.console.plugin.member_view import binding_warnings, print_left
 from quotaapi.console.plugin.scope import chosen_quotas, warn_of_unread
@@ -64,13 +64,8 @@ def elsewhere(session: Session) -> str:
 
 def warn_of_unenforced(quotas: Iterable[Object]) -> None:
     """Says which of these Quotas and AppliedQuotas are not enforced, and why."""
-    warnings = (
-        f"Warning: the quota {quota_name_of(it) if 'quotaRef' in it['spec'] else full_name(it)} {why}."
-        for it in quotas
-        if (why := why_not_enforced(it))
-    )
-    for warning in dict.fromkeys(warnings):
-        note(warning)
+    for name, why in unenforced(quotas):
+        note(f"Warning: the quota {name} {why}.")
 
 
 async def _sponsored(session: Session, quotas: Sequence[Object]) -> list[Sponsored]:

@@ -216,6 +216,18 @@ async def test_cpu_needs_a_profile_or_a_meter_that_names_it(api: Api, clock: Set
     await becomes(api, "True", "Metered")
 
 
+async def test_only_a_write_that_changes_what_is_limited_is_warned(api: Api) -> None:
+    await api.have(for_pods())
+
+    raised = await api.patch(
+        "Quota", "garden-trial", "quota", {"spec": {"metrics": {"requests.cpu": "64"}}}
+    )
+    added = await api.patch("Quota", "garden-trial", "quota", {"spec": {"metrics": {"pods": "5"}}})
+
+    assert not raised.warnings
+    assert "no Meter charges pods, requests.cpu" in str(added.warnings)
+
+
 async def test_no_client_can_set_the_condition(api: Api) -> None:
     await api.have(for_pods())
     forged = (enforced_condition((await api.request("GET", QUOTA)).body) or {}) | {"status": "True"}

@@ -12,7 +12,7 @@ from apis.garden.v1beta1.secretbindings import quotas_of, secret_of
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
-from quotaapi.console.display import why_not_enforced
+from quotaapi.console.display import unenforced
 from quotaapi.console.limits import applied_budgets, applied_limits
 from quotaapi.console.names import full_name, metric_word
 
@@ -74,9 +74,8 @@ def missing_totals(bindings: Iterable[Object], quotas: Iterable[Object]) -> list
 
 def not_ready(quotas: Iterable[Object], meters: Iterable[Object]) -> Iterator[tuple[str, str, str]]:
     """Yields the kind, the name and the reason for each quota that is not enforced, and each Meter that is not ready."""
-    for quota in quotas:
-        if reason := why_not_enforced(quota):
-            yield "Quota", full_name(quota), f"It {reason}."
+    for name, why in unenforced(quotas):
+        yield "Quota", name, f"It {why}."
     for meter in meters:
         name = meter["metadata"]["name"]
         if not clusters_of(meter):

@@ -109,7 +109,15 @@ async def _for_member(visit: Visit, applied: Sequence[Object]) -> Screen:
     now, requests = visit.clock(), await reader.requests(visit, visit.home)
     expiring, cut_off = await _expiring(visit, now, project=visit.home)
     shortages = attention.running_out(applied, now)
-    found = Attention(_pending(requests), shortages, expiring, _ending(requests, now), cut_off)
+    not_ready = list(attention.not_ready(applied, ()))
+    found = Attention(
+        _pending(requests),
+        shortages,
+        expiring,
+        _ending(requests, now),
+        cut_off,
+        not_ready=not_ready,
+    )
     project = await usage.project_detail(visit, visit.home)
     return Screen("project_start", attention=found, **project.variables)
 
