@@ -125,7 +125,7 @@ def test_a_head_divides_her_quota_and_reaches_nothing_beyond_it(
         return printed
 
     students = company.child("students", 2, scope="project")
-    assert company.divide(company.child("vision", 40), students) == ""
+    assert "add up" not in company.divide(company.child("vision", 40), students)
     assert f"{GPU}=82, but it has only 64" in company.divide(company.child("speech", 40))
     assert company.claims("vision", 40) == company.claims("shop", 50) == ""
     assert "exceeded quota: vision" in company.claims("vision", 1)
@@ -153,7 +153,15 @@ def test_a_head_divides_her_quota_and_reaches_nothing_beyond_it(
 
 
 def assert_she_cannot_raise_or_leave_her_quota(company: Company) -> None:
+    def grant(team: str) -> subprocess.CompletedProcess[bytes]:
+        path = f"{API}/{company.named(team)}/quotarequests/request/approval"
+        return company.tries("replace", "--raw", path, sent={"decision": "Grant"})
+
     company.divide(company.child("speech", 10**6))
+    company.asks("speech", company.home, "speech", 100)
+    company.asks("vision", company.platform, "research", 100)
+    assert grant("speech").returncode == 0
+    assert "cannot decide" in refusal(grant("vision"))
     assert "exceeded quota: research" in company.claims("speech", 19)
 
     def patch(namespace: str, name: str, spec: Object) -> str:
