@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
+from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.register import QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of
@@ -100,6 +101,17 @@ async def report_paths(asker: Asker, project: str = "") -> tuple[str, ...]:
     if applied is None or not project:
         paths |= {key_of(it): usage_path(*key_of(it)) for it in await own_quotas(asker)}
     return tuple(paths.values())
+
+
+async def currency(asker: Asker, project: str = "", quotas: Sequence[Object] | None = None) -> str:
+    """Returns the installation's currency, or an empty string. Any report tells it: of `quotas`, or of the project."""
+    paths = tuple(usage_path(*key_of(it)) for it in quotas or ()) or await report_paths(
+        asker, project
+    )
+    asked = (("include", "descendants"),)  # the shortest list
+    return currency_of(
+        *(await asker.fetch(ReportsRead(asker.visitor, paths, asked, past=True, most=1))).items
+    )
 
 
 async def quotas_of_project(asker: Asker, project: str) -> ProjectQuotas:

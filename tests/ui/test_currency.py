@@ -18,7 +18,12 @@ def test_clients_learn_the_currency_from_the_api(
     quota["spec"]["budget"] = {"metrics": {"cost": "5000"}}
     with installed(tmp_path, arguments=["--currency=EUR"]) as site:
         binding = a_binding(namespace="blue", quotas=["total"])
-        site.have(a_priced_profile(small="0.5", gp2="0"), quota, binding, a_shoot(namespace="blue"))
+        site.have(
+            a_priced_profile(small="0.5", gp2="0"),
+            quota,
+            binding,
+            a_shoot(name="dev", namespace="blue"),
+        )
 
         [applied] = site.api("GET", "namespaces/blue/appliedquotas").json()["items"]
         report = site.api("GET", "namespaces/garden-trial/quotas/total/usage").json()
@@ -30,5 +35,10 @@ def test_clients_learn_the_currency_from_the_api(
             assert "5,000.00 EUR" in text
             assert " EUR in all" in text
 
+        for path in ("/inventory", "/projects", "/clusters/blue/dev"):
+            assert "EUR per hour" in Reader(site.url, SPONSOR, path).text()
+
+        assert site.plugin(SPONSOR, "top", "-n", "blue") == 0
+        assert "The cost is in EUR per hour." in capsys.readouterr().err
         assert site.plugin(SPONSOR, "-n", "blue") == 0
         assert "/5000.00 EUR" in capsys.readouterr().out

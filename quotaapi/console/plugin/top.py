@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from apis.garden.v1beta1.amounts import in_one_unit
+from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import (
     COST,
@@ -252,6 +252,14 @@ def print_rankings(view: View, rankings: Sequence[Ranking], first: str = NAME) -
         complete &= view.narrowed(rows, keep=len(further) + 2)
     if not complete:
         note("More metrics do not fit. --sort-by puts one first, and a pipe gets all.")
+
+
+async def note_currency(session: Session, rankings: Sequence[Ranking]) -> None:
+    """Names the unit of `cost` after the tables. Their headings stay single words, for scripts."""
+    if any(COST in it.metrics() for it in rankings) and (
+        currency := await reader.currency(session)
+    ):
+        note(f"The cost is in {PlainUnit.of(COST, currency=currency).name}.")
 
 
 def _metrics(ranking: Ranking, first: str) -> list[str]:

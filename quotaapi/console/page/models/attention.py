@@ -94,7 +94,7 @@ def _near_end(quota: Object, now: datetime) -> Iterator[RunningOut]:
     if limits := [it for it in applied_limits([quota]) if it.level != "ok"]:
         limit = max(limits, key=lambda it: (it.level == "over", it.percent))
         badge = _LIMIT_BADGES.get(limit.level, f"{limit.percent}%")
-        text = f"{metric_word(limit.name)}: {limit.used} of {limit.hard}"
+        text = f"{metric_word(limit.name)}: {limit.used} of {limit.hard}{limit.unit}"
         yield RunningOut(limit.quota_name, limit.project, text, limit.level, badge, limit.percent)
     for it in applied_budgets([quota], now):
         text, end = (

@@ -46,10 +46,10 @@ _MEASURES: Final = (
 
 
 def charged_columns(
-    rows: Sequence[ChargedObject], *, project: bool = True
+    rows: Sequence[ChargedObject], currency: str = "", *, project: bool = True
 ) -> list[TableColumn[ChargedObject]]:
     """Returns the columns for these objects, without those that would be empty."""
-    amounts = _amount_columns(rows, lambda row: row.amounts)
+    amounts = _amount_columns(rows, lambda row: row.amounts, currency)
     shown = {column.key for column in amounts if column.shown}
     typed = any(row.type != CLUSTER for row in rows)
 
@@ -84,7 +84,7 @@ def largest_by(query: Mapping[str, str], key: str) -> str:
 
 
 def project_columns(
-    rows: Sequence[ProjectTotal], next_expiry: Mapping[str, str]
+    rows: Sequence[ProjectTotal], next_expiry: Mapping[str, str], currency: str
 ) -> list[TableColumn[ProjectTotal]]:
     """Returns the columns for these projects, whose `spent` must be that of this month."""
 
@@ -100,8 +100,8 @@ def project_columns(
     gpu_hours = amount("gpu", lambda row: _GPUS.of(row.spent))
     numbers = [
         TableColumn("clusters", "Clusters", clusters, "number"),
-        *_amount_columns(rows, lambda row: row.charged),
-        TableColumn("spent", "Spent", cost, "number", "this month"),
+        *_amount_columns(rows, lambda row: row.charged, currency),
+        TableColumn("spent", "Spent", cost, "number", f"{currency} this month".strip()),
         TableColumn("gpu-hours", "GPU hours", gpu_hours, "number", "this month"),
     ]
     return [
@@ -116,7 +116,7 @@ def project_columns(
 
 
 def _amount_columns(
-    rows: Sequence[T], amounts: Callable[[T], Mapping[str, int]]
+    rows: Sequence[T], amounts: Callable[[T], Mapping[str, int]], currency: str
 ) -> list[TableColumn[T]]:
     """Returns columns for the usual measures, and then for the most common other metrics. Only the first are shown."""
     metrics = Counter(metric for row in rows for metric in _own_metrics(amounts(row)))
@@ -129,6 +129,7 @@ def _amount_columns(
 
     def column(number: int, measure: _Measure) -> TableColumn[T]:
         unit = _unit_of(measure.key, (measure.of(amounts(row)) for row in rows))
+        unit = replace(unit, currency=currency)
 
         def cell(row: T) -> Cell:
             return amount_cell(unit, measure.of(amounts(row)))

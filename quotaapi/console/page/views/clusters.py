@@ -67,7 +67,9 @@ async def detail(visit: Visit) -> Screen:
     inside = [each for each in found.objects if each.shoot]
     shoot = await if_allowed(visit.named("shoots"))
     rows = list(map(_seen_from_inside, inside))
-    columns = [it for it in charged_columns(rows, project=False) if it.key != "expires"]
+    columns = [
+        it for it in charged_columns(rows, found.currency, project=False) if it.key != "expires"
+    ]
     quotas = allowance_of(applied, cluster.binding).quotas
     return Screen(
         "cluster",
@@ -75,7 +77,7 @@ async def detail(visit: Visit) -> Screen:
         shoot=shoot,
         workers=[worker for _, worker in workers_of(shoot or {})],
         by_budget=shoot is not None and expires_by_budget(annotations_of(shoot)),
-        comparisons=compared(cluster, inside),
+        comparisons=compared(cluster, inside, found.currency),
         objects=table("objects", columns, rows, visit.query, order="type", cut_off=found.cut_off),
         quotas=quotas,
         readable=[it for it in map(quota_of, quotas) if await visit.may("list", "quotas", it[0])],
@@ -89,7 +91,9 @@ def _seen_from_inside(obj: ChargedObject) -> ChargedObject:
     return replace(obj, amounts=amounts, owner="", shoot="", place=obj.place.partition("/")[2])
 
 
-def compared(cluster: ChargedObject, inside: Sequence[ChargedObject]) -> list[Comparison]:
+def compared(
+    cluster: ChargedObject, inside: Sequence[ChargedObject], currency: str = ""
+) -> list[Comparison]:
     """Compares a cluster's charge with the objects that a meter reports in it."""
     types, real = Counter(each.type for each in inside), Counter[str]()
     for each in inside:
@@ -104,14 +108,16 @@ def compared(cluster: ChargedObject, inside: Sequence[ChargedObject]) -> list[Co
         )
         if worst or real[metric]:
             unit = "requests.storage" if own.endswith(".") else metric or own
-            runs = _text(unit, real[metric]) if types[source] else ""
+            runs = _text(unit, real[metric], currency) if types[source] else ""
             percent = real[metric] * 100 // worst if runs and worst else None
-            found.append(Comparison(title, _text(unit, worst) if own else "", runs, percent))
+            found.append(
+                Comparison(title, _text(unit, worst, currency) if own else "", runs, percent)
+            )
     return found
 
 
-def _text(metric: str, nanos: int) -> str:
-    unit = PlainUnit.of(metric)
+def _text(metric: str, nanos: int, currency: str) -> str:
+    unit = PlainUnit.of(metric, currency=currency)
     return f"{unit.text(nanos)} {unit.name}".strip()
 
 

@@ -6,6 +6,7 @@ from decimal import Decimal
 from typing import TypeVar
 from urllib.parse import urlencode
 
+from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.quota import Scope
 from apis.meta.types.names import dns1123_label
 from apis.meta.unstructured import own_namespace, text_at
@@ -67,7 +68,7 @@ async def charged(visit: Visit) -> Screen:
         found.cut_off
         and f"{found.cut_off} Sort by an amount to see the largest, or search for a whole name."
     )
-    columns = charged_columns(rows, project=not project)
+    columns = charged_columns(rows, found.currency, project=not project)
     return Screen(
         "inventory",
         objects=table("objects", columns, rows, visit.query, order="expires", cut_off=cut_off),
@@ -95,10 +96,16 @@ async def search(visit: Visit) -> Screen:
         quotas=_found("quotas", _QUOTA_COLUMNS, await _quotas(visit), visit, words),
         projects=await _projects(visit, found.objects, words),
         owners=_found("owners", _OWNER_COLUMNS, sorted(owners.items()), visit, words),
-        clusters=table("clusters", charged_columns(clusters), clusters, visit.query, order="name"),
+        clusters=table(
+            "clusters",
+            charged_columns(clusters, found.currency),
+            clusters,
+            visit.query,
+            order="name",
+        ),
         objects=table(
             "objects",
-            charged_columns(others),
+            charged_columns(others, found.currency),
             others,
             visit.query,
             order="name",
@@ -117,7 +124,9 @@ async def _projects(
     unlimited = set(map(own_namespace, await reader.bindings(visit))) - {row.name for row in rows}
     rows += [ProjectTotal(name, (), {}, {}) for name in unlimited if reports.complete]
     latest_first = sorted((it for it in objects if it.expires), key=lambda it: it.expires)[::-1]
-    columns = project_columns(rows, {each.project: each.expires for each in latest_first})
+    columns = project_columns(
+        rows, {each.project: each.expires for each in latest_first}, currency_of(*reports.items)
+    )
     cut_off = "" if reports.complete else f"Only the first {MAX_REPORTS} quotas are counted here."
     found = matching(rows, words, lambda row: row.name)
     return table("projects", columns, found, visit.query, order="name", cut_off=cut_off)

@@ -5,7 +5,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
+from admission.enforcement import limited_metrics
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.meta.types.times import parse_rfc3339
@@ -59,7 +61,9 @@ async def start(visit: Visit) -> Screen:
     projects = await reader.projects_of(visit, [it for it in quotas if not is_shared(it)])
     every = (of_quota(it, projects.get(key_of(it)), visit.clock()) for it in quotas)
     cards = excerpt(sorted(every, key=Fullness.urgency), visit.query, "quotas", lambda it: it.name)
-    ledgers = [as_whole(it) for it in quotas if is_shared(it)]
+    of_money = [it for it in quotas if COST in limited_metrics(it["spec"])]
+    currency = await reader.currency(visit, quotas=of_money) if of_money else ""
+    ledgers = [as_whole(it, currency) for it in quotas if is_shared(it)]
     ledgers += (it for each in projects.values() for it in each)
     return Screen(
         "overview",

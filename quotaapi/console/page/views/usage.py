@@ -112,7 +112,7 @@ async def project_detail(visit: Visit, namespace: str = "") -> Screen:
 def _table(
     visit: Visit, key: str, found: ChargedObjects, *, project: bool = False
 ) -> Table[ChargedObject]:
-    columns = charged_columns(found.objects, project=project)
+    columns = charged_columns(found.objects, found.currency, project=project)
     return table(key, columns, found.objects, visit.query, order="expires", cut_off=found.cut_off)
 
 
