@@ -100,6 +100,35 @@ def test_no_role_of_a_project_can_decide(cluster, namespace, projects, role) -> 
     assert "cannot update resource" in decide(cluster, who, projects[0])
 
 
+def test_a_shared_grant_outlasts_a_members_delete_and_ends_with_its_namespace(
+    cluster, namespace
+) -> None:
+    team = f"team-{uuid4().hex[:6]}"
+    by_name = {"kubernetes.io/metadata.name": team}
+    cluster.apply(
+        a_core("Namespace", team),
+        a_quota(
+            name="team", namespace=namespace, scope="shared", metrics={"pods": "5"}, selects=by_name
+        ),
+    )
+    cluster.kubectl("wait", "--for=condition=Ready", "squota/team", "-n", namespace)
+    who = member(cluster, team, "admin", f"ada-{team}")
+    request = a_request(namespace=team, quota="team", metrics={"pods": "2"})
+    request["spec"]["quotaRef"]["namespace"] = namespace
+
+    def limit() -> object:
+        return cluster.get("squota", "team", "-n", namespace)["status"]["hard"]["pods"]
+
+    assert "created" in create(cluster, request, who)
+    assert decide(cluster, cluster.admin, team) == ""
+    refused = cluster.kubectl("delete", "qreq", "request", "-n", team, config=who, check=False)
+    assert "this needs the verb approve" in refusal(refused)
+    assert limit() == "7"
+
+    cluster.kubectl("delete", "namespace", team, "--wait=false")
+    cluster.wait(lambda: limit() == "5")
+
+
 def test_the_plugin_decides_as_the_user_whom_the_kubeconfig_impersonates(
     cluster, namespace, projects, tmp_path, capsys
 ) -> None:
