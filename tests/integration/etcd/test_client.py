@@ -122,7 +122,7 @@ async def test_etcds_errors_are_translated(etcd_process: EtcdProcess) -> None:
     many = [{"request_range": wire.range_request(b"%d" % n)} for n in range(129)]
     with pytest.raises(TooLarge):
         await client.call("/kv/txn", wire.encode({"success": many}))
-    with pytest.raises(Unavailable, match="404"):
+    with pytest.raises(Unavailable, match="Not Found"):
         await client.call("/no/such/method", b"{}")
     revision = wire.revision_of(await client.read(RANGE, READ))
     put = wire.encode({"key": wire.b64(b"x").decode()})
