@@ -241,12 +241,10 @@ spec:
   variables:
   - name: listed
     expression: "['t3.medium', 't3.large', 't3.xlarge', 'm5.large', 'm5.xlarge', 'm5.2xlarge', 'g4dn.xlarge']"
-  - name: used
-    expression: >-
+  charges:
+  - forEach: >-
       [object.spec.awsLaunchTemplate.?instanceType.orValue('')]
       + object.spec.?mixedInstancesPolicy.overrides.orValue([]).map(o, o.instanceType)
-  charges:
-  - forEach: variables.used
     metrics: "item in variables.listed ? {} : fail('the machine type must be one of ' + variables.listed.join(', '))"
 ---
 apiVersion: garden.sapcloud.io/v1beta1
@@ -261,11 +259,8 @@ spec:
   variables:
   - name: listed
     expression: "['t3.medium', 't3.large', 't3.xlarge', 'm5.large', 'm5.xlarge', 'm5.2xlarge', 'g4dn.xlarge']"
-  - name: used
-    expression: >-
-      [object.spec.?instanceType.or(object.spec.?awsLaunchTemplate.instanceType).orValue('')]
   charges:
-  - forEach: variables.used
+  - forEach: "[object.spec.?instanceType.or(object.spec.?awsLaunchTemplate.instanceType).orValue('')]"
     metrics: "item in variables.listed ? {} : fail('the machine type must be one of ' + variables.listed.join(', '))"
 ---
 apiVersion: garden.sapcloud.io/v1beta1
@@ -280,11 +275,8 @@ spec:
   variables:
   - name: listed
     expression: "['Standard_D2s_v3', 'Standard_D4s_v3']"
-  - name: used
-    expression: >-
-      [object.spec.template.vmSize]
   charges:
-  - forEach: variables.used
+  - forEach: "[object.spec.template.vmSize]"
     metrics: "item in variables.listed ? {} : fail('the machine type must be one of ' + variables.listed.join(', '))"
 ---
 apiVersion: garden.sapcloud.io/v1beta1
@@ -299,11 +291,8 @@ spec:
   variables:
   - name: listed
     expression: "['Standard_D2s_v3', 'Standard_D4s_v3']"
-  - name: used
-    expression: >-
-      [object.spec.sku]
   charges:
-  - forEach: variables.used
+  - forEach: "[object.spec.sku]"
     metrics: "item in variables.listed ? {} : fail('the machine type must be one of ' + variables.listed.join(', '))"
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -54,8 +54,8 @@ spec:
     metrics: >-
       {'kubevirt.io/storage': item.spec.?pvc.or(item.spec.?storage).?resources.?requests.?storage}
 ---
-# An instance costs what the VirtualMachine of the same name does not pay for. Its owner proves nothing, since tenants
-# can write that, and it keeps its size if the machine or the instancetype shrinks.
+# An instance costs what the VirtualMachine of the same name does not pay for. It is not free just because it has an
+# owner: tenants can forge owners, and a running instance keeps its size if its machine or instancetype shrinks.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
 metadata:
