@@ -122,8 +122,8 @@ def _add_register_flags(parser: argparse.ArgumentParser) -> None:
     add(
         "--renew",
         action="store_true",
-        help="only renew the generated certificates, if they expire soon. Needs rights on three objects only "
-        "(the Helm chart runs this every day)",
+        help="only renew the generated certificates, if they expire soon. Needs rights only on their Secrets "
+        "and the APIService (the Helm chart runs this every day)",
     )
 
 
@@ -155,7 +155,7 @@ def _run_unregister(options: argparse.Namespace) -> None:
 def _print(objects: Sequence[Object], *, secret: bool) -> None:
     if secret:
         print(
-            f"# `register` also creates Secret {SERVING_SECRET} and sets the APIService's caBundle."
+            "# `register` also stores certificates in Secrets, and sets the APIService's caBundle."
         )
     print("---\n".join(codec.encode_yaml(obj).decode() for obj in objects), end="")
 

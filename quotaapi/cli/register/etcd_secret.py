@@ -1,8 +1,8 @@
 """The certificate of the Helm chart's etcd, which `quotaapi register` keeps in a Secret, and its renewal.
 
-Members and clients share one certificate: a client may write every key, so a member has no more to lose. etcd reads
-its certificate for each connection, but its CA only when it starts. So the CA keeps its name and key for good, and the
-key is in the Secret, where no pod mounts it.
+Members and clients share one certificate: a client may write every key, so passing for a member gains it nothing.
+etcd reads its certificate for each connection, but its CA only when it starts. So the CA keeps its name and key for
+good, and the key is in the Secret, where no pod mounts it.
 """
 
 from base64 import b64decode, b64encode
