@@ -3,13 +3,13 @@
 image:
   # The image's name, with your registry.
   repository: quotaapi
-  # Its tag. Empty: the chart's appVersion.
+  # The image's tag. Empty: the chart's appVersion.
   tag: ""
 
 # Number of servers. All of them serve; one of them also runs the controllers.
 replicas: 2
 
-# Of each server. The defaults suffice for one core and 20,000 shoots.
+# Requests and limits of each server. The defaults suffice for one core and 20,000 shoots.
 resources:
   requests:
     cpu: 250m
@@ -18,7 +18,7 @@ resources:
     memory: 512Mi
 
 etcd:
-  # Install [an etcd](etcd.md#the-charts-etcd) with so many members: 3, or 1 for a trial. Cannot be changed later.
+  # Install [an etcd](etcd.md#the-charts-etcd) with this number of members: 3, or 1 for a trial. Cannot be changed later.
   members: 0
   # StorageClass of its volumes, which should be SSDs. Empty: the cluster's default. Cannot be changed later.
   storageClass: ""
@@ -28,7 +28,7 @@ etcd:
   tlsSecret: ""
   # Prefix of all keys in etcd. Empty: `/registry`.
   prefix: ""
-  # Confirms an upgrade to another etcd or prefix, which is refused otherwise. The refusal names the value.
+  # Confirms an upgrade to another etcd or prefix, which is refused otherwise. The refusal says what to put here.
   moveTo: ""
 
 backup:
@@ -57,7 +57,7 @@ pod: {}
 # Priority of servers, meter and etcd. A tenant's pod of a higher priority can evict them.
 priorityClassName: system-cluster-critical
 
-# Restrict the connections of the servers, the meter and etcd.
+# Restrict the connections of the servers, the meter, etcd and the web page.
 networkPolicy: true
 
 # Ports at which the NetworkPolicies let pods reach kube-apiserver. Helm adds the one that `kubectl get endpointslice kubernetes` shows; `helm template` cannot.
@@ -72,9 +72,9 @@ verify: true
 meter:
   # Run [the meter](#the-meter), which charges the objects of this cluster as the Meters say.
   enabled: false
-  # Number of its replicas. While none runs, Meters with the action `Deny` refuse all writes that they guard.
+  # Number of replicas. While none runs, Meters with the action `Deny` refuse the writes that they guard, unless their `failurePolicy` is `Ignore`.
   replicas: 2
-  # Of each replica.
+  # Requests and limits of each replica.
   resources:
     requests:
       cpu: 100m
@@ -83,7 +83,7 @@ meter:
       memory: 512Mi
   # More arguments of `quotaapi meter`, such as `--cluster=east` or `--exclude-namespace=etcd`.
   extraArgs: []
-  # Peers of its NetworkPolicy: the addresses of kube-apiserver, and Prometheus. Empty: everybody may connect.
+  # Who may connect to the meter, as peers of a NetworkPolicy: the addresses of kube-apiserver, and Prometheus. Empty: everybody may connect.
   clients: []
 
 ui:
@@ -94,12 +94,12 @@ ui:
   ingress:
     # Create an Ingress of this class, with the certificate in Secret `quotaapi-ui-tls`. Empty: route to Service `quotaapi-ui` yourself.
     className: ""
-    # Of the Ingress, for example for cert-manager.
+    # Annotations of the Ingress, for example for cert-manager.
     annotations: {}
   oauth2Proxy:
     # Let [oauth2-proxy](ui.md#with-oauth2-proxy) sign people in at this OIDC issuer, whose ID tokens kube-apiserver accepts.
     issuer: ""
-    # Its image, with your registry and a tag.
+    # The image of oauth2-proxy, with your registry and a tag.
     image: ""
 
 monitoring:
@@ -109,5 +109,5 @@ monitoring:
   labels: {}
 
 # Let a Job with the rights of a cluster-admin run `quotaapi register` before each installation and upgrade, and
-# `quotaapi unregister` after the release is deleted. Otherwise, do both yourself; also with a certificate of your own.
+# `quotaapi unregister` after the release is deleted. Otherwise, run both yourself. Leave it off if you bring your own certificate.
 register: false
