@@ -111,7 +111,7 @@ class Program:
         try:
             program = compile_expression(text, scope, DIALECT)
         except CompilationError as error:
-            detail = f"compilation failed: {error}{_hint(str(error), scope)}"
+            detail = f"compilation failed: {error}{_hint(error, scope)}"
             self.errors.append(invalid(field, text, detail))
             return FieldExpression(field, text, lambda _frame: None)
         tree = parse(text)
@@ -124,12 +124,12 @@ class Program:
         return FieldExpression(field, text, program)
 
 
-def _hint(error: str, scope: Declarations) -> str:
-    if re.search(r"unexpected '([KMGTPE]i?|m|k)'$", error):
+def _hint(error: CompilationError, scope: Declarations) -> str:
+    if re.fullmatch("[KMGTPE]i?|m|k", error.unexpected):
         return "; write a quantity as a string, such as '10Gi'"
-    if not (error.endswith("'") and "undeclared reference" in error):
+    if not error.undeclared:
         return ""
-    needs_list = re.search(rf"'{ITEM}[.']", error)
+    needs_list = error.undeclared == ITEM
     return f"; this expression may use {', '.join(scope)}" + (
         f"; {ITEM} exists only in times and metrics of a charge with forEach" if needs_list else ""
     )

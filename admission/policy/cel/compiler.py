@@ -84,7 +84,7 @@ def _literal_value(node: Expr) -> object:
 
 def _name(node: Expr, scope: _Scope) -> Evaluate:
     if node.value not in scope.names:
-        raise CompilationError(f"undeclared reference to '{node.value}'")
+        raise CompilationError(f"undeclared reference to '{node.value}'", undeclared=node.value)
     return scope.names[node.value]
 
 
@@ -92,7 +92,9 @@ def _select(node: Expr, scope: _Scope) -> Evaluate:
     if (name := node.dotted_name()) in scope.names:
         return scope.names[name]
     if node.operands[0].kind == "name" and node.operands[0].value not in scope.names:
-        raise CompilationError(f"undeclared reference to '{name}'")
+        raise CompilationError(
+            f"undeclared reference to '{name}'", undeclared=node.operands[0].value
+        )
     operand, field = _compile(node.operands[0], scope), node.value
     cost, path = 1 + len(field) // 64, name if scope.dialect.full_paths else ""
 

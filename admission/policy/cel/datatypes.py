@@ -7,7 +7,14 @@ from apis.meta.values import valueclass
 
 
 class CompilationError(Exception):
-    """The text is not a valid expression."""
+    """The text is not a valid expression.
+
+    `undeclared` is the unknown variable, and `unexpected` the token at a syntax error, if that is the cause.
+    """
+
+    def __init__(self, message: str, *, undeclared: str = "", unexpected: str = "") -> None:
+        super().__init__(message)
+        self.undeclared, self.unexpected = undeclared, unexpected
 
 
 class EvaluationError(Exception):
