@@ -3,6 +3,7 @@
 values.py            the JSON object, GroupVersion, and the decorator for value types
 unstructured.py      nested fields of objects of any shape
 backoff.py           delays between attempts
+clock.py             the wall clock
 encoding/            JSON and YAML
 field_errors.py      field.Error
 go_format.py         values as Go prints them in messages

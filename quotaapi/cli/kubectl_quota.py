@@ -15,13 +15,13 @@ from typing import Final
 
 from admission.shoots.lifetimes import end_of_life
 from apis.group import GROUP
+from apis.meta.clock import Clock, utc_now
 from apis.meta.encoding import codec
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
 from quotaapi.cli.kubectl_quota_flags import LISTS, parse
 from quotaapi.console.calls import ConsoleError, new_object
-from quotaapi.console.clock import Clock, utc_now
 from quotaapi.console.display import time_words
 from quotaapi.console.faults import faults
 from quotaapi.console.limits import applied_limits

@@ -19,8 +19,8 @@ from contextlib import AsyncExitStack
 from datetime import datetime
 
 from apis.meta.api_group import ApiGroup
+from apis.meta.clock import utc_now
 from quotaapi.apiserver.certificates.dynamic_certificates import keep_reloading
-from quotaapi.apiserver.composition.registry import utc_now
 from quotaapi.apiserver.composition.secure_serving import (
     ClusterTasks,
     keep_renewing,

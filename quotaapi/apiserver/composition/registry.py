@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 
 from admission.chain import Chain
 from admission.interface import FinalAdmission
@@ -18,10 +18,6 @@ from storage.stack import Stack
 
 _WEBHOOK_CALLS = 256
 """The limit of concurrent calls of one webhook, unless the in-flight limit is higher. A deletecollection makes 32."""
-
-
-def utc_now() -> datetime:
-    return datetime.now(UTC)
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,6 +27,7 @@ from prometheus_client import CollectorRegistry, Metric
 from prometheus_client.registry import Collector
 
 from apis.meta.api_group import ApiGroup
+from apis.meta.clock import utc_now
 from quotaapi.apiserver.composition.collectors import (
     EtcdCollector,
     ServerCollector,
@@ -36,7 +37,7 @@ from quotaapi.apiserver.composition.collectors import (
 from quotaapi.apiserver.composition.configuration_sources import Sources, build_sources
 from quotaapi.apiserver.composition.health_checks import EtcdHealthCheck, health_checks
 from quotaapi.apiserver.composition.recorders import Recorders, build_recorders
-from quotaapi.apiserver.composition.registry import Registry, build_registry, utc_now
+from quotaapi.apiserver.composition.registry import Registry, build_registry
 from quotaapi.apiserver.composition.secure_serving import (
     ClusterTasks,
     SecureServing,

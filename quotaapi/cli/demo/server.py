@@ -14,10 +14,10 @@ from typing import Final
 
 from apis.garden.v1beta1.meter_status import ready_condition
 from apis.group import GARDEN_V1BETA1
+from apis.meta.clock import utc_now
 from apis.meta.encoding import codec
 from apis.meta.unstructured import at
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
-from quotaapi.apiserver.composition.registry import utc_now
 from quotaapi.cli.demo.story import namespaces, story
 from quotaapi.cli.demo.writes import StoryRequest
 from quotaapi.cli.serve.flags import parse

@@ -13,8 +13,8 @@ from typing import Final
 
 import uvloop
 
+from apis.meta.clock import utc_now
 from quotaapi.apiserver.auth.token_file import TokenFileError
-from quotaapi.apiserver.composition.registry import utc_now
 from quotaapi.apiserver.observability.event_loop import dump_at_signal
 from quotaapi.apiserver.offload import shorten_switch_interval
 from quotaapi.apiserver.options.config import ConfigError

@@ -8,8 +8,8 @@ from urllib.parse import parse_qsl
 
 from aiohttp import web
 
+from apis.meta.clock import Clock, utc_now
 from quotaapi.console.calls import ConsoleError
-from quotaapi.console.clock import Clock, utc_now
 from quotaapi.console.page.home import remember_home
 from quotaapi.console.page.live import EVENT_STREAM, StreamLimit, stream
 from quotaapi.console.page.models.tables import Table

@@ -12,11 +12,11 @@ from cachetools import TTLCache
 
 from apis.garden.v1beta1.register import BY_PLURAL
 from apis.group import GROUP
+from apis.meta.clock import Clock, utc_now
 from apis.meta.encoding import codec
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError, call, if_readable
-from quotaapi.console.clock import Clock, utc_now
 from quotaapi.console.csv_export import csv_text
 from quotaapi.console.page.visitors import Visitor
 from quotaapi.console.page.watched_reads import KEEP_SECONDS, WatchedReads

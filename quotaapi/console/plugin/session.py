@@ -7,9 +7,9 @@ from dataclasses import replace
 from typing import Any
 
 from apis.garden.v1beta1.register import BY_PLURAL
+from apis.meta.clock import Clock, utc_now
 from apis.meta.values import Object
 from quotaapi.console.calls import call, if_readable, path_of
-from quotaapi.console.clock import Clock, utc_now
 from quotaapi.console.plugin.view import note
 from quotaapi.console.reads import Listing, ListRead, Read, ReportsRead
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient

@@ -9,9 +9,9 @@ from typing import Any
 import aiohttp
 import pytest
 
+from apis.meta.clock import utc_now
 from apis.meta.encoding import codec
 from quotaapi.apiserver.certificates.data_dir import ensure_certificates
-from quotaapi.apiserver.composition.registry import utc_now
 
 pytestmark = pytest.mark.integration
 

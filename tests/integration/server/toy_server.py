@@ -16,6 +16,7 @@ from aiohttp import web
 from admission.chain import Chain
 from admission.interface import ObjectWrite
 from apis.meta.api_group import ApiGroup, Subresource
+from apis.meta.clock import utc_now
 from apis.meta.resource import Resource
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Integer, Struct
@@ -24,7 +25,6 @@ from apis.meta.storage.transaction import Committed, Delete, Put, Transaction
 from apis.meta.storage.transactor import Transactor
 from apis.meta.values import GroupVersion
 from quotaapi.apiserver.composition import lifecycle
-from quotaapi.apiserver.composition.registry import utc_now
 from quotaapi.apiserver.composition.server import Implementation, Server
 from quotaapi.apiserver.endpoints.handlers.verbs import Api
 from quotaapi.apiserver.endpoints.request.exchange import Exchange

@@ -1,4 +1,4 @@
-"""The console's clock. Page and plugin get it as an argument, and read the time nowhere else."""
+"""The wall clock. Server, page and plugin get it as an argument, so that tests can move time."""
 
 from collections.abc import Callable
 from datetime import UTC, datetime
