@@ -27,7 +27,7 @@ class _Entry(NamedTuple):
     rate: Fraction
 
 
-class PriceList:
+class MeterPrices:
     """The prices of a valid Meter. `metrics` are the canonical names that have one, and `keys` the labels that matter."""
 
     def __init__(self, spec: Object) -> None:

@@ -6,7 +6,7 @@ from itertools import product
 from hypothesis import given
 from hypothesis import strategies as st
 
-from admission.meter_pricing.price_list import PriceList, cost_of
+from admission.meter_pricing.price_list import MeterPrices, cost_of
 from apis.meta.values import Object
 
 KEYS, VALUES, METRICS = "abc", ("x", "y"), ("requests.cpu", "pods")
@@ -33,7 +33,7 @@ def price_lists(draw: st.DrawFn) -> list[Object]:
 
 @given(price_lists(), selectors)
 def test_the_admitted_rate_is_the_highest_on_any_node_that_matches(prices, selector) -> None:
-    listed = PriceList({"prices": prices})
+    listed = MeterPrices({"prices": prices})
     possible = [listed.on_node(node) for node in NODES if selector.items() <= node.items()]
 
     assert listed.highest(selector) == {m: max(rates[m] for rates in possible) for m in METRICS}
@@ -46,6 +46,6 @@ def test_the_cost_is_the_sum_of_the_first_entries_that_match(prices, node, usage
         if all(node[key] == value for key, value in each["nodeLabels"].items()):
             exact += left.pop(each["metric"], 0) * Fraction(int(each["perHour"]), int(each["per"]))
 
-    cost = cost_of(usage, PriceList({"prices": prices}).on_node(node))
+    cost = cost_of(usage, MeterPrices({"prices": prices}).on_node(node))
 
     assert exact <= cost < exact + len(METRICS)

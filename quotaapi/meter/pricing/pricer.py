@@ -9,7 +9,7 @@ from typing import Final
 from admission.meter_pricing.expression import Unpriceable
 from admission.meter_pricing.keys import ObjectKey
 from admission.meter_pricing.pod_resources import LARGEST
-from admission.meter_pricing.price_list import NodeLabels, PriceList, Rates, cost_of
+from admission.meter_pricing.price_list import MeterPrices, NodeLabels, Rates, cost_of
 from admission.meter_pricing.program import COST_LIMIT, Program
 from admission.meter_pricing.references import Lookup
 from admission.meter_pricing.resource_claims import allocated_devices, requested_devices
@@ -88,7 +88,7 @@ class Pricer:
         self._program = Program(meter["spec"])
         self._shoot, self._cost_limit = shoot, cost_limit
         self.resources = frozenset(self._program.resources)
-        self.prices = PriceList(meter["spec"])
+        self.prices = MeterPrices(meter["spec"])
         self._written = {self._count, *self._program.written_metrics, *self.prices.metrics}
 
     def price(self, obj: Object, now_seconds: float, lookup: Lookup) -> Price:

@@ -42,7 +42,7 @@ _APPLY: Final = {
 
 
 @dataclass(slots=True)
-class Verdict:
+class ObjectVerdict:
     """The result of a review. `notes` say what was judged, in sentences.
 
     `unchecked` has the limited metrics that were judged for one replica only. `charged` has an entry for each dry run
@@ -73,11 +73,11 @@ class Verdict:
 
 
 async def review_object(session: Session, obj: Object) -> Object:
-    """Returns `Verdict.status`. If the object exists, applying it is reviewed.
+    """Returns `ObjectVerdict.status`. If the object exists, applying it is reviewed.
 
     Raises KubeError if a write is refused for another reason than a quota.
     """
-    verdict = Verdict()
+    verdict = ObjectVerdict()
     try:
         await _Review(session, verdict).run(obj)
     except Refused as error:
@@ -89,7 +89,7 @@ async def review_object(session: Session, obj: Object) -> Object:
 
 
 class _Review:
-    def __init__(self, session: Session, verdict: Verdict) -> None:
+    def __init__(self, session: Session, verdict: ObjectVerdict) -> None:
         self._session = session
         self._verdict = verdict
 
