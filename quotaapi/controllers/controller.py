@@ -16,9 +16,11 @@ from functools import partial
 from typing import Final, NoReturn, TypeVar
 
 from apis.garden.storage_keys import resource_prefix
+from apis.group import GROUP
 from apis.meta.errors import StatusError
 from apis.meta.storage.record import InconsistentRecord, Record
 from apis.meta.storage.transaction import TransactionError
+from apis.meta.unstructured import at
 from quotaapi.controllers.context import ControllerContext
 from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS, Again, ControllerLoop
 from storage.interface import Event, Facts, ListOptions, StorageError, Subscription
@@ -111,7 +113,8 @@ class Controller:
         try:
             return await self.reconcile(key)
         except StatusError as error:
-            if error.reason not in ("NotFound", "Conflict"):
+            # A missing namespace or a webhook's refusal can have these reasons too, but it lasts.
+            if error.reason not in ("NotFound", "Conflict") or at(error.details, "group") != GROUP:
                 raise
             return _RACE_SECONDS  # Somebody else was faster, and the cache will soon show it.
 
