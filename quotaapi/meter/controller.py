@@ -138,7 +138,7 @@ class ClaimController:
         obj, now_seconds = await self._read(key, holds)
         over = landed | holds.passed
         before = claim.holding if claim else rule.NOTHING
-        found = None if obj is None else inventory.evaluator.cached(obj, now_seconds)
+        found = None if obj is None else await inventory.evaluator.current(obj, now_seconds)
         if found:
             inventory.repriced(key, found)
         is_selected = inventory.is_selected(key)

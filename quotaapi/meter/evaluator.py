@@ -3,11 +3,13 @@
 import contextlib
 import logging
 from collections.abc import Callable, Container, Sequence
+from typing import Final, NamedTuple
 
 from admission.meter_pricing.expression import Unpriceable
 from admission.meter_pricing.keys import ObjectKey, ReferencedResource
 from admission.meter_pricing.references import Lookup
 from admission.quota.usage import Usage
+from apis.meta.encoding import codec
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.errors import NotFound
@@ -22,6 +24,9 @@ from quotaapi.meter.rule import Version
 from quotaapi.meter.slow_start import owner_of
 
 _log = logging.getLogger(__name__)
+
+MAX_CACHED_BYTES: Final = 32 * 1024
+"""A larger referenced object in a namespace is not kept, but read from the cluster whenever a price needs it."""
 
 
 @valueclass
@@ -56,6 +61,22 @@ def version_of(obj: Object) -> Version:
     return Version(text_at(obj, "metadata", "uid"), text_at(obj, "metadata", "resourceVersion"))
 
 
+class _Referenced(NamedTuple):
+    """The resourceVersion of an object that prices may refer to, and the object, its JSON, or None if it is too large."""
+
+    version: str
+    content: Object | bytes | None
+
+
+def _reduced(obj: Object) -> _Referenced:
+    """Bounds the memory of an object in a namespace, which tenants may write. Decoded, it can be 25 times its JSON."""
+    obj = without_managed_fields(obj)
+    if not key_of(obj).namespace:
+        return _Referenced(_version(obj), obj)
+    data = codec.encode(obj)
+    return _Referenced(_version(obj), data if len(data) <= MAX_CACHED_BYTES else None)
+
+
 class Evaluator:
     """Prices objects, and follows the resources that they refer to.
 
@@ -75,12 +96,22 @@ class Evaluator:
         self.informers = {resource: self._informer(resource) for resource in pricer.resources}
 
     def cached(self, obj: Object, now_seconds: float) -> PricedObject:
-        """Prices an object at `now_seconds`, in seconds since 1970, with references from the cache."""
+        """Prices an object at `now_seconds`, in seconds since 1970, with references from the cache.
+
+        A referenced object that is too large for the cache counts as missing, and the result is then not current.
+        """
         return self._evaluate(obj, now_seconds, self._lookup)
+
+    async def current(self, obj: Object, now_seconds: float) -> PricedObject:
+        """Prices an object as `cached` does, but reads the referenced objects that are too large. Raises KubeError."""
+        priced = self.cached(obj, now_seconds)
+        if self.is_current(priced):
+            return priced
+        return await self.confirmed(obj, now_seconds, trust_cache=True)
 
     def is_current(self, priced: PricedObject) -> bool:
         """Reports whether no object that a price refers to has changed in the cache."""
-        return all(_version(self._lookup(key)) == was for key, was in priced.references)
+        return all(self._entry(key).version == was for key, was in priced.references)
 
     async def confirmed(
         self, obj: Object, now_seconds: float, *, trust_cache: bool
@@ -118,16 +149,21 @@ class Evaluator:
         attribution = attribution_of(obj, self._labels)
         return PricedObject(version_of(obj), owner_of(obj), attribution, price, problem, references)
 
-    def _informer(self, resource: ReferencedResource) -> Informer[Object]:
+    def _informer(self, resource: ReferencedResource) -> Informer[_Referenced]:
         return Informer(
             self._cluster,
             ApiResource(*resource).path(),
-            without_managed_fields,
+            _reduced,
             lambda key, _before: self._changed(ObjectKey(resource, *key)),
         )
 
+    def _entry(self, key: ObjectKey) -> _Referenced:
+        values = self.informers[key.resource].values
+        return values.get(Key(key.namespace, key.name), _Referenced("", None))
+
     def _lookup(self, key: ObjectKey) -> Object | None:
-        return self.informers[key.resource].values.get(Key(key.namespace, key.name))
+        content = self._entry(key).content
+        return codec.decode_leniently(content) if isinstance(content, bytes) else content
 
     def _is_possible(self, key: ObjectKey) -> bool:
         """Reports whether an object can have this key: all objects of a resource have a namespace, or none has."""

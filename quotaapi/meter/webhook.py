@@ -83,7 +83,7 @@ class Webhook:
                 response, result = _after_refusal(inventory, error)
         _REVIEWS.labels(name, result).inc()
         if response["allowed"] and wants_quote(request):
-            response.setdefault("warnings", []).extend(_quote(inventory, request["object"]))
+            response.setdefault("warnings", []).extend(await _quote(inventory, request["object"]))
         return response
 
     async def _respond_for_unknown(self, name: str) -> Object:
@@ -211,7 +211,7 @@ class Webhook:
         if old is not None:
             claim = inventory.claims.values.get(key_of(old))
             priced = inventory.nodes.priced(priced, claim)
-            was = inventory.nodes.priced(evaluator.cached(old, now_seconds), claim)
+            was = inventory.nodes.priced(await evaluator.current(old, now_seconds), claim)
             before = was.amounts(limited)
         amounts = priced.amounts(limited)
         if isinstance(amounts, str):
@@ -280,10 +280,13 @@ async def _record(
             await asyncio.sleep(pauses.next())
 
 
-def _quote(inventory: Inventory, obj: Object) -> list[str]:
+async def _quote(inventory: Inventory, obj: Object) -> list[str]:
     """Returns the warning that tells what an object is charged, or nothing if it has no price."""
     context, claim = inventory.context, inventory.claims.values.get(key_of(obj))
-    found = inventory.evaluator.cached(obj, context.settings.unix_time())
+    try:
+        found = await inventory.evaluator.current(obj, context.settings.unix_time())
+    except KubeError:
+        return []
     amounts = inventory.nodes.priced(found, claim).amounts(context.limited)
     return [] if isinstance(amounts, str) else [quote(amounts)]
 

@@ -1,5 +1,6 @@
 """Meters in processes of their own."""
 
+import resource
 import signal
 import ssl
 import subprocess
@@ -36,6 +37,11 @@ class MeterProcess:
     def pid(self) -> int:
         assert self._process is not None
         return self._process.pid
+
+    @property
+    def resident_bytes(self) -> int:
+        pages = int(Path(f"/proc/{self.pid}/statm").read_text().split()[1])
+        return pages * resource.getpagesize()
 
     def log(self) -> str:
         return self._log_path.read_text(errors="replace")

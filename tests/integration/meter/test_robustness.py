@@ -12,7 +12,7 @@ import pytest
 from aiohttp import web
 
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
-from tests.builders import a_meter, a_pod, a_quota
+from tests.builders import a_core, a_meter, a_pod, a_quota
 from tests.etcd_process import EtcdProcess
 from tests.fakes.kube_apiserver import FakeKubeApiserver
 from tests.harness.api import Answer
@@ -104,6 +104,28 @@ async def test_an_absurd_amount_or_a_failing_expression_makes_no_pod_free(
     largest = str(2**63 - 1)
     used = {"requests.cpu": "96", "requests.memory": largest, "cost": largest}
     await metered.until_used(team, used)
+
+
+async def test_large_referenced_objects_set_prices_but_take_no_memory(
+    metered: MeteredCluster,
+) -> None:
+    team = await metered.namespace({"example.com/size": "5"})
+    meter = await metered.start_meter()
+    secrets = [{"apiVersion": "v1", "resource": "secrets"}]
+    await metered.enforce(
+        references=[{"name": "plan", "resources": secrets, "objectName": "object.metadata.name"}],
+        charges=[{"metrics": "{'example.com/size': references.plan.size}"}],
+    )
+    path, before = f"/api/v1/namespaces/{team}/secrets", meter.resident_bytes
+    for number in range(20):  # Each takes 18 MB when it is decoded.
+        plan = a_core("Secret", f"web-{number}", team) | {"size": 3, "padding": [{}] * 250_000}
+        assert (await metered.kube.request("POST", path, plan)).status == 201
+
+    assert [(await metered.create_pod(f"web-{n}", team)).status for n in (19, 18)] == [201, 403]
+    for size in ("4", "1"):
+        await metered.kube.request("PATCH", f"{path}/web-19", {"size": size}, headers=MERGE)
+        await metered.until_used(team, {"example.com/size": size})
+    assert meter.resident_bytes - before < 200_000_000
 
 
 async def test_retries_of_one_workload_hold_the_room_of_one_pod(metered: MeteredCluster) -> None:
