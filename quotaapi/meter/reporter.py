@@ -84,6 +84,8 @@ class Reporter:
         self._webhook_fault = ""
         self._good_until = time.monotonic() + PATIENCE_SECONDS
         self._failure = ""
+        self._uncharged: list[Key] | None = None
+        """The objects that `Ready` waits for. Later ones are ordinary lag, which a busy cluster always has."""
         self.skipped: Readiness | None = None
 
     def set_in_force(self, generation: int | None, fault: str) -> None:
@@ -98,6 +100,8 @@ class Reporter:
             while True:
                 await asyncio.sleep(ROUND_SECONDS)
                 readiness, instant = self._readiness(), time.monotonic()
+                if readiness != _CHARGING:
+                    self._uncharged = None
                 if readiness.ready:
                     self._good_until = instant + PATIENCE_SECONDS
                 elif self._inventory.backlog:
@@ -134,9 +138,9 @@ class Reporter:
                 f"{self._settings.hold_seconds:g} s"
             )
             return Readiness(False, "EarlierWrites", why)
-        if any(map(self._is_uncharged, inventory.unsettled())):
-            return _CHARGING
-        return _CHARGED
+        keys = inventory.unsettled() if self._uncharged is None else self._uncharged
+        self._uncharged = list(filter(self._is_uncharged, keys))
+        return _CHARGING if self._uncharged else _CHARGED
 
     def _is_uncharged(self, key: Key) -> bool:
         claim = self._inventory.claims.values.get(key)

@@ -7,6 +7,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Mapping
 from pathlib import Path
+from uuid import uuid4
 
 import pytest
 from aiohttp import web
@@ -194,6 +195,20 @@ async def test_a_namespace_that_joins_stops_growth_on_its_quotas_until_it_is_cha
     fake.stalled.clear()
     await metered.until_reason("Charged")
     assert [(await metered.create_pod(name, sibling)).status for name in "ab"] == [201, 403]
+
+
+async def test_a_steady_stream_of_new_pods_does_not_keep_a_meter_from_becoming_ready(
+    metered: MeteredCluster,
+) -> None:
+    team = await metered.namespace({"pods": "9999"})
+    await metered.start_meter()
+    await metered.api.have(a_meter(action="Observe"))
+
+    async with asyncio.TaskGroup() as tasks:
+        ready = tasks.create_task(metered.until_reason("Charged"))
+        while not ready.done():  # Without a webhook, each pod is uncharged for half a second.
+            await metered.create_pod(uuid4().hex, team)
+            await asyncio.wait([ready], timeout=0.1)
 
 
 async def test_under_ignore_a_backlog_refuses_nothing(
