@@ -2,20 +2,19 @@
 
 import argparse
 import asyncio
-import logging
 import signal
 import socket
 import sys
 import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
 from ipaddress import ip_address, ip_network
 from pathlib import Path
-from typing import Final
+from typing import Final, cast
 from urllib.parse import urlsplit
 
 from aiohttp import web
-from aiohttp.http import HttpProcessingError
 
 from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
 from quotaapi.cli.parser import CommandParser, address, unreadable_files
@@ -23,6 +22,8 @@ from quotaapi.console.page.application import application
 from quotaapi.console.page.sign_in import MAX_TOKEN_LENGTH, TokenLogin
 from quotaapi.console.page.visitors import LocalLogin, Login, ProxyLogin
 from quotaapi.console.page.watched_reads import MAX_READS, WatchedReads
+from quotaapi.https.connection import ServerConnection, mark_authenticated
+from quotaapi.https.unauthenticated import UnauthenticatedConnections
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.client_config import CONNECTIONS
 from quotaapi.kube.kube_api import ClusterAccessError
@@ -30,12 +31,6 @@ from quotaapi.kube.kubeconfig import Overrides
 
 _SHARED_FLAGS: Final = ("server", "certificate-authority")
 """The flags of kubectl that apply to a page for several people."""
-
-_HTTP_LOG: Final = logging.getLogger(f"{__name__}.http")
-# The error for a malformed request quotes the header, which may have a token.
-_HTTP_LOG.addFilter(
-    lambda record: not (record.exc_info and isinstance(record.exc_info[1], HttpProcessingError))
-)
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -71,20 +66,33 @@ async def serving_page(
         stack.push_async_callback(login.client.close)
         reads = WatchedReads(await stack.enter_async_context(asyncio.TaskGroup()), capacity)
         stack.callback(reads.close)
-        # No access log: it would contain the token.
-        runner = web.AppRunner(
-            application(login, reads, notice),
-            handler_cancellation=True,
-            access_log=None,
-            logger=_HTTP_LOG,
-            # A token, and a proxy's or the domain's other cookies.
-            max_field_size=2 * MAX_TOKEN_LENGTH,
-            shutdown_timeout=1,
-        )
+        app = application(login, reads, notice)
+        app.on_response_prepare.append(_mark_if_authenticated)
+        runner = web.AppRunner(app, handler_cancellation=True, shutdown_timeout=1)
         await runner.setup()
         stack.push_async_callback(runner.cleanup)
-        await web.SockSite(runner, listener).start()
+        loop = asyncio.get_running_loop()
+        connection = partial(
+            ServerConnection,
+            cast("web.Server", runner.server),
+            UnauthenticatedConnections(),
+            loop=loop,
+            access_log=None,  # It would contain the token.
+            # A token, and a proxy's or the domain's other cookies.
+            max_field_size=2 * MAX_TOKEN_LENGTH,
+            auto_decompress=False,
+        )
+        stack.callback((await loop.create_server(connection, sock=listener)).close)
         yield
+
+
+async def _mark_if_authenticated(request: web.Request, response: web.StreamResponse) -> None:
+    """Exempts a connection from the limit for strangers once it gets a page that needs a valid token."""
+    if (response.status, response.content_type) == (
+        200,
+        "text/html",
+    ) and request.path != "/sign-in":
+        mark_authenticated(request)
 
 
 async def _login(options: argparse.Namespace, host: str, port: int) -> Login:

@@ -1,8 +1,10 @@
 """Signing in with a token, as at the page that the Helm chart runs."""
 
+import select
 import socket
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
+from http.client import HTTPConnection
 from urllib.parse import urlsplit
 
 import pytest
@@ -94,6 +96,32 @@ def test_other_sites_can_sign_nobody_in_or_out(site, page) -> None:
 @pytest.mark.parametrize("wanted", ["//evil.example", "/\\evil", "/\t/evil", "https://evil"])
 def test_signing_in_leads_to_no_other_site(site, page, wanted) -> None:
     assert sign_in(page, a_token(site), wanted).headers["Location"] == "/"
+
+
+def test_strangers_cannot_fill_the_pages_memory_nor_close_a_members_connection(site, page) -> None:
+    headers = with_cookies(sign_in(page, a_token(site)))
+    head = "".join(f"{k}: {v}\r\n" for k, v in (ORIGIN | {"Content-Length": 1_000_001}).items())
+    unfinished = f"POST /sign-in HTTP/1.1\r\n{head}\r\n".encode() + b"x" * 1_000_000
+    address = ("127.0.0.1", urlsplit(page).port)
+
+    with ExitStack() as stack:
+        member = stack.enter_context(closing(HTTPConnection(*address, timeout=30)))
+
+        def visit() -> int:
+            member.request("GET", "/requests", headers=headers)
+            with member.getresponse() as response:
+                response.read()
+                return response.status
+
+        assert visit() == 200
+        strangers = [stack.enter_context(socket.create_connection(address, 30)) for _ in range(80)]
+        for each in strangers:
+            with suppress(ConnectionError):
+                each.sendall(unfinished)
+
+        closed, _, _ = select.select(strangers, [], [], 20)
+        assert closed
+        assert visit() == 200
 
 
 @pytest.mark.slow
