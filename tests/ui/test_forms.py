@@ -405,7 +405,7 @@ def test_machine_types_are_ticked_and_unknown_ones_are_kept(site, home, project)
         ("new", "clusters", "-1", "an amount such as"),
         ("new", "Lifetime in days", "soon", "Enter a whole number"),
         ("new", "Warn at percent", "200", "100"),
-        ("new", "Metric 1", "cpuu", "supported values"),
+        ("new", "Metric 1", "cpuu", 'did you mean "cpu"?'),
         ("new", "Limit 1", "some", "an amount such as"),
         ("team", LABELS, "team in blue", "Write labels as team=blue"),
         ("team", LABELS, "", "Enter a label"),

@@ -1,6 +1,7 @@
 """What several kinds of this group share: references, metrics, conditions, columns and the finalizer."""
 
 from collections.abc import Iterator, Mapping
+from difflib import get_close_matches
 from typing import Any
 
 from apis.garden.v1beta1.amounts import readable
@@ -77,12 +78,20 @@ def metric_name_errors(
             detail = f"the name of a metric must be no more than {MAX_NAME_LENGTH} characters"
             yield field_errors.invalid(path, f"{name[:MAX_NAME_LENGTH]}...", detail)
         elif canonical is None or (known is not None and not is_known(name, known)):
-            yield field_errors.not_supported(f"{path}[{name}]", name, known or SUPPORTED)
+            yield _unknown_metric(f"{path}[{name}]", name, known)
         elif canonical in first:
             detail = f"is the same metric as {first[canonical]}: only one of the two may be given"
             yield field_errors.invalid(f"{path}[{name}]", value, detail)
         else:
             first[canonical] = name
+
+
+def _unknown_metric(path: str, name: str, known: tuple[str, ...] | None) -> FieldError:
+    """Returns the error for an unknown metric. A misspelling gets the nearest name, since SUPPORTED is long."""
+    if known is None and (near := get_close_matches(name.lower(), SUPPORTED, n=1, cutoff=0.8)):
+        error = field_errors.not_supported(path, name, ())
+        return FieldError(error.type, path, f'{error.message}: did you mean "{near[0]}"?')
+    return field_errors.not_supported(path, name, known or SUPPORTED)
 
 
 def is_known(name: str, known: tuple[str, ...]) -> bool:

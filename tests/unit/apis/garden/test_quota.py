@@ -35,11 +35,20 @@ def test_an_invalid_lifetime_is_refused(days: int) -> None:
     assert fault.startswith(f"spec.clusterLifetimeDays: Invalid value: {days}: ")
 
 
+@pytest.mark.parametrize(
+    ("name", "meant"), [("pod", "pods"), ("request.cpu", "requests.cpu"), ("CPU", "cpu")]
+)
+def test_a_misspelt_metric_is_answered_with_the_nearest_name(name: str, meant: str) -> None:
+    assert faults(with_spec(metrics={name: "1"})) == [
+        f'spec.metrics[{name}]: Unsupported value: "{name}": did you mean "{meant}"?'
+    ]
+
+
 def test_an_unknown_metric_is_answered_with_the_known_ones() -> None:
-    [fault] = faults(with_spec(metrics={"pod": "1"}))
+    [fault] = faults(with_spec(metrics={"ram": "1"}))
 
     assert fault.startswith(
-        'spec.metrics[pod]: Unsupported value: "pod": supported values: "cpu", '
+        'spec.metrics[ram]: Unsupported value: "ram": supported values: "cpu", '
     )
     for name in ("storage.<class>", "cpus", "pods", "requests.cpu", "<domain>/<name>"):
         assert f'"{name}"' in fault
