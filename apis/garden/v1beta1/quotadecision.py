@@ -9,7 +9,7 @@ from apis.garden.v1beta1.budget import additional_budget, budget_errors, budget_
 from apis.garden.v1beta1.common import metric_name_errors, metric_quantities
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quota import MAX_LIFETIME_DAYS
-from apis.garden.v1beta1.quotarequest import terms_text
+from apis.garden.v1beta1.quotarequest import raises_nothing, terms_text
 from apis.garden.v1beta1.quotarequest_conditions import DENIED, GRANTED, phase_fields
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
@@ -108,8 +108,10 @@ def _decision_errors(decision: Object, spec: Object, now: datetime) -> Iterator[
     if days > most:
         detail = f"must not be more than requested ({most})"
         yield field_errors.invalid("additionalLifetimeDays", days, detail)
-    if not any(_term(decision, spec, name) for name in _TERMS if name != "until"):
-        yield field_errors.required("metrics", "this would grant nothing; to refuse, use Deny")
+    if raises_nothing(granted_terms(decision, {"spec": spec})):
+        yield field_errors.required(
+            "metrics", "this would grant nothing; to refuse, deny the request"
+        )
     until, latest = _term(decision, spec, "until"), spec.get("until")
     if until is not None and parse_rfc3339(until) <= now:
         yield field_errors.invalid("until", until, "must be in the future")

@@ -1,9 +1,11 @@
 """QuotaRequest: a project asks for more of a quota, and a sponsor decides."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from datetime import datetime
+from typing import Any
 
-from apis.garden.v1beta1.amount_validation import amount_errors
+from apis.garden.v1beta1.amount_validation import amount_errors, amount_warnings
+from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.budget import (
     additional_budget,
     budget_errors,
@@ -114,16 +116,27 @@ def expired_status(status: Object, now: datetime) -> Object:
     return kept | phase_fields(status, EXPIRED, message, format_rfc3339(now))
 
 
+def raises_nothing(terms: Mapping[str, Any]) -> bool:
+    """Reports whether what is requested or granted has no budget, no days, and no amount other than 0."""
+    has_amount = any(parsed_nanos(each) != 0 for each in dict_at(terms, "metrics").values())
+    return not (has_amount or budget_metrics(terms)) and "additionalLifetimeDays" not in terms
+
+
 def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     if old is not None:
         return
     metrics, budget = dict_at(new, "spec", "metrics"), budget_metrics(new, "spec")
-    if not (metrics or budget) and at(new, "spec", "additionalLifetimeDays") is None:
-        detail = "metrics, budget or additionalLifetimeDays must be given"
+    if raises_nothing(dict_at(new, "spec")):
+        detail = "ask for more than 0 of a metric, for budget, or for days of lifetime"
         yield field_errors.required("spec.metrics", detail)
     yield from metric_name_errors("spec.metrics", metrics)
     yield from amount_errors("spec.metrics", metrics, {})
     yield from budget_errors("spec.budget.metrics", budget, instead="leave the metric out")
+
+
+def _warnings(new: Object, old: Object | None) -> list[str]:
+    asked, before = (dict_at(each, "spec", "metrics") for each in (new, old))
+    return list(amount_warnings("spec.metrics", asked, before))
 
 
 def unlimited_errors(terms: Object, quota: Object) -> Iterator[FieldError]:
@@ -231,6 +244,7 @@ QUOTA_REQUEST = Resource(
     initial_status=_initial_status,
     defaults=lambda request: quote_numbers(request, "spec"),
     rules=bounded(_rules),
+    warnings=_warnings,
     selectable_fields={
         "spec.quotaRef.namespace": lambda obj: quota_of(obj)[0],
         "spec.quotaRef.name": lambda obj: quota_of(obj)[1],

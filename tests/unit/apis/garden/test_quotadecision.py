@@ -73,6 +73,7 @@ def test_a_denial_grants_nothing() -> None:
         ("metrics[nonsense]", {"metrics": {"nonsense": "0"}}),
         ("additionalLifetimeDays", {"additionalLifetimeDays": 15}),
         ("metrics", {"metrics": {}, "additionalLifetimeDays": 0}),
+        ("metrics", {"metrics": {"gpu": "0"}, "additionalLifetimeDays": 0}),
         ("until", {"until": "2026-07-01T00:00:00Z"}),
         ("until", {"until": "2026-05-01T12:00:00Z"}),
     ],
