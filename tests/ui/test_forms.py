@@ -414,6 +414,7 @@ def test_machine_types_are_ticked_and_unknown_ones_are_kept(site, home, project)
         ("ask", "cpu", "lots", "an amount such as"),
         ("ask", "Reason", "", "This is required"),
         ("ask", "Last day", "tomorrow", "Enter a date"),
+        ("ask", "Last day", "2001-01-01", "This day has passed"),
         ("decide", "cpu", "9", "must not be more than requested"),
         ("decide", "Last day", "2001-01-01", "must be in the future"),
         ("fit", "Manifest", "a: [", "This is not YAML or JSON"),
@@ -443,6 +444,19 @@ def test_bad_input_gets_a_sentence_at_its_field(site, unchanged, form, label, te
 
     assert words in page.hint(label), page.text()
     assert not RAW.search(page.text())
+
+
+def test_a_request_that_is_sent_twice_is_stored_once(site, home, project) -> None:
+    page = Reader(site.url, site.user(OPERATOR), f"/projects/{project}/ask?quota={home}/share")
+    page.fill({"cpu": "1", "Reason": "x"})
+    form = page.page, page.url
+    page.press("Send the request")
+
+    page.page, page.url = form
+    page.press("Send the request")
+
+    [stored] = site.api("GET", f"namespaces/{project}/quotarequests").json()["items"]
+    assert f"This form was sent already, as {stored['metadata']['name']}." in page.text()
 
 
 @pytest.mark.parametrize(

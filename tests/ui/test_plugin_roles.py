@@ -127,6 +127,14 @@ def test_half_of_one_metric_is_granted_with_all_of_the_other(quota: Run, team: s
     assert f"{team}/more is granted: cpu: 8, gpu: 2, until 2090-03-31." in text
 
 
+def test_a_request_that_would_expire_at_once_is_not_sent(quota: Run, team: str) -> None:
+    terms = f"--quota {team}-lab/share --metric cpu=1 --reason demo --until 2001-01-01"
+
+    code, text = quota(f"edit@{team}", f"request {team}/late {terms}")
+
+    assert (code, "--until has passed" in text) == (1, True)
+
+
 def test_an_invalid_name_is_explained_without_a_regular_expression(quota: Run, team: str) -> None:
     terms = f"--quota {team}-lab/share --metric cpu=1 --reason demo"
 

@@ -102,6 +102,8 @@ async def ask(
 ) -> Object:
     if dns1123_subdomain(name):
         raise ConsoleError(f'The name "{name}" {NAME_RULE}.')
+    if terms.until and terms.until <= session.clock():
+        raise ConsoleError("The time of --until has passed, so the request would expire at once.")
     check_names(quota, terms, await if_allowed(session.list("appliedquotas")))
     spec = {"quotaRef": {"namespace": quota[0], "name": quota[1]}, "reason": reason}
     request = new_object("QuotaRequest", name=name, spec=spec | terms.asked())

@@ -10,6 +10,7 @@ from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quotadecision import GRANT
 from apis.garden.v1beta1.quotarequest import is_granted, terms_text
+from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console import reader
@@ -21,7 +22,7 @@ from quotaapi.console.page.models.form_fields import Form, name_suffix, terms, t
 from quotaapi.console.page.readers import listings
 from quotaapi.console.page.views import start
 from quotaapi.console.page.visit import Screen, Visit, fingerprint
-from quotaapi.kube.errors import Forbidden
+from quotaapi.kube.errors import AlreadyExists, Forbidden
 
 _HALF: Final = "Half"
 """The value of the button that grants half of what was asked for."""
@@ -49,14 +50,26 @@ async def ask(visit: Visit) -> Screen:
                 raise ConsoleError.at("spec.reason", "This is required")
             if not any(asked[term] for term in asked if term != "until"):
                 raise ConsoleError("Enter how much more you need.", 422)
+            if "until" in asked and parse_rfc3339(asked["until"]) <= visit.clock():
+                raise ConsoleError.at("spec.until", "This day has passed")
             spec = {"quotaRef": quota["spec"]["quotaRef"], "reason": form.get("spec.reason", "")}
             request = new_object(
                 "QuotaRequest", name=f"{_topic(asked)}-{suffix}", spec=spec | asked
             )
-            await visit.call("POST", path_of("quotarequests", visit.namespace), request)
+            await _send(visit, request)
             raise web.HTTPSeeOther(f"/projects/{visit.namespace}?done=asked")
     others = applied_limits(companions(quota, applied))
     return Screen("ask", quota=quota, limits=applied_limits([quota]), others=others)
+
+
+async def _send(visit: Visit, request: Object) -> None:
+    try:
+        await visit.call("POST", path_of("quotarequests", visit.namespace), request)
+    except AlreadyExists as error:
+        # The form carries the random end of the name, which the visitor has never seen.
+        name = request["metadata"]["name"]
+        advice = "To change it, withdraw it on the project's page and ask again."
+        raise ConsoleError(f"This form was sent already, as {name}. {advice}", 409) from error
 
 
 def _topic(asked: Object) -> str:
