@@ -17,6 +17,8 @@ from apis.meta.values import Object
 MAX_NAMES: Final = 100
 """The most objects that one reference may name."""
 
+_LONGEST_NAME: Final = 253
+"""No object has a longer name. The meter keeps each key that it has looked up, and tenants choose the names."""
 
 Lookup = Callable[[ObjectKey], Object | None]
 """Returns the object with exactly this key, or None, also if the cluster lacks the resource."""
@@ -49,7 +51,8 @@ class Reference:
             if resource is None:
                 return None
             for each in dict.fromkeys((namespace, "")):
-                if (found := lookup(ObjectKey(resource, each, name))) is not None:
+                is_possible = max(len(each), len(name)) <= _LONGEST_NAME
+                if is_possible and (found := lookup(ObjectKey(resource, each, name))) is not None:
                     return found
             if self.optional:
                 return None

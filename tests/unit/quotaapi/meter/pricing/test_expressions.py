@@ -197,6 +197,15 @@ def test_a_price_and_an_error_tell_which_references_were_read() -> None:
     assert caught.value.read == {ObjectKey(PLANS, "dev", "fast"), ObjectKey(PLANS, "", "fast")}
 
 
+def test_a_name_that_no_object_can_have_is_not_kept_with_the_price() -> None:
+    widget = WIDGET | {"spec": {"class": "x" * 1_000_000}}
+
+    with pytest.raises(Unpriceable, match="not found") as caught:
+        Pricer(reading("references.plan.spec.size")).price(widget, 0, lookup_in())
+
+    assert not caught.value.read
+
+
 @pytest.mark.parametrize(
     ("metrics", "problem"),
     [
