@@ -61,10 +61,13 @@ async def share(metered: MeteredCluster, limits: Mapping[str, str], *namespaces:
     await metered.api.have(quota)
 
 
-async def create_owned(metered: MeteredCluster, name: str, namespace: str, owner: str) -> Answer:
+async def create_owned(
+    metered: MeteredCluster, name: str, namespace: str, owner: str, **query: str
+) -> Answer:
     pod = a_pod(name, namespace)
     pod["metadata"]["ownerReferences"] = [{"kind": "ReplicaSet", "name": owner, "controller": True}]
-    return await metered.kube.request("POST", f"/api/v1/namespaces/{namespace}/pods", pod)
+    path = f"/api/v1/namespaces/{namespace}/pods"
+    return await metered.kube.request("POST", path, pod, params=query)
 
 
 async def test_under_ignore_an_outage_refuses_nothing_and_is_charged_afterwards(
@@ -149,7 +152,9 @@ async def test_retries_of_one_workload_hold_the_room_of_one_pod(metered: Metered
     assert {each.status for each in retries} == {403}
     assert WAIT in retries[0].message
     assert 'something else has refused "web-0" of the same ReplicaSet web' in retries[0].message
+    # The meter admits a retry under the same name, and a dry run.
     assert "veto" in (await create_owned(metered, "web-0", team, "web")).message
+    assert "veto" in (await create_owned(metered, "trial", team, "web", dryRun="All")).message
     # Pods that land open the way for their siblings, even if all come at once.
     burst = (create_owned(metered, f"web-{n}", sibling, "web") for n in range(9))
     assert Counter(each.status for each in await asyncio.gather(*burst)) == {201: 7, 403: 2}
