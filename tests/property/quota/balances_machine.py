@@ -46,6 +46,8 @@ LIMITS = st.dictionaries(
     st.sampled_from(("cpus", "memory", "machines", "shoots", "disk.standard", "gpu")),
     st.sampled_from(("0", "3", "8", "20Gi", "100Gi")),
 )
+ASKED = LIMITS.filter(lambda metrics: set(metrics.values()) - {"0"})
+"""The amounts of a request, which must ask for something."""
 
 
 class BalancesMachine(RuleBasedStateMachine):
@@ -163,7 +165,7 @@ class BalancesMachine(RuleBasedStateMachine):
         namespace=st.sampled_from(NAMESPACES),
         name=st.sampled_from(("r1", "r2")),
         quota=st.sampled_from(sorted(QUOTAS)),
-        metrics=LIMITS.filter(bool),
+        metrics=ASKED,
         phase=st.sampled_from(("Pending", "Granted", "Granted", "Denied", "Expired")),
     )
     def write_request(

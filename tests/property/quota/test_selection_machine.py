@@ -16,6 +16,7 @@ from quotaapi.cli.verify.verifier import Verifier
 from tests import builders
 from tests.fakes.quota_simulator import QuotaSimulator
 from tests.property.quota.balances_machine import (
+    ASKED,
     BINDINGS,
     LIMITS,
     NAMESPACES,
@@ -83,7 +84,7 @@ class SelectionMachine(BalancesMachine):
         namespace=st.sampled_from(NAMESPACES),
         name=st.sampled_from(("r1", "r2")),
         quota=SELECTING,
-        metrics=st.just({"shoots": "1"}) | LIMITS.filter(bool),
+        metrics=st.just({"shoots": "1"}) | ASKED,
     )
     def grant(self, namespace: str, name: str, quota: str, metrics: dict[str, str]) -> None:
         self.write_request(namespace, name, quota, metrics, "Granted")
