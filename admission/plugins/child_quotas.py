@@ -1,7 +1,7 @@
 """Bounds the number of a quota's children, and warns if they add up to more than their parent.
 
-Both answers tell something about the parent and its other children. So the writer of a child gets them only with
-the verb `divide` on the parent, which a change of the child's limits does not need.
+The refusal and the warning reveal something about the parent and its other children. So a child is checked only if
+its writer may `divide` the parent. Anybody else can change only its amounts.
 
 Creates that race may all pass the bound. The youngest children then select nothing (`admission.quota.division`).
 """
@@ -61,13 +61,9 @@ class ChildQuotas:
 
 
 def _warnings(parent: QuotaView, children: Sequence[QuotaView]) -> Iterator[str]:
-    for each in islice(overcommitments(parent, children), _MAX_WARNINGS):
-        limit = each.limit
-        given, whole = (
-            shown_amount(limit.metric, it, limit.format) for it in (each.given, limit.nanos)
-        )
+    for word, limit, nanos in islice(overcommitments(parent, children), _MAX_WARNINGS):
+        given, whole = (shown_amount(limit.metric, it, limit.format) for it in (nanos, limit.nanos))
         yield (
-            f"the {'budgets' if each.is_budget else 'limits'} of the children of quota "
-            f"{parent.namespace}/{parent.name} add up to {limit.shown}={given}, but it has only "
-            f"{whole}: they cannot all use their share"
+            f"the {word} of the children of quota {parent.namespace}/{parent.name} add up to "
+            f"{limit.shown}={given}, but it has only {whole}: they cannot all use their share"
         )

@@ -10,7 +10,6 @@ tree is derived from all quotas whenever a selector changes. A child that is not
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence, Set
-from dataclasses import dataclass
 from enum import StrEnum
 
 from admission.quota.usage import QuotaLimit
@@ -23,7 +22,6 @@ class Detachment(StrEnum):
 
     PARENT_NOT_FOUND = "ParentNotFound"
     TOO_MANY_CHILDREN = "TooManyChildren"
-    CYCLE = "Cycle"
     TOO_DEEP = "TooDeep"
     PARENT_DETACHED = "ParentDetached"
 
@@ -52,57 +50,25 @@ def arrange(
     depths = {key: 1 for key, parent in parents.items() if parent is None}
     for depth in range(1, MAX_DEPTH):
         depths |= {key: depth + 1 for key, parent in links.items() if depths.get(parent) == depth}
-    in_cycles = set(_in_cycles(links))
     for key in links.keys() - depths.keys():
-        if key in in_cycles:
-            detached[key] = Detachment.CYCLE
-        elif links[key] in depths:
-            detached[key] = Detachment.TOO_DEEP
-        else:
-            detached[key] = Detachment.PARENT_DETACHED
+        detached[key] = Detachment.TOO_DEEP if links[key] in depths else Detachment.PARENT_DETACHED
     return list(depths), detached
 
 
-def _in_cycles(links: Mapping[str, str]) -> Iterator[str]:
-    """Yields the quotas that are their own ancestors. Each link is followed once."""
-    visited = set[str]()
-    for start in links:
-        key, path = start, []
-        while key in links and key not in visited:
-            visited.add(key)
-            path.append(key)
-            key = links[key]
-        if key in path:
-            yield from path[path.index(key) :]
+def overcommitments(
+    parent: QuotaView, children: Sequence[QuotaView]
+) -> Iterator[tuple[str, QuotaLimit, int]]:
+    """Yields each limit and budget of a parent that is less than the sum of its children's.
 
-
-@dataclass(frozen=True, slots=True)
-class Overcommitment:
-    """A limit or budget of a parent, and the larger sum of its children's, in the nanos of `limit`."""
-
-    limit: QuotaLimit
-    given: int
-    is_budget: bool
-
-
-def overcommitments(parent: QuotaView, children: Sequence[QuotaView]) -> Iterator[Overcommitment]:
-    """Yields the limits and budgets of a parent that its children add up to more than.
-
-    A child of scope `project` counts once, since its namespaces are not known here. Only budgets with the parent's
-    period can be compared, and are added.
+    An item is the word "limits" or "budgets", the parent's amount, and the children's sum in nanos. A child of scope
+    `project` counts once, since its namespaces are not known here. Only budgets with the parent's period are added.
     """
-    yield from _exceeded(parent.limits, [each.limits for each in children], is_budget=False)
+    compared = [("limits", parent.limits, [child.limits for child in children])]
     if (budget := parent.budget) is not None:
         budgets = [it.budget for it in children if it.budget and it.budget.period is budget.period]
-        yield from _exceeded(budget.limits, [each.limits for each in budgets], is_budget=True)
-
-
-def _exceeded(
-    whole: Sequence[QuotaLimit], parts: Sequence[Sequence[QuotaLimit]], *, is_budget: bool
-) -> Iterator[Overcommitment]:
-    given = Counter[str]()
-    for part in parts:
-        given.update({limit.metric: limit.nanos for limit in part})
-    for limit in whole:
-        if given[limit.metric] > limit.nanos:
-            yield Overcommitment(limit, given[limit.metric], is_budget)
+        compared.append(("budgets", budget.limits, [each.limits for each in budgets]))
+    for word, whole, parts in compared:
+        given = Counter[str]()
+        for part in parts:
+            given.update({limit.metric: limit.nanos for limit in part})
+        yield from ((word, it, given[it.metric]) for it in whole if given[it.metric] > it.nanos)

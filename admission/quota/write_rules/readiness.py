@@ -44,9 +44,8 @@ NOT_JUDGED: Final[Object] = {
 _DETACHMENTS: Final = {
     Detachment.PARENT_NOT_FOUND: "spec.parentRef names no quota of scope shared",
     Detachment.TOO_MANY_CHILDREN: f"its parent has {MAX_CHILDREN} older children, and may have no more",
-    Detachment.CYCLE: "it is its own ancestor",
     Detachment.TOO_DEEP: f"a divided quota may have {MAX_DEPTH} levels, and its parent is on the last",
-    Detachment.PARENT_DETACHED: "its parent selects nothing; the parent's condition Ready says why",
+    Detachment.PARENT_DETACHED: "its ancestors form a cycle, or one of them selects nothing",
 }
 
 

@@ -69,8 +69,8 @@ def test_each_child_that_reaches_no_root_selects_nothing_and_has_a_reason() -> N
         "orphan": "ParentNotFound",
         "below-orphan": "ParentDetached",
         "below-each": "ParentNotFound",
-        "hen": "Cycle",
-        "egg": "Cycle",
+        "hen": "ParentDetached",
+        "egg": "ParentDetached",
         "below-cycle": "ParentDetached",
     }
 
