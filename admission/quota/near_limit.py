@@ -13,7 +13,7 @@ from apis.garden.v1beta1.amounts import shown_amount
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.meta.types.times import format_rfc3339
-from apis.meta.unstructured import dict_at
+from apis.meta.unstructured import dict_at, find_condition
 from apis.meta.values import Object, valueclass
 
 MAX_NAMED_METRICS: Final = 10
@@ -70,7 +70,7 @@ def set_near_limit(
     whose state differs from the stored one, that counts as an update even if the reason stays: a limit that is used up
     must not hide that the budget runs out.
     """
-    before = _find(stored)
+    before = find_condition(stored, NEAR_LIMIT)
     others = [each for each in status.get("conditions") or () if each.get("type") != NEAR_LIMIT]
     if metrics or before is not None:
         condition = _condition(before, metrics, percent, clock)
@@ -87,11 +87,6 @@ def reached_budgets(status: Object | None) -> dict[str, str]:
     """Returns the state of each metric whose budget has reached the threshold, by name."""
     entries = sorted(dict_at(status, "budget", "metrics").items())
     return {name: entry["state"] for name, entry in entries if entry["state"] != BELOW_THRESHOLD}
-
-
-def _find(status: Object | None) -> Object | None:
-    conditions = (status or {}).get("conditions") or ()
-    return next((each for each in conditions if each.get("type") == NEAR_LIMIT), None)
 
 
 def _condition(

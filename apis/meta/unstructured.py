@@ -34,5 +34,10 @@ def list_at(obj: object, *path: str) -> list[Any]:
     return found if type(found) is list else []
 
 
+def find_condition(status: object, name: str) -> Object | None:
+    """Returns the entry of `status.conditions` whose type is `name`, like apimachinery's `FindStatusCondition`."""
+    return next((each for each in list_at(status, "conditions") if at(each, "type") == name), None)
+
+
 def own_namespace(obj: Object) -> str:
     return text_at(obj, "metadata", "namespace")

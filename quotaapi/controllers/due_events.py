@@ -17,7 +17,7 @@ from apis.garden.v1beta1.quota import QUOTA, Scope
 from apis.garden.v1beta1.quotarequest_conditions import GRANTED, PENDING
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from apis.meta.unstructured import at
+from apis.meta.unstructured import at, find_condition
 from apis.meta.values import Object
 from quotaapi.kube.events import ClusterEvent, reference_to
 
@@ -35,7 +35,7 @@ def limit_event(obj: Object, now: datetime) -> ClusterEvent | None:
     """
     if obj["kind"] == QUOTA.kind and at(obj, "spec", "scope") == Scope.PROJECT:
         return None
-    found = _condition(obj, NEAR_LIMIT)
+    found = find_condition(obj.get("status"), NEAR_LIMIT)
     if found is None:
         return None
     event = _change_event(obj, found, now, warning=found["status"] == "True")
@@ -47,7 +47,7 @@ def limit_event(obj: Object, now: datetime) -> ClusterEvent | None:
 
 def request_event(request: Object, now: datetime) -> ClusterEvent | None:
     """Returns the event for a recent decision about a QuotaRequest, or for its expiration."""
-    found = _condition(request, GRANTED)
+    found = find_condition(request.get("status"), GRANTED)
     if found is None or found["reason"] == PENDING:
         return None
     occurrence = f"{found['lastUpdateTime']} {found['message']}"
@@ -72,11 +72,6 @@ def _change_event(
         warning=warning,
         occurrence=occurrence,
     )
-
-
-def _condition(obj: Object, name: str) -> Object | None:
-    conditions = at(obj, "status", "conditions") or ()
-    return next((each for each in conditions if each["type"] == name), None)
 
 
 def next_notice(expires: datetime, now: datetime) -> datetime | None:

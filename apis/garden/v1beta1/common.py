@@ -16,7 +16,7 @@ from apis.meta.schema.structural import (
     QuantityText,
     Struct,
 )
-from apis.meta.unstructured import at, list_at, text_at
+from apis.meta.unstructured import at, find_condition, text_at
 from apis.meta.values import Object
 
 MAX_METRICS = 256
@@ -126,8 +126,7 @@ ENFORCED = "Enforced"
 
 def enforced_condition(obj: Object | None) -> Object | None:
     """Returns the condition `Enforced` of a Quota or AppliedQuota, or None if it has none."""
-    found = (each for each in list_at(obj, "status", "conditions") if at(each, "type") == ENFORCED)
-    return next(found, None)
+    return find_condition(at(obj, "status"), ENFORCED)
 
 
 def _enforced(obj: Object, _header: object) -> object:

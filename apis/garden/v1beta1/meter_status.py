@@ -10,7 +10,7 @@ from apis.garden.v1beta1.claim_owners import Owner, shoot_owner
 from apis.garden.v1beta1.quotaclaim import CLUSTER_LENGTH
 from apis.meta.schema.common_fields import conditions, namespace_name, object_name
 from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct
-from apis.meta.unstructured import at, dict_at, list_at, text_at
+from apis.meta.unstructured import at, dict_at, find_condition, list_at, text_at
 from apis.meta.values import Object
 
 READY: Final = "Ready"
@@ -108,7 +108,7 @@ def shoot_index(meter: Object) -> tuple[str, ...]:
 
 def ready_condition(status: object) -> Mapping[str, Any]:
     """Returns the condition Ready of a status or of a cluster's entry; it is empty if there is none."""
-    return next((c for c in list_at(status, "conditions") if at(c, "type") == READY), {})
+    return find_condition(status, READY) or {}
 
 
 def is_skipped(cluster: object) -> bool:

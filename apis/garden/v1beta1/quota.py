@@ -38,7 +38,7 @@ from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.types.selectors import LabelSelector
-from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
+from apis.meta.unstructured import at, dict_at, find_condition, own_namespace, text_at
 from apis.meta.values import Object
 
 _METRICS = "spec.metrics"
@@ -196,8 +196,7 @@ def parent_of(quota: Object | None) -> tuple[str, str] | None:
 
 
 def ready_condition(quota: Object | None) -> Object | None:
-    found = (each for each in list_at(quota, "status", "conditions") if at(each, "type") == READY)
-    return next(found, None)
+    return find_condition(at(quota, "status"), READY)
 
 
 def _selector_index(quota: Object) -> tuple[str, ...]:
