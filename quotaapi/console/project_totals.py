@@ -22,7 +22,7 @@ from quotaapi.console.usage_reports import applied_in
 class ProjectTotal:
     """The sums of a project, in nanos. Unless they are `exact`, they are lower bounds.
 
-    `spent_is_exact` also considers the quotas that no longer apply, which may have counted other days.
+    `spent_is_exact` also considers that quotas may have counted different days: one is new, or no longer applies.
     `charged` leaves out what pods request inside the project's clusters, since their machines are charged already.
     `fullest` has the per cent and the name of the limit or budget that is nearest to its end. The name says if it is shared.
     """
@@ -85,7 +85,8 @@ def _total(name: str, by_quota: Mapping[str, _Share]) -> ProjectTotal:
     exact = bool(whole) or any(_bindings(choice) == _bindings(shares) for choice in bound)
     spent = _largest([*bound, *whole], "spent")
     all_apply = all("applied" in each.entry for each in shares if each.entry["spent"])
-    sums = (_largest([choice], "spent") for choice in (*bound, *whole))
+    sums = [_largest([choice], "spent") for choice in (*bound, *whole)]
+    all_agree = all(each == spent for each in sums if each)
     return ProjectTotal(
         name,
         sorted(quota for quota, share in by_quota.items() if "applied" in share.entry),
@@ -93,8 +94,13 @@ def _total(name: str, by_quota: Mapping[str, _Share]) -> ProjectTotal:
         spent,
         exact,
         max((it for each in shares for it in each.percents()), default=(0, "")),
-        exact and (all_apply or all(each == spent for each in sums if each)),
+        exact and (all_agree or (all_apply and any(_has_all(each, spent) for each in sums))),
     )
+
+
+def _has_all(part: Counter[str], spent: Counter[str]) -> bool:
+    """Reports whether `part` has all that was spent, within a thousandth: reports are read one after the other."""
+    return all(part[metric] * 1000 >= nanos * 999 for metric, nanos in spent.items())
 
 
 def _disjoint_choices(shares: Sequence[_Share]) -> Iterator[list[_Share]]:

@@ -44,6 +44,17 @@ def test_quotas_that_overlap_in_part_give_a_lower_bound() -> None:
     assert cpus(share, total) == (7, 7, False)
 
 
+def test_spending_is_exact_only_if_one_choice_of_quotas_has_all_of_it() -> None:
+    def is_exact(cost_of_team: str) -> bool:
+        team = report("team", "shared", "", cost=cost_of_team, requests_cpu="5")
+        (total,) = project_totals([team, report("aws", "secret", "a", cost="3000")])
+        return total.spent_is_exact
+
+    assert is_exact("3500")
+    assert is_exact("2999.99")  # It was read a moment before the other.
+    assert not is_exact("1500")  # It has the pods, but it was created late in the month.
+
+
 def test_pods_inside_a_cluster_are_not_added_to_its_machines() -> None:
     inside = report("aws", "secret", "a", shoots="1", cpu="8", requests_cpu="3")
     team = report("team", "shared", "", shoots="1", cpu="8", requests_cpu="5")
