@@ -15,6 +15,8 @@ from apis.meta.values import Object
 _OTHER_GPUS: Final = ("gpu.intel.com/i915", "gpu.intel.com/xe")
 _VPN_SERVICE: Final = "vpn-shoot"
 _NGINX_SERVICE: Final = "addons-nginx-ingress-controller"
+_LONGEST_GRACE_SECONDS: Final = 2**63 // NANOS
+"""A longer grace period overflows in kube-apiserver, which then sets a deletionTimestamp centuries ago."""
 
 
 class Amounts(NamedTuple):
@@ -54,6 +56,8 @@ def _end_of_grace(metadata: Object) -> float | None:
     """
     deleted, grace = metadata.get("deletionTimestamp"), metadata.get("deletionGracePeriodSeconds")
     if not deleted or grace is None or not metadata.get("resourceVersion"):
+        return None
+    if int(grace) > _LONGEST_GRACE_SECONDS:
         return None
     return parse_rfc3339(deleted).timestamp() + int(grace)
 

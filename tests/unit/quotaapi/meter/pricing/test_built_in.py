@@ -184,6 +184,19 @@ def test_a_deleted_pod_is_only_counted_after_its_grace_period() -> None:
     assert (after.usage, after.changes_at) == (nanos({"count/pods": 1}), None)
 
 
+def test_a_grace_period_that_overflows_does_not_end_the_charge() -> None:
+    # kube-apiserver adds this grace period to the year 2026, and gets the year 1734.
+    obj = pod(container(cpu=1))
+    obj["metadata"] |= {
+        "deletionTimestamp": "1734-09-22T00:12:43Z",
+        "deletionGracePeriodSeconds": 9_223_372_037,
+    }
+
+    found = price("pods", obj, parse_rfc3339("2027-02-01T00:00:00Z").timestamp())
+
+    assert found.usage == running(cpu=1) | nanos({"count/pods": 1})
+
+
 def test_a_new_pod_cannot_claim_to_be_deleted() -> None:
     metadata = {"deletionTimestamp": "1960-01-01T00:00:00Z", "deletionGracePeriodSeconds": 0}
 
