@@ -55,7 +55,7 @@ def test_costly_input_takes_about_as_long_as_harmless_input(name: str) -> None:
 
     def attempt(text: str | bytes) -> None:
         with suppress(ValueError):
-            parse(text, GARDEN_V1BETA1)
+            parse(text)
 
     assert times_longer(lambda: attempt(costly), lambda: attempt(harmless)) < most
 

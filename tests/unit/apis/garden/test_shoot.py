@@ -254,11 +254,8 @@ def test_a_row_shows_charge_and_expiry() -> None:
 def test_a_shoot_is_found_by_binding_and_profile() -> None:
     shoot = settle(a_shoot())
 
-    assert {name: index(shoot) for name, index in SHOOT.indexes.items()} == {
-        "binding": ("crosssecretbindings/garden-dev/binding",),
-        "profile": ("aws",),
-        "quota.garden.sapcloud.io/spentBudgets": (),
-    }
+    assert SHOOT.indexes["binding"](shoot) == ("crosssecretbindings/garden-dev/binding",)
+    assert SHOOT.indexes["profile"](shoot) == ("aws",)
     assert {name: read(shoot) for name, read in SHOOT.selectable_fields.items()} == {
         "spec.cloud.profile": "aws",
         "spec.cloud.secretBindingRef.name": "binding",

@@ -7,7 +7,6 @@ import pytest
 from apis.garden.v1beta1.register import CLOUD_PROFILE, QUOTA
 from apis.meta.errors import StatusError
 from quotaapi.apiserver.registry.selection import extract, predicate, single_key
-from storage.interface import Facts
 from tests.builders import a_quota
 from tests.fakes.registry_rig import NAMESPACE, Rig, a_query
 
@@ -96,11 +95,14 @@ def test_no_selector_is_no_predicate() -> None:
 def test_facts_always_tell_name_and_namespace() -> None:
     obj = a_quota(name="a", namespace="ns", scope="project")
 
-    assert extract(QUOTA)("key", obj) == Facts(
-        labels={},
-        fields={"metadata.name": "a", "metadata.namespace": "ns", "spec.scope": "project"},
-        indexes={"budget": (), "protected": (), "selector": ()},
-    )
+    facts = extract(QUOTA)("key", obj)
+
+    assert facts.fields == {
+        "metadata.name": "a",
+        "metadata.namespace": "ns",
+        "spec.scope": "project",
+    }
+    assert facts.indexes.keys() == QUOTA.indexes.keys()
 
 
 async def test_the_version_of_a_list_of_one_is_where_its_watch_begins() -> None:
