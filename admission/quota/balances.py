@@ -45,6 +45,7 @@ class QuotaAccount:
     quota: QuotaView
     usage: UsageLedger
     total: QuotaLedger | None
+    currency: str
 
     @property
     def ledgers(self) -> tuple[QuotaLedger | UsageLedger, ...]:
@@ -99,8 +100,8 @@ class QuotaAccount:
         found: list[Shortage] = [*exceeded(quota, self.limits, self.used, asked, recourse)]
         if (budget := self.budget) is not None:
             kept = asked | (prolonged or {})
-            found += spent_budgets(quota, budget, self.spending, kept, recourse)
-            found += too_fast(quota, budget, asked)
+            found += spent_budgets(quota, budget, self.spending, kept, recourse, self.currency)
+            found += too_fast(quota, budget, asked, self.currency)
         return found
 
     def warn(self, asked: Usage) -> str | None:
@@ -109,9 +110,8 @@ class QuotaAccount:
         metrics: list[NearMetric | BudgetUse] = []
         if (budget := self.budget) is not None:
             growing = tuple(x for x in budget.limits if asked.get(x.metric, 0) > 0)
-            metrics += near_budgets(
-                replace(budget, limits=growing), self.spending_with(asked), percent
-            )
+            uses = near_budgets(replace(budget, limits=growing), self.spending_with(asked), percent)
+            metrics += (replace(use, currency=self.currency) for use in uses)
         for limit in self.limits:
             nanos = asked.get(limit.metric, 0)
             raised = used.get(limit.metric, 0) + nanos
@@ -163,11 +163,11 @@ class Balances:
     def account(self, quota: QuotaView, target: ChargeTarget) -> QuotaAccount:
         usage = self.usage_ledger(target.usage, quota)
         if not target.has_total:
-            return QuotaAccount(quota, usage, None)
+            return QuotaAccount(quota, usage, None, self.dependencies.currency)
         total = self.quota_ledger(target.quota)
         total.now_millis = max(total.now_millis, usage.now_millis)
         self._totals[usage] = total
-        return QuotaAccount(quota, usage, total)
+        return QuotaAccount(quota, usage, total, self.dependencies.currency)
 
     def accounts(self, bindings: Iterable[str]) -> list[QuotaAccount]:
         """Returns the accounts of the quotas of bindings. Raises InconsistentRecord if a binding is gone."""

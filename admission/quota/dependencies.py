@@ -45,12 +45,13 @@ class NamespaceResolver(Protocol):
 
 @valueclass
 class Dependencies:
-    """The services that changes need besides stored records."""
+    """The services that changes need besides stored records. `currency` is that of `cost`, or empty."""
 
     references: ReferenceIndex
     namespaces: NamespaceResolver
     clock: Callable[[], datetime]
     new_uid: Callable[[], str]
+    currency: str = ""
 
 
 @valueclass

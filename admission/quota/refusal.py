@@ -45,6 +45,7 @@ def spent_budgets(
     spending: Spending,
     asked: Usage,
     recourse: Recourse,
+    currency: str,
 ) -> list[ExhaustedBudget]:
     """Returns the budgets that are spent, of the metrics that `asked` raises.
 
@@ -53,17 +54,21 @@ def spent_budgets(
     totals, renewal = spending.spent(budget.period), spending.renews_at(budget.period)
     renews_at = None if renewal is None else moment_of(renewal)
     return [
-        ExhaustedBudget(quota, each.shown, each.format, spent, each.nanos, renews_at, recourse)
+        ExhaustedBudget(
+            quota, each.shown, each.format, spent, each.nanos, renews_at, recourse, currency
+        )
         for each in budget.limits
         if asked.get(each.metric, 0) > 0
         and (spent := totals.get(each.metric, 0) // HOUR) >= each.nanos
     ]
 
 
-def too_fast(quota: tuple[str, str], budget: QuotaBudget, asked: Usage) -> list[TooFastForBudget]:
+def too_fast(
+    quota: tuple[str, str], budget: QuotaBudget, asked: Usage, currency: str
+) -> list[TooFastForBudget]:
     """Returns the budgets that the growth `asked` alone would spend whole within a minute."""
     return [
-        TooFastForBudget(quota, each.shown, each.format, grown, each.nanos)
+        TooFastForBudget(quota, each.shown, each.format, grown, each.nanos, currency)
         for each in budget.limits
         if (grown := asked.get(each.metric, 0)) >= 60 * each.nanos
     ]

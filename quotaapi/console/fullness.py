@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Final
 
 from admission.charged_kinds import CHARGED_KINDS
-from apis.garden.v1beta1.appliedquota import currency_of
+from apis.garden.v1beta1.appliedquota import currency_of, with_currency
 from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.limits import (
@@ -59,7 +59,8 @@ def of_quota(
 
     With scope `project`, each metric shows the project that is nearest to its limit, or the first to run out.
     """
-    ledgers = [as_whole(quota, currency_of(*projects or ())), *(projects or ())]
+    currency = currency_of(*projects or ())
+    ledgers = [as_whole(quota, currency), *(projects or ())]
     if is_shared(quota):
         # All have the same numbers, but were read at different times.
         limits = applied_limits(ledgers[:1])
@@ -67,9 +68,8 @@ def of_quota(
     else:
         limits = list({it.metric: it for it in sorted(applied_limits(ledgers), key=_rank)}.values())
     budgets = first_to_run_out(applied_budgets(ledgers, now))
-    return Fullness(
-        full_name(quota), quota, limits, budgets, is_shared(quota) or projects is not None
-    )
+    measured = is_shared(quota) or projects is not None
+    return Fullness(full_name(quota), with_currency(quota, currency), limits, budgets, measured)
 
 
 def of_project(applied: Object, now: datetime) -> Fullness:

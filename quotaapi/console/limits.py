@@ -236,8 +236,11 @@ def applied_budgets(quotas: Iterable[Object], now: datetime | None = None) -> li
 
 def declared_budgets(quota: Object, now: datetime) -> list[AppliedBudget]:
     """Returns the budgets in the spec of a Quota or AppliedQuota, with nothing spent."""
+    currency = currency_of(quota)
     uses = (
-        BudgetUse(name, format_of_limit(name, hard) == "BinarySI", nanos_of(hard), 0, 0, None)
+        BudgetUse(
+            name, format_of_limit(name, hard) == "BinarySI", nanos_of(hard), 0, 0, None, currency
+        )
         for name, hard in budget_metrics(quota, "spec").items()
     )
     return first_to_run_out(AppliedBudget(quota, use.name, use, now) for use in uses)

@@ -84,7 +84,9 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
     newest, resource_quotas = NewestRecords(reader, transactor), _resource_quotas(server)
     views = ViewCache(config.quota_cache_size * _VIEWS_PER_QUOTA)
     resolver = SelectionResolver(reader, transactor, server.sources.namespaces, views)
-    dependencies = Dependencies(CacheReferenceIndex(reader), resolver, server.clock, new_uid)
+    dependencies = Dependencies(
+        CacheReferenceIndex(reader), resolver, server.clock, new_uid, config.currency
+    )
     evaluator = _evaluator(config, server, dependencies, views)
     quota = LimitRangeTracker(MeasuredAdmission("QuotaAdmission", evaluator), newest)
     metered = _metered_clusters(server, resolver)
@@ -102,11 +104,8 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         views,
         max_object_bytes=config.etcd_max_request_bytes,
         limit_ranges=config.enables("LimitRanger"),
-        currency=config.currency,
     )
-    reporter = UsageReporter(
-        reader, server.storage.store, dependencies, resolver, currency=config.currency
-    )
+    reporter = UsageReporter(reader, server.storage.store, dependencies, resolver)
     parts = QuotaServer(server, config, evaluator, resolver, controllers, resource_quotas)
     return Implementation(
         rests={**{plural: Store(options) for plural, options in clients.items()}, **computed},
@@ -164,7 +163,6 @@ def computed_kinds(
     *,
     max_object_bytes: int,
     limit_ranges: bool = True,
-    currency: str = "",
 ) -> Mapping[str, Rest]:
     """Returns the kinds that are computed for each request. The arguments are those with which Shoots are written."""
     reviewer = ShootReviewer(
@@ -172,9 +170,7 @@ def computed_kinds(
     )
     bounds = LimitRanger(newest, newest, newest).bounds if limit_ranges else _unbounded
     return {
-        APPLIED_QUOTA.plural: AppliedQuotaRest(
-            shoots.reader, dependencies, resolver, metered, currency
-        ),
+        APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies, resolver, metered),
         QUOTA_REVIEW.plural: QuotaReviewRest(shoots, reviewer, bounds),
     }
 

@@ -35,6 +35,9 @@ def test_clients_learn_the_currency_from_the_api(
             assert "5,000.00 EUR" in text
             assert " EUR in all" in text
 
+        text = Reader(site.url, SPONSOR, "/quotas/garden-trial/total").text()
+        assert "5,000.00 EUR a month" in text
+
         for path in ("/inventory", "/projects", "/clusters/blue/dev"):
             assert "EUR per hour" in Reader(site.url, SPONSOR, path).text()
 

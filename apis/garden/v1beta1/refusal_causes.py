@@ -6,7 +6,7 @@ Status. So the message holds the amounts, as exact canonical quantities:
     reason          field                   message
     QuotaExceeded   namespace/name[metric]  requested=3,used=6,limited=8,requestable=true,contact=ada@example.com
     BudgetSpent     namespace/name[metric]  spent=501500m,budget=500,renewsAt=2026-06-01T00:00:00Z,requestable=true
-    BudgetTooSmall  namespace/name[metric]  requested=30k,budget=500
+    BudgetTooSmall  namespace/name[metric]  requested=90k,budget=1k,currency=EUR
     Objection                               a sentence: any other reason of the same refusal
 
 docs/quotas.md promises this form. The sentence may change at any time, except for the words `exceeded quota`.
@@ -22,7 +22,7 @@ from urllib.parse import quote, unquote
 from apis.garden.v1beta1.amounts import shown_amount
 from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.budget_use import BudgetUse
-from apis.garden.v1beta1.metric_names import canonical_metric, format_of_limit
+from apis.garden.v1beta1.metric_names import COST, canonical_metric, format_of_limit
 from apis.meta.errors import Cause
 from apis.meta.field_errors import go_quote
 from apis.meta.types.quantity import Format, nanos_of, text_of
@@ -74,8 +74,9 @@ class _QuotaMetric:
     def field(self) -> str:
         return f"{'/'.join(self.quota)}[{self.name}]"
 
-    def _pairs(self, **nanos: int) -> str:
-        return ",".join(f"{key}={text_of(amount, self.format)}" for key, amount in nanos.items())
+    def _pairs(self, currency: str = "", **nanos: int) -> str:
+        pairs = ",".join(f"{key}={text_of(amount, self.format)}" for key, amount in nanos.items())
+        return f"{pairs},currency={currency}" if currency and self.name == COST else pairs
 
 
 @valueclass
@@ -116,9 +117,10 @@ class ExhaustedBudget(_QuotaMetric):
     budget: int
     renews_at: datetime | None
     recourse: Recourse = NO_RECOURSE
+    currency: str = ""
 
     def cause(self) -> Cause:
-        pairs = self._pairs(spent=self.spent, budget=self.budget)
+        pairs = self._pairs(self.currency, spent=self.spent, budget=self.budget)
         if self.renews_at is not None:
             pairs += f",renewsAt={format_rfc3339(self.renews_at)}"
         return Cause(BUDGET_SPENT, self.field, pairs + self.recourse.pairs())
@@ -131,7 +133,8 @@ class ExhaustedBudget(_QuotaMetric):
         renewal = "it never renews"
         if self.renews_at is not None:
             renewal = f"it renews at {format_rfc3339(self.renews_at)}"
-        use = BudgetUse(self.name, self.format == "BinarySI", self.budget, self.spent, 0, None)
+        is_size = self.format == "BinarySI"
+        use = BudgetUse(self.name, is_size, self.budget, self.spent, 0, None, self.currency)
         return f"the budget of {self.name} is spent ({use.amounts(' of ')}), and {renewal}"
 
 
@@ -141,17 +144,19 @@ class TooFastForBudget(_QuotaMetric):
 
     requested: int
     budget: int
+    currency: str = ""
 
     def cause(self) -> Cause:
-        pairs = self._pairs(requested=self.requested, budget=self.budget)
+        pairs = self._pairs(self.currency, requested=self.requested, budget=self.budget)
         return Cause(BUDGET_TOO_SMALL, self.field, pairs)
 
     def __str__(self) -> str:
         requested, budget = (
             shown_amount(self.metric, each, self.format) for each in (self.requested, self.budget)
         )
+        budget += unit_of(self.metric, self.currency)
         return (
-            f"{self.name}={requested} would spend the whole budget of {budget}{unit_of(self.metric)} "
+            f"{self.name}={requested} would spend the whole budget of {budget} "
             "within a minute: check the amount and its unit"
         )
 
@@ -187,19 +192,15 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
         requested, used, limited = (nanos_of(pairs[k]) for k in ("requested", "used", "limited"))
         form = format_of_limit(name, pairs["limited"])
         yield ExceededLimit(quota, name, form, requested, used, limited, recourse)
-    elif reason == BUDGET_TOO_SMALL:
-        amounts = (nanos_of(pairs[key]) for key in ("requested", "budget"))
-        yield TooFastForBudget(quota, name, format_of_limit(name, pairs["budget"]), *amounts)
+        return
+    form, budget = format_of_limit(name, pairs["budget"]), nanos_of(pairs["budget"])
+    currency = pairs.get("currency", "")
+    if reason == BUDGET_TOO_SMALL:
+        yield TooFastForBudget(quota, name, form, nanos_of(pairs["requested"]), budget, currency)
     elif reason == BUDGET_SPENT:
-        yield ExhaustedBudget(
-            quota,
-            name,
-            format_of_limit(name, pairs["budget"]),
-            spent=nanos_of(pairs["spent"]),
-            budget=nanos_of(pairs["budget"]),
-            recourse=recourse,
-            renews_at=parse_rfc3339(pairs["renewsAt"]) if "renewsAt" in pairs else None,
-        )
+        spent = nanos_of(pairs["spent"])
+        renews_at = parse_rfc3339(pairs["renewsAt"]) if "renewsAt" in pairs else None
+        yield ExhaustedBudget(quota, name, form, spent, budget, renews_at, recourse, currency)
 
 
 def refusal_message(

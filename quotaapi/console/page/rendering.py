@@ -9,6 +9,7 @@ from aiohttp import web
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.common import amounts_text, enforced_condition
 from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.secretbindings import secret_of
@@ -106,6 +107,7 @@ _TEMPLATES: Final = Environment(
 _TEMPLATES.filters.update(
     amounts=lambda amounts: amounts_text(worded(amounts)),
     budgets=lambda quotas, now: first_to_run_out(applied_budgets(quotas, now)),
+    budget_unit=unit_of,
     declared_budgets=declared_budgets,
     approver_command=approver_command,
     machine_facts=machine_facts,

@@ -70,14 +70,12 @@ class AppliedQuotaRest(ComputedRest):
         dependencies: Dependencies,
         resolver: SelectionResolver,
         metered: MeteredClusterReader,
-        currency: str,
     ) -> None:
         super().__init__(APPLIED_QUOTA)
         self._reader = reader
         self._dependencies = dependencies
         self._resolver = resolver
         self._metered = metered
-        self._currency = currency
         # Not that of admission: a list of all namespaces would replace everything in it.
         self._views = ViewCache()
 
@@ -162,7 +160,7 @@ class AppliedQuotaRest(ComputedRest):
             for obj in applied.objects(state.quotas):
                 if not obj["status"]["bindings"]:
                     obj["status"]["conditions"] = [_enforced(obj, state)]
-                yield with_currency(obj, self._currency)
+                yield with_currency(obj, self._dependencies.currency)
                 if next(steps) % _STEP == 0:
                     await asyncio.sleep(0)
 

@@ -78,13 +78,11 @@ class UsageReporter:
         resolver: SelectionResolver,
         *,
         max_amounts: int = MAX_AMOUNTS,
-        currency: str = "",
     ) -> None:
         self._reader = reader
         self._history = HistoryReader(reader, backend)
         self._dependencies = dependencies
         self._resolver = resolver
-        self._currency = currency
         self._max_amounts = max_amounts
         self._views = ViewCache()
 
@@ -152,7 +150,7 @@ class UsageReporter:
             "objects": self._objects,
         }
         lists: dict[str, list[Object]] = {name: [] for name in LISTS if name in query.include}
-        report = with_currency(_heading(users, query), self._currency) | lists
+        report = with_currency(_heading(users, query), self._dependencies.currency) | lists
         count, amounts, token = 0, 0, ""
         for name in filter(lists.__contains__, LISTS[LISTS.index(query.start) :]):
             after = query.after if name == query.start else ()

@@ -1,6 +1,7 @@
 """A claim of a cluster is charged one amount and spends another."""
 
 from collections import Counter
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -10,7 +11,7 @@ from hypothesis import strategies as st
 from admission.quota.spending import HOUR
 from admission.quota.usage import add, adjustments, rate_of, without_adjustments
 from apis.garden.v1beta1.quotaclaim import state_of
-from apis.garden.v1beta1.refusal_causes import TooFastForBudget, shortages_of
+from apis.garden.v1beta1.refusal_causes import TooFastForBudget, refusal_message, shortages_of
 from apis.meta.errors import StatusError
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
@@ -111,3 +112,23 @@ def test_a_write_that_would_spend_a_budget_in_a_minute_is_no_exceeded_quota() ->
     _limit, budget = shortages_of(refused.value.status()["details"]["causes"])
     assert isinstance(budget, TooFastForBudget)
     assert (budget.requested, budget.budget) == (600 * NANOS, 10 * NANOS)
+
+
+@pytest.mark.parametrize(
+    ("cost", "words"),
+    [("600", "the whole budget of 10.00 EUR within"), ("2", "is spent (12.00 of 10.00 EUR)")],
+)
+def test_a_refusal_by_a_budget_of_money_names_the_currency(cost: str, words: str) -> None:
+    quota = a_quota()
+    quota["spec"]["budget"] = {"period": "Month", "metrics": {"cost": "10"}}
+    simulator = with_quota(quota)
+    simulator.dependencies = replace(simulator.dependencies, currency="EUR")
+    simulator.put(a_claim("first", {"cost": "1"}))
+    simulator.now += timedelta(hours=12)
+
+    with pytest.raises(StatusError) as refused:
+        simulator.put(a_claim("second", {"cost": cost}))
+
+    assert words in refused.value.message
+    # The meter writes the sentence anew from the causes.
+    assert words in refusal_message(shortages_of(refused.value.status()["details"]["causes"]))
