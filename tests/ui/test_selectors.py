@@ -85,6 +85,23 @@ def test_another_selector_must_be_confirmed(site, team) -> None:
     assert stored_spec(site, team)["namespaceSelector"] == {"matchLabels": {"team": "other"}}
 
 
+def test_a_child_is_not_said_to_select_namespaces_outside_its_parent(site, team) -> None:
+    parent, head = f"{team}/budget", f"{team}-head"
+    child = a_quota(name=team, namespace=head, scope="shared", selects={}, parent=parent)
+    site.cluster.add_namespace(head)
+    site.cluster.add_namespace(f"{team}-outside")
+    site.have(quota_of(team), child)
+
+    shown = Reader(site.url, SPONSOR, f"/quotas/{head}/{team}").text()
+    form = Reader(site.url, SPONSOR, f"/quotas/{head}/{team}/edit")
+    form.fill({LABELS: "team=other"})
+    form.press("Save")
+
+    assert f"selects all namespaces within {parent}" in shown
+    assert f"{team}-outside" not in shown
+    assert f"only namespaces that its parent {parent} selects too" in form.text()
+
+
 def test_a_member_sees_claims_and_what_is_left(site, browser, team) -> None:
     site.have(quota_of(team))
     browser.open(f"{site.url}/projects/{team}", site.user(f"view@{team}"))

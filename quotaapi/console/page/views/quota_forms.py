@@ -8,7 +8,7 @@ from typing import Final
 
 from aiohttp import web
 
-from apis.garden.v1beta1.quota import selector_of
+from apis.garden.v1beta1.quota import parent_of, selector_of
 from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, new_object, path_of
@@ -113,6 +113,8 @@ async def _selection(visit: Visit, old: Object, new: Object) -> list[str]:
     selector, before = selector_of(new), selector_of(old)
     if selector is None or (selector == before and "preview" not in visit.form):
         return []
+    if parent := parent_of(new):
+        return [f"It selects only namespaces that its parent {'/'.join(parent)} selects too."]
     return selections.preview(selector, before, await pickers.namespaces(visit))
 
 

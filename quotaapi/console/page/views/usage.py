@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import measured
-from apis.garden.v1beta1.quota import selector_of
+from apis.garden.v1beta1.quota import parent_of, selector_of
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of
 from apis.garden.v1beta1.usagereport import GROUPS, WORKLOAD
 from apis.meta.unstructured import own_namespace
@@ -47,7 +47,8 @@ async def quota_detail(visit: Visit) -> Screen:
     )
     return Screen(
         "quota",
-        selected=None if namespaces is None else selected(labels, namespaces),
+        # A child's own selector may match namespaces that its ancestors leave out.
+        selected=None if namespaces is None or parent_of(quota) else selected(labels, namespaces),
         unknown_labels=list(unknown_labels(labels, namespaces)) if namespaces else [],
         quota=of_quota(quota, usages, now),
         history=await charts.of_quota(visit, quota),
