@@ -1,7 +1,7 @@
 """Explains why an object would not be refused whatever the limits, to those who may read Meters."""
 
 from apis.garden.v1beta1.meter import DENY
-from apis.garden.v1beta1.meter_status import ready_condition
+from apis.garden.v1beta1.meter_status import SKIPPED, ready_condition
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
 
@@ -18,7 +18,7 @@ def metering_note(resource: str, meter: Object | None, namespace: Object) -> str
             f"with the labels {selector}."
         )
     ready = ready_condition(meter.get("status"))
-    if ready.get("status") != "True":
+    if ready.get("status") != "True" or ready.get("reason") == SKIPPED:
         return f"The Meter {resource} may not be in force: {ready.get('message')}."
     if spec["action"] != DENY:
         return f"The Meter {resource} refuses nothing: its action is {spec['action']}."
