@@ -106,8 +106,10 @@ async def test_a_query_of_a_dashboard_has_a_result(prometheus, query) -> None:
 
     found = prometheus.query(re.sub(r"\$\w+", ".*", query))
 
+    is_number = [series["value"][1] != "NaN" for series in found]
+    assert any(is_number)
     # A percentile is NaN for an operation that has not occurred lately.
-    assert any(series["value"][1] != "NaN" for series in found)
+    assert all(is_number) or query.startswith("histogram_quantile")
 
 
 async def test_what_is_queried_for_kube_apiserver_exists_and_moves_here(prometheus) -> None:
