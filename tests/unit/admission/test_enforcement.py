@@ -1,0 +1,20 @@
+"""The verdict that needs a lost watch. tests/integration/quotas/test_enforced.py has the others."""
+
+from datetime import UTC, datetime
+
+from admission.enforcement import Metering, MeterState, judge
+from apis.garden.v1beta1.meter_status import derive_ready
+from tests.builders import a_core, a_meter
+
+
+def test_a_quota_is_not_said_to_be_enforced_while_the_namespaces_are_unknown() -> None:
+    meter = a_meter(action="Deny", failurePolicy="Fail")
+    meter["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    ready = {"type": "Ready", "status": "True"}
+    meter["status"] = {"clusters": [{"name": "east", "conditions": [ready]}]}
+    derive_ready(meter)
+    metering = Metering({"pods": MeterState(meter)}, has_profiles=False, now=datetime.now(UTC))
+    spec = {"metrics": {"requests.cpu": "1"}}
+
+    assert judge(spec, None, metering)[:2] == ("Unknown", "NamespacesUnknown")
+    assert judge(spec, {"shop": a_core("Namespace", "shop")}, metering)[:2] == ("True", "Metered")
