@@ -143,7 +143,7 @@ _SPEC = Struct(
         ),
         "contact": String(
             doc="Whom projects should ask about this quota, such as a name, an address or a chat channel. "
-            "Their members see it in the AppliedQuota and in refusals. Alerts about the quota carry it as a label.",
+            "Their members see it in the AppliedQuota and in refusals. Alerts about its limits, budget and requests carry it as a label.",
             max_length=256,
         ),
         "warnAtPercent": Integer(
@@ -176,8 +176,8 @@ _STATUS = Struct(
             f"Conditions of the quota. {NEAR_LIMIT_DOC} It is set for scope `secret` or `shared`; for "
             f"scope `project`, see the QuotaUsages. `{READY}` is the server's own if the quota has a selector: "
             "it is True once all namespaces follow the present selector, and False while a child selects "
-            f"nothing because of its `parentRef`. So is `{ENFORCED}`: it is False if what exceeds a limit would "
-            "not be refused, as when a Meter is missing. All others are set by controllers."
+            f"nothing because of its `parentRef`. Such a quota also has `{ENFORCED}`, which is False if a write that "
+            "exceeds a limit would not be refused, as when a Meter is missing. All others are set by controllers."
         ),
     },
 )
