@@ -4,14 +4,13 @@ Quotas may count the same objects, as a child and its parent always do. So a pro
 `project_totals` counts nothing twice, and every column can be added up. Amounts are nanos of a metric times hours.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from admission.enforcement import limited_metrics
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.metric_names import COST, canonical_metric
-from apis.meta.unstructured import dict_at
+from apis.garden.v1beta1.metric_names import COST
 from apis.meta.values import Object
 from quotaapi.console.names import reported_quota
 from quotaapi.console.periods import DayRange
@@ -89,14 +88,6 @@ def bill_of(period: DayRange, reports: Sequence[Object]) -> Bill:
         for row in project_totals(reports)
         if row.spent
     ]
-    quotas = {reported_quota(it) for it in reports if any(each["spent"] for each in it["projects"])}
-    return Bill(period, sorted(quotas), rows, units, _restricted(entries))
-
-
-def _restricted(entries: Iterable[Object]) -> frozenset[str]:
-    names = {
-        name
-        for it in entries
-        for name in (*dict_at(it, "applied", "hard"), *budget_metrics(it, "applied"))
-    }
-    return frozenset(filter(None, map(canonical_metric, names)))
+    used = [it for it in reports if any(each["spent"] for each in it["projects"])]
+    restricted = frozenset(metric for it in used for metric in limited_metrics(it["spec"]))
+    return Bill(period, sorted({*map(reported_quota, used)}), rows, units, restricted)

@@ -90,16 +90,23 @@ async def from_report(asker: Asker, quota: QuotaKey) -> Object | None:
     return None
 
 
+async def member_paths(asker: Asker, project: str) -> dict[QuotaKey, str] | None:
+    """Returns the path of the report on a project for each of its quotas, or None if those may not be listed."""
+    applied = await if_allowed(asker.items("appliedquotas", project)) if project else None
+    if applied is None:
+        return None
+    return {quota_of(it): usage_path(*quota_of(it), member_of=project) for it in applied}
+
+
 async def report_paths(asker: Asker, project: str = "") -> tuple[str, ...]:
     """Returns one report for each quota that applies to a project.
 
     Without a project, that is the person's own, and their own quotas are added.
     """
-    place = project or asker.home
-    applied = await if_allowed(asker.items("appliedquotas", place)) if place else None
-    paths = {quota_of(it): usage_path(*quota_of(it), member_of=place) for it in applied or ()}
-    if applied is None or not project:
-        paths |= {key_of(it): usage_path(*key_of(it)) for it in await own_quotas(asker)}
+    paths = await member_paths(asker, project or asker.home)
+    if paths is None or not project:
+        own = {key_of(it): usage_path(*key_of(it)) for it in await own_quotas(asker)}
+        paths = (paths or {}) | own
     return tuple(paths.values())
 
 

@@ -19,7 +19,7 @@ from apis.meta.types.quantity import Quantity
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import reader
-from quotaapi.console.calls import ConsoleError, if_allowed
+from quotaapi.console.calls import ConsoleError
 from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject, nanos_by_metric, of_report_item
 from quotaapi.console.limits import applied_limits
 from quotaapi.console.names import (
@@ -115,7 +115,7 @@ async def read_largest(
     if only:
         paths = {only: usage_path(*only)}
     else:
-        paths = await _applied_paths(session)
+        paths = await reader.member_paths(session, session.namespace) or {}
         paths = await _covering(session, paths) or paths
         paths |= {key_of(it): usage_path(*key_of(it)) for it in await reader.own_quotas(session)}
     if not paths:
@@ -130,19 +130,11 @@ async def read_largest(
     ]
 
 
-async def _applied_paths(session: Session) -> dict[reader.QuotaKey, str]:
-    """Returns the reports on the session's namespace, by quota."""
-    applied = await if_allowed(session.list("appliedquotas")) if session.namespace else None
-    return {
-        quota_of(it): usage_path(*quota_of(it), member_of=session.namespace) for it in applied or ()
-    }
-
-
 async def _covering(
-    session: Session, paths: Mapping[reader.QuotaKey, str]
+    session: Session, paths: Mapping[reader.QuotaKey, str] | None
 ) -> dict[reader.QuotaKey, str]:
-    """Returns one of the reports that has all objects of the namespace, or none. Its quota has a selector."""
-    for quota, path in paths.items():
+    """Returns the first of the reports whose quota has a selector, if any. It has all objects of the namespace."""
+    for quota, path in (paths or {}).items():
         if (await session.read(path, {"include": "projects", "days": "1"}))["selectsNamespaces"]:
             return {quota: path}
     return {}
@@ -169,7 +161,8 @@ async def read_rankings(
 
 async def _objects_here(session: Session, largest: Largest) -> list[Ranking] | None:
     if largest.sort_by != NAME:
-        for path in (await _covering(session, await _applied_paths(session))).values():
+        paths = await reader.member_paths(session, session.namespace)
+        for path in (await _covering(session, paths)).values():
             return await largest.read(session, path)
     objects = await charged_here(session)
     return None if objects is None else of_objects(objects, session.namespace)

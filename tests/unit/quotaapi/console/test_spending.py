@@ -25,7 +25,7 @@ def a_report(name: str, *, applies: bool = True, **costs: str) -> Object:
     return {
         "quotaRef": {"namespace": "lab", "name": name},
         "scope": "shared",
-        "spec": {"scope": "shared", "currency": "EUR"},
+        "spec": {"scope": "shared", "currency": "EUR", "metrics": {"example.com/disk": "1Ti"}},
         "selectsNamespaces": True,
         "projects": [
             {
