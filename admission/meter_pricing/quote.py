@@ -4,6 +4,8 @@ A warning is all that a webhook can return with an admitted write. So a dry run 
 gets one in a fixed form, with exact canonical quantities as in `apis.garden.v1beta1.refusal_causes`:
 
     charged: cost=40m,count/pods=1,pods=1,requests.cpu=1
+
+docs/meter.md promises this form.
 """
 
 from typing import Final
