@@ -9,6 +9,9 @@ reporter           writes the cluster's entry in a Meter's status
 inventory          the cached objects and claims of one Meter
 context            the clients and informers that all Meters share
 evaluator          prices an object with `pricing`, and fetches its references
+node_prices        prices a running pod by the labels of its node
+attribution        the workload and the labels of an object, for reports
+claim_format       the name and the fields of a claim
 claims             reads and writes claims
 informers          cached reads
 live_reads         consistent reads

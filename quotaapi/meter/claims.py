@@ -1,41 +1,37 @@
 """Stores the `Holding` of an object as a QuotaClaim.
 
-Every write but a create compares the claim's resourceVersion. Pending writes are an annotation:
-
-    [{"id": "5f0c…", "uid": "…", "resourceVersion": "4711", "metrics": {"pods": "1"}}]
+Every write but a create compares the claim's resourceVersion.
 """
 
-import hashlib
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final, NoReturn
+from typing import Any, NoReturn
 
-from admission.quota.usage import Usage, decode, encode
-from apis.garden.v1beta1.claim_owners import METERED_PREFIX
+from admission.quota.usage import Usage, encode
 from apis.garden.v1beta1.quotaclaim import METER_FINALIZER, QUOTA_CLAIM
 from apis.garden.v1beta1.refusal_causes import objections_of, refusal_message, shortages_of
 from apis.garden.v1beta1.shoot import binding_of
-from apis.group import GARDEN_V1BETA1, GROUP
-from apis.meta.encoding import codec
+from apis.group import GARDEN_V1BETA1
 from apis.meta.types.selectors import escape_field_value
-from apis.meta.unstructured import dict_at, list_at, text_at
-from apis.meta.values import Object, valueclass
+from apis.meta.unstructured import dict_at, text_at
+from apis.meta.values import Object
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import Conflict, Forbidden, NotFound, NotServed, Refused
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.kube.objects import find
-from quotaapi.meter.attribution import Attribution, stored_attribution
+from quotaapi.meter.attribution import Attribution
+from quotaapi.meter.claim_format import (
+    PENDING_WRITES,
+    Claim,
+    claim_name,
+    node_status,
+    parse_claim,
+    writes_annotation,
+)
 from quotaapi.meter.keys import CLAIMS, ApiResource
-from quotaapi.meter.rule import NOTHING, AdmittedWrite, Holding, NodeRecord, Version, maximum
+from quotaapi.meter.rule import NOTHING, Holding
 from quotaapi.meter.settings import MeterSettings
-
-PENDING_WRITES: Final = f"quota.{GROUP}/pending-writes"
-
-_READABLE_LENGTH: Final = 60
-_DIGEST_LENGTH: Final = 32
-"""Long enough that tenants cannot find two object names that share a claim."""
 
 
 class Outdated(Exception):
@@ -48,86 +44,6 @@ class ClaimRefused(Exception):
     def __init__(self, why: str, causes: Sequence[Object] = ()) -> None:
         super().__init__(why)
         self.causes = causes
-
-
-@valueclass
-class Claim:
-    """A stored claim."""
-
-    resource_version: str
-    holding: Holding
-    finalizers: tuple[str, ...]
-    terminating: bool
-    attribution: Attribution
-
-    @property
-    def is_protected(self) -> bool:
-        """Reports whether the claim has the meter's finalizer, or is terminating and cannot get it any more."""
-        return METER_FINALIZER in self.finalizers or self.terminating
-
-    @property
-    def is_released(self) -> bool:
-        """Reports whether the meter has released the claim, which stays only because of other finalizers."""
-        return self.terminating and METER_FINALIZER not in self.finalizers
-
-
-def claim_name(cluster: str, resource: ApiResource, key: Key) -> str:
-    """Returns the name of an object's claim, such as `metered.pods-web-0-<digest>`."""
-    identity = codec.encode([cluster, resource.group, resource.plural, *key])
-    readable = re.sub("[^a-z0-9]+", "-", f"{resource.plural}-{key.name}".lower())
-    digest = hashlib.sha256(identity).hexdigest()[:_DIGEST_LENGTH]
-    return f"{METERED_PREFIX}{readable[:_READABLE_LENGTH].strip('-')}-{digest}"
-
-
-def parse_claim(obj: Object) -> Claim:
-    metadata = obj["metadata"]
-    asked = decode(dict_at(obj, "spec", "metrics"))
-    observed = decode(dict_at(obj, "status", "observed"))
-    text = text_at(metadata, "annotations", PENDING_WRITES)
-    try:
-        writes = tuple(map(_parse_write, codec.decode_json(text.encode()).value)) if text else ()
-    except (codec.DecodeError, AttributeError, KeyError, TypeError, ValueError):
-        # Somebody has edited it. Whatever it recorded is over after one hold.
-        writes = (
-            AdmittedWrite(
-                hashlib.sha256(text.encode()).hexdigest(), None, maximum(asked, observed)
-            ),
-        )
-    return Claim(
-        metadata["resourceVersion"],
-        Holding(
-            asked, observed, writes, decode(dict_at(obj, "status", "running")), _parse_node(obj)
-        ),
-        tuple(metadata.get("finalizers") or ()),
-        "deletionTimestamp" in metadata,
-        stored_attribution(obj),
-    )
-
-
-def _parse_node(claim: Object) -> NodeRecord | None:
-    node = dict_at(claim, "status", "node")
-    labels = {each["key"]: each.get("value") for each in list_at(node, "labels")}
-    return NodeRecord(text_at(node, "podUID"), labels) if node else None
-
-
-def _node_status(node: NodeRecord) -> Object:
-    labels = ({"key": k} if v is None else {"key": k, "value": v} for k, v in node.labels.items())
-    return {"podUID": node.pod_uid, "labels": list(labels)}
-
-
-def _parse_write(entry: Object) -> AdmittedWrite:
-    uid = text_at(entry, "uid")
-    base = Version(uid, text_at(entry, "resourceVersion")) if uid else None
-    return AdmittedWrite(str(entry["id"]), base, decode(entry["metrics"]))
-
-
-def _annotation(writes: tuple[AdmittedWrite, ...]) -> str | None:
-    entries = []
-    for write in writes:
-        base = write.base or Version("", "")
-        entry = {"id": write.id, "uid": base.uid, "resourceVersion": base.resource_version}
-        entries.append({k: v for k, v in entry.items() if v} | {"metrics": encode(write.amounts)})
-    return codec.encode(entries).decode() if entries else None
 
 
 class ClaimStore:
@@ -236,7 +152,7 @@ class ClaimStore:
     ) -> KubeResponse:
         spec = self._identity(key)
         spec["objectRef"] |= attribution.patch_from(claim.attribution if claim else Attribution())
-        annotation = _annotation(holding.writes)
+        annotation = writes_annotation(holding.writes)
         if claim is not None:
             metadata: Object = {
                 "resourceVersion": claim.resource_version,
@@ -268,7 +184,7 @@ class ClaimStore:
             name: _replacing(old, new) for name, (old, new) in fields.items() if old != new
         }
         if before.node != after.node:
-            status["node"] = after.node and _node_status(after.node)
+            status["node"] = after.node and node_status(after.node)
         if not status:
             return version
         patch = {"metadata": {"resourceVersion": version}, "status": status}

@@ -13,7 +13,8 @@ from quotaapi.kube.errors import KubeError, NotFound
 from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
 from quotaapi.meter.attribution import Attribution
-from quotaapi.meter.claims import Claim, ClaimRefused, Outdated
+from quotaapi.meter.claim_format import Claim
+from quotaapi.meter.claims import ClaimRefused, Outdated
 from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.live_reads import Reading, discover, read

@@ -19,7 +19,8 @@ from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
 from quotaapi.meter.backlog import Backlog
-from quotaapi.meter.claims import Claim, ClaimStore, parse_claim
+from quotaapi.meter.claim_format import Claim, parse_claim
+from quotaapi.meter.claims import ClaimStore
 from quotaapi.meter.context import Labels, MeterContext
 from quotaapi.meter.evaluator import Evaluator, PricedObject
 from quotaapi.meter.keys import ApiResource

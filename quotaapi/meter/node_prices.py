@@ -15,7 +15,7 @@ from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
-from quotaapi.meter.claims import Claim
+from quotaapi.meter.claim_format import Claim
 from quotaapi.meter.context import Labels
 from quotaapi.meter.evaluator import PricedObject
 from quotaapi.meter.keys import ApiResource
@@ -28,7 +28,7 @@ _NODES: Final = ApiResource("", "v1", "nodes")
 class NodePrices:
     """Follows the labels of nodes that a Meter's prices name. `informers` is empty if they name none.
 
-    `found` is called with a test for the names of nodes that may have been unknown until now.
+    `found` is called when nodes become known, with a function that tells whether a node's name is among them.
     """
 
     def __init__(
@@ -65,7 +65,6 @@ class NodePrices:
         return {key: labels[key] for key in self._keys if key in labels}
 
     def _changed(self, key: Key, before: Labels | None) -> None:
-        if (
-            before is None and self._nodes.is_watching
-        ):  # `listed` covers all nodes of a list at once.
+        # `listed` covers all nodes of a list at once.
+        if before is None and self._nodes.is_watching:
             self._found(key.name.__eq__)

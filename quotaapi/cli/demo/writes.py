@@ -11,7 +11,7 @@ from apis.group import GARDEN_V1BETA1
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi.kube.keys import Key
-from quotaapi.meter.claims import claim_name
+from quotaapi.meter.claim_format import claim_name
 from quotaapi.meter.keys import ApiResource
 
 METER_USER: Final = "system:serviceaccount:quotaapi:quotaapi-meter"

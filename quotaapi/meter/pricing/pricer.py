@@ -93,7 +93,7 @@ class Pricer:
 
     def price(self, obj: Object, now_seconds: float, lookup: Lookup) -> Price:
         """Returns the price at `now_seconds`, in seconds since 1970. Raises Unpriceable."""
-        if self._is_gated(obj):
+        if self._name == meters.PODS and built_in.is_gated(obj):
             return self._price_of(obj, Amounts({}, None))
         read: set[ObjectKey] = set()
 
@@ -146,9 +146,6 @@ class Pricer:
         node = text_at(obj, "spec", "nodeName") if running and self.prices.keys else ""
         price = replace(price, node=node, own_cost=usage.get(COST, 0))
         return _at_rates(price, self.prices.highest(dict_at(obj, "spec", "nodeSelector")))
-
-    def _is_gated(self, obj: Object) -> bool:
-        return self._name == meters.PODS and built_in.is_gated(obj)
 
     def _built_in(self, obj: Object, now_seconds: float) -> Amounts:
         usage: Usage = {}

@@ -11,7 +11,7 @@ from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable, error_of
 from quotaapi.kube.kube_api import KubeResponse
-from quotaapi.meter.claims import parse_claim
+from quotaapi.meter.claim_format import parse_claim
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.settings import MeterSettings

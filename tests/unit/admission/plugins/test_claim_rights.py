@@ -19,7 +19,7 @@ from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.kube.keys import Key
-from quotaapi.meter.claims import claim_name
+from quotaapi.meter.claim_format import claim_name
 from quotaapi.meter.keys import ApiResource
 from tests.admission_examples import NAMESPACE, FakeLookups, a_binding
 from tests.builders import a_claim

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from apis.meta.types import names
 from quotaapi.kube.keys import Key
-from quotaapi.meter.claims import PENDING_WRITES, claim_name, parse_claim
+from quotaapi.meter.claim_format import PENDING_WRITES, claim_name, parse_claim
 from quotaapi.meter.keys import ApiResource
 
 PODS = ApiResource("", "v1", "pods")

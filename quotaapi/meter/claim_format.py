@@ -1,0 +1,110 @@
+"""The name of an object's QuotaClaim, and how the claim records the object's `Holding`.
+
+Pending writes are an annotation:
+
+    [{"id": "5f0c…", "uid": "…", "resourceVersion": "4711", "metrics": {"pods": "1"}}]
+"""
+
+import hashlib
+import re
+from typing import Final
+
+from admission.quota.usage import decode, encode
+from apis.garden.v1beta1.claim_owners import METERED_PREFIX
+from apis.garden.v1beta1.quotaclaim import METER_FINALIZER
+from apis.group import GROUP
+from apis.meta.encoding import codec
+from apis.meta.unstructured import dict_at, list_at, text_at
+from apis.meta.values import Object, valueclass
+from quotaapi.kube.keys import Key
+from quotaapi.meter.attribution import Attribution, stored_attribution
+from quotaapi.meter.keys import ApiResource
+from quotaapi.meter.rule import AdmittedWrite, Holding, NodeRecord, Version, maximum
+
+PENDING_WRITES: Final = f"quota.{GROUP}/pending-writes"
+
+_READABLE_LENGTH: Final = 60
+_DIGEST_LENGTH: Final = 32
+"""Long enough that tenants cannot find two object names that share a claim."""
+
+
+@valueclass
+class Claim:
+    """A stored claim."""
+
+    resource_version: str
+    holding: Holding
+    finalizers: tuple[str, ...]
+    terminating: bool
+    attribution: Attribution
+
+    @property
+    def is_protected(self) -> bool:
+        """Reports whether the claim has the meter's finalizer, or is terminating and cannot get it any more."""
+        return METER_FINALIZER in self.finalizers or self.terminating
+
+    @property
+    def is_released(self) -> bool:
+        """Reports whether the meter has released the claim, which stays only because of other finalizers."""
+        return self.terminating and METER_FINALIZER not in self.finalizers
+
+
+def claim_name(cluster: str, resource: ApiResource, key: Key) -> str:
+    """Returns the name of an object's claim, such as `metered.pods-web-0-<digest>`."""
+    identity = codec.encode([cluster, resource.group, resource.plural, *key])
+    readable = re.sub("[^a-z0-9]+", "-", f"{resource.plural}-{key.name}".lower())
+    digest = hashlib.sha256(identity).hexdigest()[:_DIGEST_LENGTH]
+    return f"{METERED_PREFIX}{readable[:_READABLE_LENGTH].strip('-')}-{digest}"
+
+
+def parse_claim(obj: Object) -> Claim:
+    metadata = obj["metadata"]
+    asked = decode(dict_at(obj, "spec", "metrics"))
+    observed = decode(dict_at(obj, "status", "observed"))
+    text = text_at(metadata, "annotations", PENDING_WRITES)
+    try:
+        writes = tuple(map(_parse_write, codec.decode_json(text.encode()).value)) if text else ()
+    except (codec.DecodeError, AttributeError, KeyError, TypeError, ValueError):
+        # Somebody has edited it. Whatever it recorded is over after one hold.
+        writes = (
+            AdmittedWrite(
+                hashlib.sha256(text.encode()).hexdigest(), None, maximum(asked, observed)
+            ),
+        )
+    return Claim(
+        metadata["resourceVersion"],
+        Holding(
+            asked, observed, writes, decode(dict_at(obj, "status", "running")), _parse_node(obj)
+        ),
+        tuple(metadata.get("finalizers") or ()),
+        "deletionTimestamp" in metadata,
+        stored_attribution(obj),
+    )
+
+
+def _parse_node(claim: Object) -> NodeRecord | None:
+    node = dict_at(claim, "status", "node")
+    labels = {each["key"]: each.get("value") for each in list_at(node, "labels")}
+    return NodeRecord(text_at(node, "podUID"), labels) if node else None
+
+
+def node_status(node: NodeRecord) -> Object:
+    """Returns `status.node`."""
+    labels = ({"key": k} if v is None else {"key": k, "value": v} for k, v in node.labels.items())
+    return {"podUID": node.pod_uid, "labels": list(labels)}
+
+
+def _parse_write(entry: Object) -> AdmittedWrite:
+    uid = text_at(entry, "uid")
+    base = Version(uid, text_at(entry, "resourceVersion")) if uid else None
+    return AdmittedWrite(str(entry["id"]), base, decode(entry["metrics"]))
+
+
+def writes_annotation(writes: tuple[AdmittedWrite, ...]) -> str | None:
+    """Returns the value of `PENDING_WRITES`, or None without writes."""
+    entries = []
+    for write in writes:
+        base = write.base or Version("", "")
+        entry = {"id": write.id, "uid": base.uid, "resourceVersion": base.resource_version}
+        entries.append({k: v for k, v in entry.items() if v} | {"metrics": encode(write.amounts)})
+    return codec.encode(entries).decode() if entries else None
