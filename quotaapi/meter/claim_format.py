@@ -10,8 +10,7 @@ import re
 from typing import Final
 
 from admission.quota.usage import decode, encode
-from apis.garden.v1beta1.claim_owners import METERED_PREFIX
-from apis.garden.v1beta1.quotaclaim import METER_FINALIZER
+from apis.garden.v1beta1.claim_owners import METER_FINALIZER, METERED_PREFIX
 from apis.group import GROUP
 from apis.meta.encoding import codec
 from apis.meta.unstructured import dict_at, list_at, text_at

@@ -8,7 +8,8 @@ from dataclasses import replace
 from typing import Any, NoReturn
 
 from admission.quota.usage import Usage, encode
-from apis.garden.v1beta1.quotaclaim import METER_FINALIZER, QUOTA_CLAIM
+from apis.garden.v1beta1.claim_owners import METER_FINALIZER
+from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
 from apis.garden.v1beta1.refusal_causes import objections_of, refusal_message, shortages_of
 from apis.garden.v1beta1.shoot import binding_of
 from apis.group import GARDEN_V1BETA1

@@ -11,7 +11,7 @@ from typing import Any, Final
 from admission.meter_pricing.keys import ObjectKey
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.meter import OBSERVE, count_metric, fails_closed, group_and_resource
-from apis.garden.v1beta1.quotaclaim import MAX_CLAIMED_METRICS
+from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object

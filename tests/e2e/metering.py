@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from uuid import uuid4
 
+from apis.garden.v1beta1.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
-from apis.garden.v1beta1.quotaclaim import METER_FINALIZER
 from quotaapi.meter.installation.configuration import NAME, SHOOT_NAME
 from tests.builders import a_core, a_meter, a_pod, a_quota
 from tests.e2e.cluster import Object, RealCluster

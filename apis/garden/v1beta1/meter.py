@@ -18,7 +18,7 @@ from apis.garden.v1beta1.meter_status import (
     shoot_index,
 )
 from apis.garden.v1beta1.metered_resources import name_errors, name_warnings
-from apis.garden.v1beta1.quotaclaim import MAX_LABELS
+from apis.garden.v1beta1.quotaclaim_fields import MAX_LABELS
 from apis.group import GARDEN_V1BETA1
 from apis.meta import field_errors
 from apis.meta.columns import AGE, text_cell

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from apis.garden.v1beta1.claim_owners import Owner, shoot_owner
-from apis.garden.v1beta1.quotaclaim import CLUSTER_LENGTH
+from apis.garden.v1beta1.quotaclaim_fields import CLUSTER_LENGTH
 from apis.meta.schema.common_fields import conditions, namespace_name, object_name
 from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct
 from apis.meta.unstructured import at, dict_at, find_condition, list_at, text_at

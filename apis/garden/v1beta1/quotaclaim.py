@@ -6,11 +6,16 @@ from typing import Any, Final
 
 from apis.garden.v1beta1.amount_validation import amount_errors, amount_warnings
 from apis.garden.v1beta1.amounts import parsed_nanos
-from apis.garden.v1beta1.claim_owners import METER_FINALIZER as METER_FINALIZER
-from apis.garden.v1beta1.claim_owners import OWNER_INDEX, is_metered, owner_index, resource_of
-from apis.garden.v1beta1.common import EXPIRING, amounts_text, metric_name_errors, metric_quantities
-from apis.garden.v1beta1.meter_prices import MAX_LABEL_KEYS
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_metric, describe_metrics
+from apis.garden.v1beta1.claim_owners import (
+    METER_FINALIZER,
+    OWNER_INDEX,
+    is_metered,
+    owner_index,
+    resource_of,
+)
+from apis.garden.v1beta1.common import EXPIRING, amounts_text, metric_name_errors
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_metric
+from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS, MAX_LABELS, SPEC, STATUS
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND
 from apis.group import GARDEN_V1BETA1
@@ -18,25 +23,16 @@ from apis.meta import field_errors
 from apis.meta.columns import AGE, text_cell
 from apis.meta.field_errors import FieldError, bounded
 from apis.meta.resource import Column, Resource
-from apis.meta.schema.common_fields import object_name
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import Format, ListOf, MapOf, String, Struct
+from apis.meta.schema.structural import Struct
 from apis.meta.storage.record import Header
 from apis.meta.types import names
 from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import at, dict_at, own_namespace, text_at
 from apis.meta.values import Object
 
-MAX_CLAIMED_METRICS: Final = 32
-
 MAX_AMOUNT: Final = 2**63 - 1
 """The largest quantity that Kubernetes represents exactly."""
-
-CLUSTER_LENGTH: Final = 317
-"""The longest name of a cluster. It has room for the namespace and name of a Shoot."""
-
-MAX_LABELS: Final = 8
-"""The most labels of its object that a claim keeps."""
 
 COUNTED_BY_THE_SERVER = ("shoots", CLAIM_COUNT)
 _ASKED, _OBSERVED, _RUNNING = ("spec", "metrics"), ("status", "observed"), ("status", "running")
@@ -48,114 +44,6 @@ INACTIVE: Final = "Inactive"
 STATE_DOC: Final = (
     f"For an object of a cluster: `{RUNNING}` if it spends; `{PENDING}` if it holds room and spends nothing, since "
     f"its write has not landed or it has not started; `{INACTIVE}` for a pod that is gated or has finished."
-)
-
-_OBJECT_REF = Struct(
-    doc="The object that the claim stands for. The server does not look it up.",
-    fields={
-        "cluster": String(
-            doc="The cluster that has the object. Writing or deleting a claim with this field also "
-            "needs the verb update on quotaclaims/status. Such a claim spends only `status.running`.",
-            min_length=1,
-            max_length=CLUSTER_LENGTH,
-        ),
-        "group": String(
-            doc="The API group of the object; empty for the core group.", max_length=253
-        ),
-        "resource": String(doc="The resource of the object, such as `pods`.", max_length=63),
-        "namespace": String(doc="The namespace of the object, if it has one.", max_length=63),
-        "name": String(doc="The name of the object.", max_length=253),
-        "workload": String(
-            doc="The controller of the object, such as `Deployment/web`. It only informs reports.",
-            max_length=63 + 1 + 253,
-        ),
-        "labels": MapOf(
-            doc="The labels of the object that its Meter lists. They only inform reports.",
-            values=String(doc="The value of the label.", max_length=63),
-            max_properties=MAX_LABELS,
-        ),
-    },
-)
-
-_SPEC = Struct(
-    doc="What is asked for.",
-    fields={
-        "metrics": metric_quantities(
-            "The amounts, by metric. Growth must fit into all quotas of the claim; shrinking is always "
-            f"allowed. Metrics: {describe_metrics()}. The server itself counts shoots and {CLAIM_COUNT}.",
-            most=MAX_CLAIMED_METRICS,
-        ),
-        "secretBindingRef": Struct(
-            doc="A binding in the claim's namespace. The claim is charged on its quotas, besides those "
-            "that select the namespace. It cannot be added, changed or removed later.",
-            fields={
-                "kind": String(
-                    doc="The kind of the binding.",
-                    enum=tuple(BINDING_PLURALS),
-                    default=DEFAULT_BINDING_KIND,
-                ),
-                "name": object_name("The name of the binding."),
-            },
-            required=("kind", "name"),
-            immutable=True,
-        ),
-        "objectRef": _OBJECT_REF,
-        "shootRef": Struct(
-            doc="A Shoot in the claim's namespace that the claim goes with. The server deletes the claim "
-            "when that Shoot is gone. It cannot be added, changed or removed later.",
-            fields={
-                "name": object_name("The name of the Shoot."),
-                "uid": String(doc="The uid of the Shoot.", min_length=1, max_length=63),
-            },
-            required=("name", "uid"),
-            immutable=True,
-        ),
-        "expirationTime": String(
-            doc="The time after which the server deletes the claim, so that a program that has crashed "
-            "does not hold it forever. It can be changed at any time before.",
-            format=Format.DATE_TIME,
-        ),
-    },
-)
-
-_NODE = Struct(
-    doc="The node of a running pod, as it was when the pod began to spend. It chooses among a Meter's prices.",
-    fields={
-        "podUID": String(doc="The uid of the pod.", max_length=128),
-        "labels": ListOf(
-            doc="The labels that the prices name.",
-            items=Struct(
-                doc="A label.",
-                fields={
-                    "key": String(doc="The key of the label.", max_length=317),
-                    "value": String(doc="Its value. Absent if the node lacked it.", max_length=63),
-                },
-                required=("key",),
-            ),
-            max_items=MAX_LABEL_KEYS,
-        ),
-    },
-)
-
-_STATUS = Struct(
-    doc="What exists, and what is charged.",
-    fields={
-        "observed": metric_quantities(
-            "The amounts that really exist. They are written through the subresource status, and are "
-            "charged even beyond the limits.",
-            most=MAX_CLAIMED_METRICS,
-        ),
-        "running": metric_quantities(
-            "The amounts that a claim with `spec.objectRef.cluster` spends of budgets. They are written "
-            "through the subresource status. Any other claim spends its charge.",
-            most=MAX_CLAIMED_METRICS,
-        ),
-        "node": _NODE,
-        "charged": metric_quantities(
-            "The amounts that count on quotas: for each metric, the larger of `spec.metrics` and "
-            "`observed`. Only the server sets it."
-        ),
-    },
 )
 
 
@@ -316,7 +204,7 @@ QUOTA_CLAIM = Resource(
         Struct(
             doc="Amounts that a program holds on quotas for as long as the claim exists. It is admitted "
             "on all of its quotas or on none: those that select its namespace, and those of its binding.",
-            fields={"spec": _SPEC, "status": _STATUS},
+            fields={"spec": SPEC, "status": STATUS},
             required=("spec",),
         )
     ),

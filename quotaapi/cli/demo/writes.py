@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from apis.garden.v1beta1.quotaclaim import METER_FINALIZER
+from apis.garden.v1beta1.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GARDEN_V1BETA1
 from apis.meta.types.times import format_rfc3339

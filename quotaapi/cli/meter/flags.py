@@ -7,7 +7,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from apis.garden.v1beta1.quotaclaim import CLUSTER_LENGTH
+from apis.garden.v1beta1.quotaclaim_fields import CLUSTER_LENGTH
 from apis.meta.types import names
 from quotaapi.cli.parser import (
     CommandParser,

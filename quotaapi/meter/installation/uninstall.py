@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any, Final
 
+from apis.garden.v1beta1.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.meter_status import clusters_of
-from apis.garden.v1beta1.quotaclaim import METER_FINALIZER
 from apis.meta.types.selectors import escape_field_value
 from apis.meta.values import Object
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient

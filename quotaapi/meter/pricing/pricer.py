@@ -17,7 +17,7 @@ from admission.meter_pricing.volume_claims import bound_volume_usage, volume_cla
 from admission.quota.usage import Usage
 from apis.garden.v1beta1 import meter as meters
 from apis.garden.v1beta1.metric_names import COST, MAX_NAME_LENGTH, canonical_metric, is_fixed_name
-from apis.garden.v1beta1.quotaclaim import MAX_CLAIMED_METRICS
+from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS
 from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
