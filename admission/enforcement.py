@@ -20,6 +20,7 @@ from typing import Final, NamedTuple
 
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics, meter_for
 from admission.quota.write_rules.readiness import some_names
+from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.meter import DENY, IGNORE, NODES, OBSERVE
 from apis.garden.v1beta1.meter_status import (
     clusters_of,
@@ -27,7 +28,6 @@ from apis.garden.v1beta1.meter_status import (
     ready_condition,
     shoot_of_cluster,
 )
-from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
@@ -83,12 +83,6 @@ class Metering:
     def charging(self, metric: str) -> list[MeterState]:
         """Returns the Meters that can charge a canonical metric."""
         return [meter for meter in self.meters.values() if metric in meter.metrics]
-
-
-def limited_metrics(spec: Object) -> list[str]:
-    """Returns the canonical names of the metrics that have a limit or a budget in a quota's spec, sorted."""
-    names = (*dict_at(spec, "metrics"), *dict_at(spec, "budget", "metrics"))
-    return sorted({canonical_metric(name) or name for name in names})
 
 
 def judge(spec: Object, namespaces: Mapping[str, Object] | None, metering: Metering) -> Verdict:

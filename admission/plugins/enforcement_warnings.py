@@ -10,9 +10,10 @@ from itertools import islice
 from typing import Final
 
 from admission.attributes import Attributes, CreateAttributes
-from admission.enforcement import Metering, judge, limited_metrics
+from admission.enforcement import Metering, judge
 from admission.meter_pricing.charged_metrics import meter_for
 from admission.plugins.lookups import MeteredClusters
+from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.meter import METER, PODS, count_metric
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quota import QUOTA, selector_of

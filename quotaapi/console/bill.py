@@ -7,9 +7,9 @@ Quotas may count the same objects, as a child and its parent always do. So a pro
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from admission.enforcement import limited_metrics
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.appliedquota import currency_of
+from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.values import Object
 from quotaapi.console.names import reported_quota

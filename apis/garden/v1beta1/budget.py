@@ -17,7 +17,7 @@ from apis.garden.v1beta1.common import (
     NEAR_LIMIT,
     metric_name_errors,
 )
-from apis.garden.v1beta1.metric_names import COST, format_of
+from apis.garden.v1beta1.metric_names import COST, canonical_metric, format_of
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.structural import Format, MapOf, QuantityText, String, Struct
@@ -135,6 +135,12 @@ def budget_status(doc: str) -> Struct:
 def budget_metrics(obj: object, *path: str) -> Mapping[str, Any]:
     """Returns the amounts of the budget in the struct at `path`; empty if it has none."""
     return dict_at(obj, *path, "budget", "metrics")
+
+
+def limited_metrics(spec: object) -> list[str]:
+    """Returns the canonical names of the metrics that have a limit or a budget in a quota's spec, sorted."""
+    names = (*dict_at(spec, "metrics"), *budget_metrics(spec))
+    return sorted({canonical_metric(name) or name for name in names})
 
 
 def unit_of(metric: str, currency: str = "") -> str:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
-from admission.enforcement import limited_metrics
+from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotarequest import is_granted
