@@ -1,7 +1,7 @@
 # `python -m hack.chart_values` copies these comments to docs/install.md.
 
 image:
-  # The image's name, with your registry.
+  # The image's name, with your registry and without a tag.
   repository: quotaapi
   # The image's tag. Empty: the chart's appVersion.
   tag: ""
@@ -89,7 +89,7 @@ meter:
 ui:
   # Run [the web page](ui.md#in-a-cluster), at which people sign in with a token.
   enabled: false
-  # The address that people open, such as `https://quota.example.com`. The default suits `kubectl port-forward`.
+  # The address that people open, such as `https://quota.example.com`: HTTPS, and no path. The default suits `kubectl port-forward`.
   url: http://localhost:8080
   ingress:
     # Create an Ingress of this class, with the certificate in Secret `quotaapi-ui-tls`. Empty: route to Service `quotaapi-ui` yourself.

@@ -190,6 +190,8 @@ def test_servers_and_verification_use_the_given_etcd() -> None:
         ({"etcd": {"servers": ["https://a:2379"], "members": 1}}, "not both"),
         ({**TRIAL, "extraArgs": ["--etcd-prefix=/other"]}, "extraArgs.0"),
         ({**TRIAL, "ui": {"url": "http://quota.example.com"}}, "ui.url"),
+        ({**TRIAL, "image": {"repository": "registry:5000/quotaapi:1"}}, "must not have a tag"),
+        ({**TRIAL, "meter": {"clients": [{"cidr": "10.0.0.0/28"}]}}, "cidr.* not allowed"),
         ({"pod": {"volumes": []}}, "pod.*volumes.* not allowed"),
     ],
 )

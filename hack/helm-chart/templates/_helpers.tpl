@@ -1,4 +1,7 @@
 {{- define "quotaapi.image" -}}
+{{- if regexMatch ":[^/]*$" .Values.image.repository }}
+{{- fail "image.repository must not have a tag: set that as image.tag" }}
+{{- end -}}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
