@@ -82,6 +82,12 @@ def test_network_policies_lead_to_the_given_port_of_kube_apiserver() -> None:
         assert {"ports": [{"port": 16443, "protocol": "TCP"}]} in egress
 
 
+def test_the_documented_values_for_production_install_every_part() -> None:
+    values = yaml.safe_load(example("docs/install.md", "production"))
+
+    assert rendered(values).keys() == rendered(EVERYTHING).keys()
+
+
 def test_the_documented_base_for_kustomize_has_the_charts_objects(tmp_path: Path) -> None:
     (tmp_path / "hack").symlink_to(CHART.parent)
     expected = rendered({"etcd": {"members": 3}, "meter": {"enabled": True}})
