@@ -9,6 +9,7 @@ from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.structural import ListOf, MapOf, QuantityText, String, Struct
+from apis.meta.types.quantity import coerce
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 
@@ -47,6 +48,11 @@ PRICES: Final = ListOf(
 )
 
 
+def nanos_in(price: Object, field: str) -> int | None:
+    """Returns `perHour` or `per` in nanos, or None if it is absent or invalid. Both may be strings or numbers."""
+    return parsed_nanos(coerce(at(price, field)))
+
+
 def price_errors(prices: list[Object], *, of_pods: bool) -> Iterator[FieldError]:
     """Yields the errors in `spec.prices` that its schema does not find."""
     last = {canonical_metric(text_at(each, "metric")): i for i, each in enumerate(prices)}
@@ -56,7 +62,7 @@ def price_errors(prices: list[Object], *, of_pods: bool) -> Iterator[FieldError]
         if name and metric in (None, COST):
             detail = "must be a metric other than cost, such as requests.cpu or example.com/seats"
             yield field_errors.invalid(f"{path}.metric", name, detail)
-        if (per := parsed_nanos(at(price, "per"))) is not None and per <= 0:
+        if (per := nanos_in(price, "per")) is not None and per <= 0:
             yield field_errors.invalid(f"{path}.per", price["per"], "must be greater than 0")
         if labels and not of_pods:
             yield field_errors.forbidden(f"{path}.nodeLabels", "only pods have a node")
@@ -75,7 +81,7 @@ def price_warnings(spec: Object) -> Iterator[str]:
     metrics = [canonical_metric(each["metric"]) for each in prices]
     for index, price in enumerate(prices):
         path, labels = f"spec.prices[{index}]", dict_at(price, "nodeLabels").items()
-        if is_size(price["metric"]) and "per" not in price and parsed_nanos(price["perHour"]):
+        if is_size(price["metric"]) and "per" not in price and nanos_in(price, "perHour"):
             yield f"{path}: this is the price of one byte: is `per: 1Gi` missing?"
         for earlier, other in enumerate(prices[:index]):
             is_wider = dict_at(other, "nodeLabels").items() <= labels

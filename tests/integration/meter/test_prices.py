@@ -106,6 +106,7 @@ async def test_invalid_prices_are_refused(api: Api, name: str, prices, field: st
     ("prices", "warning"),
     [
         ([CPU | {"metric": "requests.memory"}], "is `per: 1Gi` missing?"),
+        ([{"metric": "requests.memory", "perHour": 0.005}], "is `per: 1Gi` missing?"),
         ([CHEAP, CHEAP, CPU], "spec.prices[1]: never applies"),
         ([CPU | {"metric": "services"}], "put it into the Meter services"),
     ],

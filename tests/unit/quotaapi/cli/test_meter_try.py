@@ -55,6 +55,15 @@ def test_a_running_pod_has_the_price_of_its_node(try_out: Try) -> None:
     assert [it.split()[1] for it in text.splitlines() if "cost" in it] == ["5.00", "0.70"]
 
 
+def test_a_price_may_be_written_without_quotes(try_out: Try) -> None:
+    price = {"metric": "requests.nvidia.com/gpu", "perHour": 2.5, "per": 4}
+
+    code, text = try_out(a_meter(prices=[price]), a_core("Pod", "a", spec=GPU))
+
+    assert code == 0
+    assert "cost 1.25" in " ".join(text.split())
+
+
 def test_references_are_found_among_the_objects(try_out: Try) -> None:
     group = {"apiVersion": "example.com/v1"}
     cache = a_core("Cache", "c", "dev", spec={"planName": "s"}) | group
@@ -73,6 +82,7 @@ def test_references_are_found_among_the_objects(try_out: Try) -> None:
         (a_meter(), ORDERS, "no object belong to pods"),
         (a_meter(), a_core("Pod", "a", spec={"containers": "x"}), "not a valid Pod"),
         (a_meter(prices=[{"metric": "pods"}]), ORDERS, "spec.prices[0].perHour"),
+        (a_meter(prices=[{"metric": "pods", "perHour": 1, "per": 0}]), ORDERS, "greater than 0"),
         (a_meter(charges=[{"metrics": "{"}]), ORDERS, "compilation failed"),
         ("kind: Meter", ORDERS, "the Meter is invalid"),
         (ORDERS, ORDERS, "has no Meter"),
