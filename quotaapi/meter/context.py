@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
-from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.quota import MAX_DEPTH, parent_of
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import at, dict_at, text_at
@@ -37,11 +37,10 @@ class _Quota:
 
 
 def _parse_quota(quota: Object) -> _Quota:
-    names = (*dict_at(quota, "spec", "metrics"), *dict_at(quota, "spec", "budget", "metrics"))
     selector = at(quota, "spec", "namespaceSelector")
     is_shared = selector is not None and text_at(quota, "spec", "scope") == "shared"
     return _Quota(
-        frozenset(canonical_metric(name) or name for name in names),
+        frozenset(limited_metrics(at(quota, "spec"))),
         LabelSelector.of_object(selector) if is_shared else None,
         Key(*parent) if (parent := parent_of(quota)) else None,
     )
