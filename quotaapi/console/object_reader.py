@@ -62,7 +62,7 @@ EVERYTHING: Final = (CLUSTERS, *CLAIMS)
 
 @dataclass(frozen=True, slots=True)
 class ChargedObjects:
-    """ChargedObject objects. `cut` has the nouns of the queries that were not read to their end.
+    """The charged objects that were read. `cut` has the nouns of the queries that were not read to their end.
 
     `unlisted` has the nouns of those that may not be listed, and are known only from reports. `currency` is
     that of `cost`, if any object has one.
@@ -118,9 +118,8 @@ async def charged(
         items += (item for each in found for item in each.items)
     objects = once_each(map(of_report_item, items))
     has_cost = amounts and any(COST in each.amounts for each in objects)
-    return ChargedObjects(
-        objects, cut, unlisted, await currency(asker, project, quotas) if has_cost else ""
-    )
+    unit = await currency(asker, project, quotas) if has_cost else ""
+    return ChargedObjects(objects, cut, unlisted, unit)
 
 
 async def findable(
@@ -132,10 +131,8 @@ async def findable(
     largest_by: str = "",
 ) -> ChargedObjects:
     """Returns the charged objects. Even if some are cut off, it includes all that have the name."""
-    found, name = (
-        await charged(asker, queries, project=project, largest_by=largest_by),
-        name.strip(),
-    )
+    found = await charged(asker, queries, project=project, largest_by=largest_by)
+    name = name.strip()
     if not found.cut or dns1123_subdomain(name):
         return found
     named = [each.having("metadata.name", name) for each in queries]

@@ -112,13 +112,10 @@ async def report_paths(asker: Asker, project: str = "") -> tuple[str, ...]:
 
 async def currency(asker: Asker, project: str = "", quotas: Sequence[Object] | None = None) -> str:
     """Returns the installation's currency, or an empty string. Any report tells it: of `quotas`, or of the project."""
-    paths = tuple(usage_path(*key_of(it)) for it in quotas or ()) or await report_paths(
-        asker, project
-    )
+    paths = (usage_path(*key_of(quotas[0])),) if quotas else await report_paths(asker, project)
     asked = (("include", "descendants"),)  # the shortest list
-    return currency_of(
-        *(await asker.fetch(ReportsRead(asker.visitor, paths, asked, past=True, most=1))).items
-    )
+    found = await asker.fetch(ReportsRead(asker.visitor, paths[:1], asked, past=True))
+    return currency_of(*found.items)
 
 
 async def quotas_of_project(asker: Asker, project: str) -> ProjectQuotas:

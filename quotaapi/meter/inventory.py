@@ -152,10 +152,8 @@ class Inventory:
         is_selected: bool,
     ) -> rule.Holding:
         """Applies `rule.settle` to a claim and its object, which is None if it does not exist."""
-        holding, version = (
-            claim.holding if claim else rule.NOTHING,
-            found.version if found else None,
-        )
+        holding = claim.holding if claim else rule.NOTHING
+        version = found.version if found else None
         if found is None or not is_selected:
             return rule.settle(holding, version, {}, {}, over)
         cost, running = self.cost(found, claim, limited), self.running(found, claim, limited)
