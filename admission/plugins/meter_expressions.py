@@ -44,11 +44,22 @@ def unused_prices(meter: Object) -> Iterator[str]:
     charged = charged_metrics(meter)
     for index, price in enumerate(list_at(meter, "spec", "prices")):
         if (metric := canonical_metric(price["metric"]) or "") not in charged:
-            hint = f": put it into the Meter {other}" if (other := meter_for(metric)) else ""
-            yield (
-                f"spec.prices[{index}]: has no effect, since this Meter does not charge {metric}, "
-                f"unless an expression computes that name{hint}"
-            )
+            text = f"spec.prices[{index}]: has no effect, since this Meter does not charge {metric}"
+            if list_at(meter, "spec", "charges"):
+                text += ", unless an expression computes that name"
+            yield text + _advice(metric, charged)
+
+
+def _advice(metric: str, charged: ChargedMetrics) -> str:
+    """Returns how to mend the price of a metric that is not `charged`, after a colon, or an empty string."""
+    if other := meter_for(metric):
+        return f": put it into the Meter {other}"
+    if metric == "gpu" and charged.meter == PODS:
+        return ": use a name such as requests.nvidia.com/gpu"
+    resource = metric.removeprefix("limits.")
+    is_of_pods = resource in ("cpu", "memory") or "/" in resource
+    request = f"requests.{resource}"
+    return f": did you mean {request}?" if is_of_pods and request in charged else ""
 
 
 def counted_twice(meter: Object, others: Iterable[ChargedMetrics]) -> Iterator[str]:

@@ -109,6 +109,9 @@ async def test_invalid_prices_are_refused(api: Api, name: str, prices, field: st
         ([{"metric": "requests.memory", "perHour": 0.005}], "is `per: 1Gi` missing?"),
         ([CHEAP, CHEAP, CPU], "spec.prices[1]: never applies"),
         ([CPU | {"metric": "services"}], "put it into the Meter services"),
+        ([CPU | {"metric": "cpu"}], "does not charge cpu: did you mean requests.cpu?"),
+        ([CPU | {"metric": "nvidia.com/gpu"}], "did you mean requests.nvidia.com/gpu?"),
+        ([CPU | {"metric": "gpu"}], "such as requests.nvidia.com/gpu"),
     ],
 )
 async def test_doubtful_prices_get_a_warning(api: Api, prices, warning: str) -> None:
