@@ -12,6 +12,7 @@ from admission.meter_pricing.program import Program
 from admission.plugins.meter_expressions import counted_twice, unused_prices
 from apis.garden.v1beta1.amounts import shown_amount
 from apis.garden.v1beta1.meter import METER, PODS, group_and_resource
+from apis.garden.v1beta1.metric_names import COST
 from apis.meta.encoding import codec
 from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
@@ -36,8 +37,8 @@ def try_out(meter_file: Path, object_files: Sequence[Path]) -> int:
         if _is_of(obj, *group_and_resource(meter["metadata"]["name"]))
     ]
     if not metered:
-        names = ", ".join(meter["metadata"]["name"] for meter in meters)
-        raise InvalidFile(f"the apiVersion and kind of no object belong to {names}")
+        names = " or ".join(meter["metadata"]["name"] for meter in meters)
+        raise InvalidFile(f"none of the objects is of the resource {names}")
     code = 0
     for meter, obj in metered:
         print(f"{obj['kind']} {text_at(obj, 'metadata', 'name')}".strip())
@@ -49,7 +50,8 @@ def try_out(meter_file: Path, object_files: Sequence[Path]) -> int:
         else:
             width = max(map(len, usage))
             for metric, nanos in sorted(usage.items()):
-                print(f"  {metric:{width}}  {shown_amount(metric, nanos)}")
+                unit = " an hour" if metric == COST else ""
+                print(f"  {metric:{width}}  {shown_amount(metric, nanos)}{unit}")
     return code
 
 
@@ -91,7 +93,9 @@ def _read_meters(file: Path) -> list[Object]:
         raise InvalidFile(f"{file} has no Meter; it must be the first file")
     warnings = []
     for meter in meters:
-        warnings += [f'unknown field "{path}"' for path in METER.schema.prune(meter)]
+        # A misspelt field is often why the Meter is invalid, so this cannot wait.
+        for path in METER.schema.prune(meter):
+            print(f'Warning: unknown field "{path}"', file=sys.stderr)
         METER.schema.default(meter)
         METER.defaults(meter)
         errors = [*METER.schema.validate(meter), *METER.rules(meter, None)]

@@ -61,7 +61,7 @@ def test_a_price_may_be_written_without_quotes(try_out: Try) -> None:
     code, text = try_out(a_meter(prices=[price]), a_core("Pod", "a", spec=GPU))
 
     assert code == 0
-    assert "cost 1.25" in " ".join(text.split())
+    assert "cost 1.25 an hour" in " ".join(text.split())
 
 
 def test_references_are_found_among_the_objects(try_out: Try) -> None:
@@ -79,10 +79,11 @@ def test_references_are_found_among_the_objects(try_out: Try) -> None:
     [
         (example(GUIDE, "first"), ORDERS | {"spec": {}}, "no such key"),
         (example(GUIDE, "first"), ORDERS | {"apiVersion": "acid.zalan.do/v2"}, "version, v1"),
-        (a_meter(), ORDERS, "no object belong to pods"),
+        (a_meter(), ORDERS, "none of the objects is of the resource pods"),
         (a_meter(), a_core("Pod", "a", spec={"containers": "x"}), "not a valid Pod"),
         (a_meter(prices=[{"metric": "pods"}]), ORDERS, "spec.prices[0].perHour"),
         (a_meter(prices=[{"metric": "pods", "perHour": 1, "per": 0}]), ORDERS, "greater than 0"),
+        (a_meter(prices=[{"metric": "pods", "perMonth": "1"}]), ORDERS, "prices[0].perMonth"),
         (a_meter(charges=[{"metrics": "{"}]), ORDERS, "compilation failed"),
         ("kind: Meter", ORDERS, "the Meter is invalid"),
         (ORDERS, ORDERS, "has no Meter"),
