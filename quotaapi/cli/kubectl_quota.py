@@ -96,6 +96,7 @@ async def _top(session: Session, options: Options) -> int:
         _print(options.output, {"items": [it.value for each in rankings for it in each.consumers]})
     elif rankings:
         top.print_rankings(View(), rankings, metric)
+        top.note_missing_label(options.by or "", rankings)
         await top.note_currency(session, rankings)
     else:
         _found_nothing("Nothing is charged", session, options)

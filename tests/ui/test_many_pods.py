@@ -59,3 +59,11 @@ def test_a_quota_names_its_largest_workloads(site) -> None:
 )
 def test_top_begins_with_the_largest(site, user: str, arguments: str, first: str) -> None:
     assert first_in_the_plugin(site, user, arguments).startswith(first)
+
+
+def test_top_explains_a_label_that_no_object_shows(site, capsys) -> None:
+    first_in_the_plugin(site, MEMBER, f"-n {PROJECT} --by workload")
+    assert "spec.labels" not in capsys.readouterr().err
+
+    first_in_the_plugin(site, MEMBER, f"-n {PROJECT} --by label:team")
+    assert "spec.labels" in capsys.readouterr().err

@@ -247,6 +247,14 @@ def print_rankings(view: View, rankings: Sequence[Ranking], first: str = NAME) -
         note("More metrics do not fit. --sort-by puts one first, and a pipe gets all.")
 
 
+def note_missing_label(by: str, rankings: Sequence[Ranking]) -> None:
+    """Explains tables by a label that no object has. Most likely no Meter keeps it."""
+    groups = (each.value for it in rankings for each in it.consumers)
+    if by.startswith(LABEL_PREFIX) and not any(each["name"] for each in groups):
+        key = by.removeprefix(LABEL_PREFIX)
+        note(f"No object shows the label {key}. A Meter keeps only those in its spec.labels.")
+
+
 async def note_currency(session: Session, rankings: Sequence[Ranking]) -> None:
     """Names the unit of `cost` after the tables. Their headings stay single words, for scripts."""
     if any(COST in it.metrics() for it in rankings) and (
