@@ -14,7 +14,7 @@ from admission.enforcement import Metering, judge
 from admission.meter_pricing.charged_metrics import meter_for
 from admission.plugins.lookups import MeteredClusters
 from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.meter import METER, PODS, count_metric
+from apis.garden.v1beta1.meter import METER, NODES, PODS, count_metric
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quota import QUOTA, selector_of
 from apis.meta.resource import Resource
@@ -49,13 +49,8 @@ class EnforcementWarnings:
             if attributes.old is None or _reach(obj) != _reach(attributes.old):
                 attributes.warnings.extend(await self._of_quota(obj))
         elif isinstance(attributes, CreateAttributes):
-            # Only the pods inside Shoots reach a quota through a binding.
-            pods = (await self._clusters.metering()).meters.get(PODS)
-            if (
-                pods
-                and not pods.has_shoots
-                and PODS in map(meter_for, limited_metrics(obj["spec"]))
-            ):
+            metering = await self._clusters.metering()
+            if _needs_selector(limited_metrics(obj["spec"]), metering):
                 attributes.warnings.append(_NO_SELECTOR)
 
     async def _of_meter(self, meter: Object) -> list[str]:
@@ -80,6 +75,19 @@ class EnforcementWarnings:
             ),
             *(f"spec.metrics: {each}" for each in advice),
         ]
+
+
+def _needs_selector(metrics: Sequence[str], metering: Metering) -> bool:
+    """Tells whether the metrics seem to be those of a ResourceQuota, where no binding leads to pods."""
+    # Only the objects inside Shoots reach a quota through a binding.
+    pods = metering.meters.get(PODS)
+    if pods is None or pods.has_shoots:
+        return False
+    return any(
+        meter_for(each) not in ("", NODES)
+        or (each in ("cpu", "memory") and not metering.has_profiles)
+        for each in metrics
+    )
 
 
 def _reach(quota: Object) -> object:

@@ -255,6 +255,20 @@ async def test_the_budget_for_pods_of_the_guide_gets_no_warning_about_shoots_or_
     assert not re.search("CloudProfile|Shoot|Meter", str(created.warnings))
 
 
+@pytest.mark.parametrize(
+    ("metrics", "has_profile", "warns"),
+    [("cpu requests.storage", True, True), ("cpu", False, True), ("cpu nodes.cpu", True, False)],
+)
+async def test_a_copied_resource_quota_is_told_that_it_needs_a_selector(
+    api: Api, metrics: str, *, has_profile: bool, warns: bool
+) -> None:
+    await api.have(a_meter(), *([a_profile()] if has_profile else []))
+
+    created = await api.create(a_quota(metrics=dict.fromkeys(metrics.split(), "5Gi")))
+
+    assert ("spec.namespaceSelector: is not set" in str(created.warnings)) is warns
+
+
 async def test_a_quota_for_pods_without_a_selector_gets_a_warning(api: Api) -> None:
     before = await api.create(a_quota(metrics={"requests.cpu": "1"}))
     await api.have(a_meter())
