@@ -1,4 +1,4 @@
-"""Bounds the number of a quota's children, and warns if they add up to more than their parent.
+"""Bounds the number of a quota's children, and warns if their parent is missing or has less than their sum.
 
 The refusal and the warning reveal something about the parent and its other children. So a child is checked only if
 its writer may `divide` the parent. Anybody else can change only its amounts.
@@ -55,9 +55,14 @@ class ChildQuotas:
                 f"quota {'/'.join(parent)} has {len(siblings)} children, and may have at most "
                 f"{MAX_CHILDREN}: delete one, or let one child of scope project select several namespaces"
             )
-        for found in await self._tree.quotas([object_key(QUOTA.plural, *parent)]):
-            if found.scope is Scope.SHARED:
-                attributes.warnings.extend(_warnings(found, [*siblings, child]))
+        found = await self._tree.quotas([object_key(QUOTA.plural, *parent)])
+        if shared := next((each for each in found if each.scope is Scope.SHARED), None):
+            attributes.warnings.extend(_warnings(shared, [*siblings, child]))
+        elif attributes.old is None:
+            attributes.warnings.append(
+                f"spec.parentRef: there is no quota {'/'.join(parent)} of scope shared yet, "
+                "and until then this quota limits nothing"
+            )
 
 
 def _warnings(parent: QuotaView, children: Sequence[QuotaView]) -> Iterator[str]:

@@ -74,6 +74,13 @@ async def test_children_that_exceed_their_parent_warn_whoever_divides_or_writes_
     assert await department.write(a_part("speech", 1000), "team-lead") == []
 
 
+async def test_a_missing_parent_is_named_only_to_whoever_may_divide_it() -> None:
+    (warning,) = await Department().write(a_part("vision", 1))
+
+    assert "there is no quota platform/research of scope shared" in warning
+    assert await Department().write(a_part("vision", 1), "team-lead") == []
+
+
 async def test_budgets_are_added_if_they_have_the_period_of_the_parent() -> None:
     department = Department(a_part("research", 64, hours=100), a_part("vision", 1, hours=80))
 
