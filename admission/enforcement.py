@@ -122,7 +122,9 @@ def _of_uncharged(metrics: Sequence[str], *, has_profiles: bool) -> Iterator[Ver
             yield Verdict("False", "NothingCharges", message)
     for name, needing in missing.items():
         message = f"no Meter charges {some_names(needing)}: create the Meter {name}"
-        yield Verdict("False", "NoMeter", f"{message} with `kubectl apply`")
+        yield Verdict(
+            "False", "NoMeter", f"{message} (examples: hack/meter-catalog in quotaapi's source)"
+        )
 
 
 def _of_meter(meter: MeterState, now: datetime) -> Iterator[Verdict]:
