@@ -135,6 +135,14 @@ def test_a_request_that_would_expire_at_once_is_not_sent(quota: Run, team: str) 
     assert (code, "--until has passed" in text) == (1, True)
 
 
+def test_a_pasted_command_is_told_which_words_to_replace(quota: Run, team: str) -> None:
+    terms = f"--quota {team}-lab/share --metric cpu=1 --reason TEXT"
+
+    code, text = quota(f"edit@{team}", f"request {team}/NAME {terms}")
+
+    assert (code, "Replace NAME with" in text) == (1, True)
+
+
 def test_an_invalid_name_is_explained_without_a_regular_expression(quota: Run, team: str) -> None:
     terms = f"--quota {team}-lab/share --metric cpu=1 --reason demo"
 
