@@ -32,7 +32,7 @@ groups:
     annotations:
       summary: >-
         Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, project {{ . }}{{ end }}:
-        {{ $labels.metric }} is used up. Requests for more {{ $labels.metric }} are refused.
+        {{ $labels.metric }} is used up. Whatever needs more of it is refused.
   - alert: QuotaBudgetNearlySpent
     expr: |
       (

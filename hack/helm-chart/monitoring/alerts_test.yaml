@@ -37,7 +37,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, quota_namespace: trial, quota: each, project: blue, metric: cpu}
       exp_annotations:
-        summary: 'Quota trial/each, project blue: cpu is used up. Requests for more cpu are refused.'
+        summary: 'Quota trial/each, project blue: cpu is used up. Whatever needs more of it is refused.'
 
 - name: a budget is spent, overdrawn and renewed
   interval: 1m
@@ -105,7 +105,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, quota_namespace: platform, quota: blue, metric: example.com/licenses}
       exp_annotations:
-        summary: 'Quota platform/blue: example.com/licenses is used up. Requests for more example.com/licenses are refused.'
+        summary: 'Quota platform/blue: example.com/licenses is used up. Whatever needs more of it is refused.'
 
 - name: a request waits, and for a moment two replicas report different contacts
   interval: 1m
