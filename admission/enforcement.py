@@ -23,6 +23,7 @@ from admission.quota.write_rules.readiness import some_names
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.meter import DENY, IGNORE, NODES, OBSERVE
 from apis.garden.v1beta1.meter_status import (
+    OBSERVING,
     clusters_of,
     is_skipped,
     ready_condition,
@@ -65,6 +66,7 @@ class MeterState:
         self.uses_selector = self.name != NODES and (bool(own) or not clusters)
         self.has_shoots = len(own) < len(clusters)
         self.is_skipped = bool(clusters) and all(map(is_skipped, clusters))
+        self.has_observer = any(each.get("reason") == OBSERVING for each in own)
         created, overall = meter["metadata"]["creationTimestamp"], ready_condition(meter["status"])
         behind = [each for each in (own if clusters else [overall]) if each.get("status") != "True"]
         times = (text_at(each, "lastTransitionTime") or created for each in behind)
@@ -136,6 +138,9 @@ def _of_meter(meter: MeterState, now: datetime) -> Iterator[Verdict]:
         does = "observes" if meter.spec["action"] == OBSERVE else "warns"
         patch = f"""kubectl patch meter {meter.name} --type=merge -p '{{"spec":{{"action":"{DENY}"}}}}'"""
         yield Verdict("False", f"Only{does.title()}", f"{subject} only {does}: run `{patch}`")
+    elif meter.has_observer:
+        message = f"a cluster only observes {subject}: run `quotaapi meter` there without --observe"
+        yield Verdict("False", "OnlyObserves", message)
     elif meter.spec["failurePolicy"] == IGNORE:
         yield Verdict("True", "FailsOpen", f"{subject} admits every write during an outage")
     if meter.unready_since is not None and now >= meter.unready_since + PATIENCE:

@@ -17,6 +17,7 @@ from apis.garden.v1beta1.meter import METER, OBSERVE
 from apis.garden.v1beta1.meter_status import (
     MAX_UNPRICED,
     MAX_UNPRICED_MESSAGE,
+    OBSERVING,
     READY,
     ready_condition,
 )
@@ -64,6 +65,7 @@ class Readiness(NamedTuple):
 
 
 _CHARGED: Final = Readiness(True, "Charged", "all objects that exist are charged")
+_OBSERVING: Final = Readiness(True, OBSERVING, "the meter runs with --observe, and refuses nothing")
 _CHARGING: Final = Readiness(False, "Charging", "the objects that exist are being charged")
 
 
@@ -80,6 +82,9 @@ class Reporter:
         self._inventory, self._refused, self._stored = inventory, refused, stored
         self._settings = inventory.context.settings
         self._generation: int = inventory.meter["metadata"]["generation"]
+        self._ready = (
+            _CHARGED if inventory.action == inventory.meter["spec"]["action"] else _OBSERVING
+        )
         self._in_force_since = math.inf
         self._webhook_fault = ""
         self._good_until = time.monotonic() + PATIENCE_SECONDS
@@ -131,7 +136,7 @@ class Reporter:
         if inventory.backlog:
             return _CHARGING
         if self._is_stored_as_ready():
-            return _CHARGED
+            return self._ready
         if has_webhook and time.monotonic() < self._in_force_since + self._settings.hold_seconds:
             why = (
                 "the webhook is in force, but writes that began before may land for "
@@ -140,7 +145,7 @@ class Reporter:
             return Readiness(False, "EarlierWrites", why)
         keys = inventory.unsettled() if self._uncharged is None else self._uncharged
         self._uncharged = list(filter(self._is_uncharged, keys))
-        return _CHARGING if self._uncharged else _CHARGED
+        return _CHARGING if self._uncharged else self._ready
 
     def _is_uncharged(self, key: Key) -> bool:
         claim = self._inventory.claims.values.get(key)
@@ -150,7 +155,7 @@ class Reporter:
     def _is_stored_as_ready(self) -> bool:
         stored = self._stored()
         is_current = stored.get("observedGeneration") == self._generation
-        return is_current and ready_condition(stored).get("reason") == _CHARGED.reason
+        return is_current and ready_condition(stored).get("reason") == self._ready.reason
 
     def _entry(self, readiness: Readiness) -> Object:
         status, before = str(readiness.ready), ready_condition(self._stored())

@@ -18,6 +18,9 @@ READY: Final = "Ready"
 SKIPPED: Final = "Skipped"
 """The reason of a cluster that is ready because there is nothing that it could meter."""
 
+OBSERVING: Final = "Observing"
+"""The reason of a cluster that is ready, but whose meter runs with `--observe` although the Meter has another action."""
+
 MAX_UNPRICED: Final = 10
 """The most objects that a cluster's entry names."""
 

@@ -302,6 +302,13 @@ async def test_an_edit_of_a_meter_does_not_disturb_the_condition_enforced(
     assert (await api.get("Quota", team, "quota")).body == before
 
 
+async def test_a_meter_that_overrides_the_action_says_so(metered: MeteredCluster) -> None:
+    await metered.start_meter("--observe")
+    await metered.api.have(a_meter(namespaceSelector={"matchLabels": {"selects": "nothing"}}))
+
+    await metered.until_reason("Observing")
+
+
 async def test_tables_show_the_clusters_of_a_meter_and_the_object_of_a_claim(api: Api) -> None:
     claim = a_metered_claim()
     claim["spec"]["objectRef"]["namespace"] = "shop"
