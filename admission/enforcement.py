@@ -29,6 +29,8 @@ from apis.garden.v1beta1.meter_status import (
     ready_condition,
     shoot_of_cluster,
 )
+from apis.garden.v1beta1.quota import selector_of
+from apis.meta.encoding import codec
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
@@ -87,18 +89,21 @@ class Metering:
         return [meter for meter in self.meters.values() if metric in meter.metrics]
 
 
-def judge(spec: Object, namespaces: Mapping[str, Object] | None, metering: Metering) -> Verdict:
-    """Returns the condition for the spec of a Quota or AppliedQuota. The first fault gives the reason.
+def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Metering) -> Verdict:
+    """Returns the condition for a Quota or an AppliedQuota. The first fault gives the reason.
 
     `namespaces` are the Namespaces to judge, by name, or None if they are not known at present.
     """
-    charging = {metric: metering.charging(metric) for metric in limited_metrics(spec)}
+    charging = {metric: metering.charging(metric) for metric in limited_metrics(quota["spec"])}
     meters = sorted({meter for each in charging.values() for meter in each}, key=lambda it: it.name)
     uncharged = [metric for metric, each in charging.items() if not each]
     found = list(_of_uncharged(uncharged, has_profiles=metering.has_profiles))
     for meter in meters:
         found += _of_meter(meter, metering.now)
         found += _of_namespaces(meter, namespaces) if meter.uses_selector else ()
+    if _NEVER_METERED in (namespaces or ()) and any(meter.uses_selector for meter in meters):
+        message = f"{_NEVER_METERED} is never metered: take it out of the quota with `{_exclusion(quota)}`"
+        found.append(Verdict("False", "NamespacesNotMetered", message))
     for status in ("False", "Unknown"):
         if worst := [each for each in found if each.status == status][:_MAX_NAMED]:
             return worst[0]._replace(message="; ".join(each.message for each in worst))
@@ -169,6 +174,17 @@ def _of_namespaces(meter: MeterState, namespaces: Mapping[str, Object] | None) -
             command = f"kubectl label --overwrite namespace {words}"
         message = f"the Meter {meter.name} does not select {some_names(left_out)}: run `{command}`"
         yield Verdict("False", "NamespacesNotMetered", message)
-    if _NEVER_METERED in namespaces:
-        message = f"the Meter {meter.name} never meters {_NEVER_METERED}: exclude it in the quota's selector"
-        yield Verdict("False", "NamespacesNotMetered", message)
+
+
+def _exclusion(quota: Object) -> str:
+    """Returns the command that takes kube-system out of a quota's selector. An AppliedQuota does not show the selector."""
+    named = quota["spec"].get("quotaRef") or quota["metadata"]
+    target = f"squota {named['name']} -n {named['namespace']}"
+    if (selector := selector_of(quota)) is None:
+        return f"kubectl edit {target}"
+    term = {"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": [_NEVER_METERED]}
+    end, value = ("/-", term) if selector.get("matchExpressions") else ("", [term])
+    patch = [
+        {"op": "add", "path": f"/spec/namespaceSelector/matchExpressions{end}", "value": value}
+    ]
+    return f"kubectl patch {target} --type=json -p '{codec.encode(patch).decode()}'"

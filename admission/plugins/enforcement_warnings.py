@@ -65,7 +65,7 @@ class EnforcementWarnings:
 
     async def _of_quota(self, quota: Object) -> list[str]:
         metering = await self._clusters.metering()
-        verdict = judge(quota["spec"], await self._clusters.selected_by(quota), metering)
+        verdict = judge(quota, await self._clusters.selected_by(quota), metering)
         advice = islice(_advice(limited_metrics(quota["spec"]), metering), _MAX_WARNINGS)
         return [
             *(

@@ -210,7 +210,7 @@ class _Selections:
             elif record.key in behind and at(ready_condition(quota), "status") != "True":
                 ready, enforced = readiness.PROGRESSING, readiness.NOT_JUDGED
             else:
-                verdict = judge(quota["spec"], members.get(record.key, {}), metering)
+                verdict = judge(quota, members.get(record.key, {}), metering)
                 ready, enforced = readiness.APPLIED, verdict._asdict()
             if (change := readiness.ReadinessChange(record.key, quota, ready, enforced)).is_needed:
                 await self._write(change)

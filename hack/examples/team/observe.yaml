@@ -6,7 +6,10 @@ metadata:
   namespace: platform
 spec:
   scope: shared
-  namespaceSelector: {}
+  namespaceSelector:
+    # kube-system is never metered, so a quota that selects it could not be enforced later.
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system]}
   metrics:
     pods: "500"
     requests.cpu: "100"

@@ -171,7 +171,7 @@ def _enforced(applied: Object, state: _State) -> Object:
     if own is not None:
         own = {name: own[name]} if name in own else {}
     since = applied["metadata"].get("creationTimestamp")
-    verdict = judge(applied["spec"], own, state.metering)
+    verdict = judge(applied, own, state.metering)
     return {"type": ENFORCED, "lastTransitionTime": since, **verdict._asdict()}
 
 

@@ -1,5 +1,6 @@
 """The condition Enforced and its warnings, on a server whose clock is set. The tests report for the meters."""
 
+import shlex
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -9,6 +10,7 @@ import yaml
 
 from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.quota import ready_condition
+from apis.meta.field_errors import go_quote
 from apis.meta.types.times import format_rfc3339
 from tests.builders import a_binding, a_core, a_meter, a_profile, a_quota, a_shoot, an_object
 from tests.harness.api import Api, Object
@@ -163,10 +165,10 @@ async def test_each_namespace_learns_only_whether_it_is_left_out_itself(
     created = await api.create(for_pods({}))
 
     message = await becomes(api, "False", "NamespacesNotMetered")
-    assert created.warnings == (f'299 - "the quota is not enforced: {message}"',)
+    assert created.warnings == (f"299 - {go_quote(f'the quota is not enforced: {message}')}",)
     assert "does not select blue-b, many-00," in message
     assert "many-08 and 4 more: run" in message
-    assert "never meters kube-system" in message
+    assert "kube-system is never metered" in message
     assert (await applied(api, "blue-a"))["status"] == "True"
     assert (await applied(api, "blue-b"))["message"] == (
         "the Meter pods does not select blue-b: "
@@ -180,6 +182,27 @@ async def test_each_namespace_learns_only_whether_it_is_left_out_itself(
     changed = await api.request("PATCH", QUOTA, selector, headers=MERGE)
     assert (enforced_condition(changed.body) or {})["status"] == "Unknown"
     await becomes(api, "True", "Metered", "blue-a")
+
+
+@pytest.mark.parametrize(
+    "expressions", [[], [{"key": "team", "operator": "NotIn", "values": ["red"]}]]
+)
+async def test_the_command_in_the_message_takes_out_kube_system_and_nothing_else(
+    api: Api, clock: SetClock, expressions: list[Object]
+) -> None:
+    quota = for_pods()
+    quota["spec"]["namespaceSelector"] = {"matchExpressions": expressions} if expressions else {}
+    await api.have(a_meter(), quota)
+    await report(api, clock, "True")
+    message = await becomes(api, "False", "NamespacesNotMetered", "kube-system")
+    *command, patch = shlex.split(message.split("`")[1])
+
+    headers = {"Content-Type": "application/json-patch+json"}
+    patched = await api.request("PATCH", QUOTA, yaml.safe_load(patch), headers=headers)
+
+    assert " ".join(command) == "kubectl patch squota quota -n garden-trial --type=json -p"
+    assert patched.body["spec"]["namespaceSelector"]["matchExpressions"][:-1] == expressions
+    await becomes(api, "True", "Metered")
 
 
 async def test_a_child_is_told_no_namespace_outside_its_parent(api: Api, clock: SetClock) -> None:

@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 from admission.enforcement import Metering, MeterState, judge
 from apis.garden.v1beta1.meter_status import derive_ready
-from tests.builders import a_core, a_meter
+from tests.builders import a_core, a_meter, a_quota
 
 
 def test_a_quota_is_not_said_to_be_enforced_while_the_namespaces_are_unknown() -> None:
@@ -14,7 +14,7 @@ def test_a_quota_is_not_said_to_be_enforced_while_the_namespaces_are_unknown() -
     meter["status"] = {"clusters": [{"name": "east", "conditions": [ready]}]}
     derive_ready(meter)
     metering = Metering({"pods": MeterState(meter)}, has_profiles=False, now=datetime.now(UTC))
-    spec = {"metrics": {"requests.cpu": "1"}}
+    quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
 
-    assert judge(spec, None, metering)[:2] == ("Unknown", "NamespacesUnknown")
-    assert judge(spec, {"shop": a_core("Namespace", "shop")}, metering)[:2] == ("True", "Metered")
+    assert judge(quota, None, metering)[:2] == ("Unknown", "NamespacesUnknown")
+    assert judge(quota, {"shop": a_core("Namespace", "shop")}, metering)[:2] == ("True", "Metered")
