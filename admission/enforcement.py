@@ -3,7 +3,8 @@
 A quota refuses only what it is asked about. For pods and the other objects of a cluster, a Meter has to ask. So each
 metric that the quota limits is traced to the Meters that can charge it, and every one of them has to exist, be ready,
 refuse, and cover the quota's namespaces. A metric that no Meter is known to charge is no fault, because programs may
-claim any name. The exceptions are `cpu` and `memory`, which in a ResourceQuota mean the requests of pods.
+claim any name. The exceptions are `cpu` and `memory`, which in a ResourceQuota mean the requests of pods, and
+`cost` where pods are metered without prices.
 
 The stored condition, the AppliedQuota and the warnings of a write all come from `judge`. They differ only in the
 namespaces that they pass, and a verdict names no others. Its readers may have no right to read Meters, so it quotes
@@ -21,7 +22,7 @@ from typing import Final, NamedTuple
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics, meter_for
 from admission.quota.write_rules.readiness import some_names
 from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.meter import DENY, IGNORE, NODES, OBSERVE
+from apis.garden.v1beta1.meter import DENY, IGNORE, NODES, OBSERVE, PODS
 from apis.garden.v1beta1.meter_status import (
     OBSERVING,
     clusters_of,
@@ -29,6 +30,7 @@ from apis.garden.v1beta1.meter_status import (
     ready_condition,
     shoot_of_cluster,
 )
+from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quota import selector_of
 from apis.meta.encoding import codec
 from apis.meta.types.selectors import LabelSelector
@@ -97,7 +99,7 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     charging = {metric: metering.charging(metric) for metric in limited_metrics(quota["spec"])}
     meters = sorted({meter for each in charging.values() for meter in each}, key=lambda it: it.name)
     uncharged = [metric for metric, each in charging.items() if not each]
-    found = list(_of_uncharged(uncharged, has_profiles=metering.has_profiles))
+    found = list(_of_uncharged(uncharged, metering))
     for meter in meters:
         found += _of_meter(meter, metering.now)
         found += _of_namespaces(meter, namespaces) if meter.uses_selector else ()
@@ -118,14 +120,19 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     return Verdict("True", reason, "; ".join(said) or "the quota limits no metric")
 
 
-def _of_uncharged(metrics: Sequence[str], *, has_profiles: bool) -> Iterator[Verdict]:
+def _of_uncharged(metrics: Sequence[str], metering: Metering) -> Iterator[Verdict]:
     """Yields the faults of metrics that none of the Meters can charge."""
     missing: dict[str, list[str]] = {}
     for metric in metrics:
         if name := meter_for(metric):
             missing.setdefault(name, []).append(metric)
-        elif metric in ("cpu", "memory") and not has_profiles:
+        elif metric in ("cpu", "memory") and not metering.has_profiles:
             message = f"nothing charges {metric}: to limit pods, use requests.{metric}"
+            yield Verdict("False", "NothingCharges", message)
+        elif metric == COST and PODS in metering.meters and not metering.has_profiles:
+            message = (
+                f"nothing charges {COST}: give the Meter pods prices with `kubectl edit meter pods`"
+            )
             yield Verdict("False", "NothingCharges", message)
     for name, needing in missing.items():
         message = f"no Meter charges {some_names(needing)}: create the Meter {name}"

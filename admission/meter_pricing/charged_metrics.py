@@ -5,7 +5,7 @@ from functools import lru_cache
 from typing import Final
 
 from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS, SERVICES, VOLUME_CLAIMS
-from apis.garden.v1beta1.metric_names import COST, DEVICES_OF_CLASS
+from apis.garden.v1beta1.metric_names import COST, DEVICES_OF_CLASS, canonical_metric
 from apis.meta.encoding import codec
 from apis.meta.values import Object
 
@@ -36,7 +36,7 @@ def _is_pod_resource(metric: str) -> bool:
 class ChargedMetrics:
     """The canonical metrics that a Meter can charge; ask with `in`. Names that its expressions compute are missing.
 
-    `named` are those that its spec spells out, and `cost` if it has prices.
+    `named` are those that its spec spells out, and `cost` if it has a price that can apply.
     """
 
     meter: str
@@ -63,5 +63,7 @@ def _compile(name: str, encoded_spec: bytes) -> ChargedMetrics:
 
     spec = codec.decode_json(encoded_spec).value
     program = Program(spec)
-    named = program.written_metrics | ({COST} if spec.get("prices") else set())
+    priced = {meter_for(canonical_metric(it["metric"]) or "") for it in spec.get("prices") or ()}
+    has_cost = name in priced or (priced and spec.get("charges"))
+    named = program.written_metrics | ({COST} if has_cost else set())
     return ChargedMetrics(name, frozenset(named), program.calls_pod_resources)

@@ -114,7 +114,8 @@ def _for_pods(metric: str, metrics: Sequence[str], metering: Metering) -> str:
     if meter_for(metric) or f"requests.{resource}" in metrics:
         return ""
     if metric == COST:
-        return "give the Meter pods prices"
+        is_in_verdict = PODS in metering.meters and not metering.has_profiles
+        return "" if is_in_verdict else "give the Meter pods prices"
     if metric == "gpu" and not any(meter_for(each) == PODS and "/" in each for each in metrics):
         return "use a name such as requests.nvidia.com/gpu"
     # Without a CloudProfile, the verdict has said the same about cpu and memory.

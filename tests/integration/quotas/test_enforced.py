@@ -241,6 +241,18 @@ async def test_cpu_needs_a_profile_or_a_meter_that_names_it(api: Api, clock: Set
     await becomes(api, "True", "Metered")
 
 
+async def test_cost_needs_a_price_for_something_that_pods_are_charged(
+    api: Api, clock: SetClock
+) -> None:
+    await api.have(a_meter(), a_quota(scope="shared", metrics={"cost": "2"}, selects=BLUE))
+    await report(api, clock, "True")
+    assert "give the Meter pods prices" in await becomes(api, "False", "NothingCharges")
+    await edit_meter(api, prices=[{"metric": "requests.cpu", "perHour": "1"}])
+    await becomes(api, "True", "Metered")
+    await edit_meter(api, prices=[{"metric": "cpu", "perHour": "1"}])
+    await becomes(api, "False", "NothingCharges")
+
+
 async def test_only_a_write_that_changes_what_is_limited_is_warned(api: Api) -> None:
     await api.have(for_pods())
 
