@@ -25,7 +25,8 @@ from tests.monitoring.prometheus import BINARY, RULES, Prometheus, impatient_rul
 from tests.waiting import until
 
 ALERTMANAGER = shutil.which("prometheus-alertmanager") or shutil.which("alertmanager")
-GPU = "requests.nvidia.com/gpu"
+GPU = "example.com/gpu"
+"""It needs no Meter, so its quotas are enforced."""
 HOSTILE = (
     "eve@elsewhere.invalid",
     "eve@example.com.elsewhere.invalid",
@@ -130,8 +131,9 @@ async def spend_80_percent(api: Api, team: str) -> None:
     """Lets a GPU run for a moment, and then sets a budget of which 80 % are spent."""
 
     async def spent() -> int:
-        [applied] = await api.items("AppliedQuota", team)
-        return nanos_of(applied["status"]["budget"]["metrics"][GPU]["spent"])
+        # A budget's status is rounded, and a report is not.
+        report = await api.request("GET", f"namespaces/garden-trial/quotas/{team}/usage")
+        return nanos_of(report.body["projects"][0]["spent"].get(GPU, "0"))
 
     async def has_spent() -> bool:
         return await spent() >= 2 * NANOS // 1000
@@ -154,11 +156,13 @@ async def test_each_contact_is_told_about_its_own_quota(tmp_path: Path) -> None:
             a_team("vision", "vision@example.com", budget=budget),
             a_team("idle", "idle@example.com", budget=budget),
             a_team("speech", "#quota-speech"),
+            a_team("unmetered", "unmetered@example.com", metrics={"pods": "1"}),
             *(a_team(name, contact) for name, contact in hostile.items()),
         )
         await api.have(gpus("idle", 1), gpus("speech", 8), *(gpus(name, 8) for name in hostile))
         await api.have(a_request(namespace="speech", quota="speech", metrics={GPU: "2"}))
         await spend_80_percent(api, "vision")
+        await until(lambda: api.has_settled("namespaces/garden-trial/quotas/vision"))
         port = await ending.enter_async_context(alertmanager(tmp_path, inbox))
         ending.enter_context(
             Prometheus(
@@ -173,12 +177,14 @@ async def test_each_contact_is_told_about_its_own_quota(tmp_path: Path) -> None:
                     words in inbox.texts.get("#quota-speech", "")
                     for words in ("used up", "waiting")
                 )
-                and hostile.keys() <= set(inbox.texts.get("operators", "").split())
+                and "can be exceeded" in inbox.texts.get("unmetered@example.com", "")
+                and {"unmetered", *hostile} <= set(inbox.texts.get("operators", "").split())
             )
 
         await until(all_are_told, seconds=120)
 
-    assert inbox.texts.keys() == {"vision@example.com", "#quota-speech", "operators"}
+    told = {"vision@example.com", "unmetered@example.com", "#quota-speech", "operators"}
+    assert inbox.texts.keys() == told
     [line] = set(filter(None, inbox.texts["vision@example.com"].splitlines()))
     assert re.fullmatch(
         rf"Quota garden-trial/vision: 80\.\d+% of the budget for {GPU} is spent\.", line

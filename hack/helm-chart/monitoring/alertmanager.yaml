@@ -8,6 +8,11 @@ global:
 route:
   receiver: operators
   routes:
+  # Mostly only an operator can mend these, so they go to both.
+  - receiver: operators
+    matchers:
+    - alertname =~ "QuotaNotEnforced|QuotaNotReady"
+    continue: true
   # A contact is free text, written by whoever may edit a quota. These patterns match the whole text, and are all that
   # keeps that person from sending messages to strangers. Keep them narrow.
   - receiver: quota-mail

@@ -94,7 +94,9 @@ groups:
         Quota {{ $labels.quota_namespace }}/{{ $labels.quota }} does not count everything in its account.
         Bindings of its secret that omit it: {{ $value }}.
   - alert: QuotaNotReady
-    expr: max by (quota_namespace, quota) (quotaapi_quota_ready) == 0
+    expr: |
+      (max by (quota_namespace, quota) (quotaapi_quota_ready) == 0)
+        * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
     for: 10m
     labels:
       severity: warning
@@ -104,8 +106,10 @@ groups:
         Its condition Ready says why.
   - alert: QuotaNotEnforced
     expr: |
-      max by (quota_namespace, quota) (quotaapi_quota_enforced) == 0
-      unless max by (quota_namespace, quota) (quotaapi_quota_ready) == 0
+      (
+        max by (quota_namespace, quota) (quotaapi_quota_enforced) == 0
+        unless max by (quota_namespace, quota) (quotaapi_quota_ready) == 0
+      ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
     for: 10m
     labels:
       severity: warning

@@ -134,11 +134,15 @@ tests:
     values: '1x9 0x3 1x2'
   - series: 'quotaapi_quota_ready{instance="a", quota_namespace="platform", quota="stuck"}'
     values: '0x16'
+  - series: 'quotaapi_quota_info{instance="a", quota_namespace="platform", quota="blue", contact="ada@example.com"}'
+    values: '1x16'
+  - series: 'quotaapi_quota_info{instance="a", quota_namespace="platform", quota="stuck", contact="ada@example.com"}'
+    values: '1x16'
   alert_rule_test:
   - eval_time: 13m
     alertname: QuotaNotReady
     exp_alerts:
-    - exp_labels: {severity: warning, quota_namespace: platform, quota: stuck}
+    - exp_labels: {severity: warning, contact: ada@example.com, quota_namespace: platform, quota: stuck}
       exp_annotations:
         summary: Quota platform/stuck does not count all namespaces that it selects. Its condition Ready says why.
 
@@ -151,11 +155,15 @@ tests:
     values: '0x16'
   - series: 'quotaapi_quota_ready{instance="a", quota_namespace="platform", quota="stuck"}'
     values: '0x16'
+  - series: 'quotaapi_quota_info{instance="a", quota_namespace="platform", quota="blue", contact="ada@example.com"}'
+    values: '1x16'
+  - series: 'quotaapi_quota_info{instance="a", quota_namespace="platform", quota="stuck", contact="ada@example.com"}'
+    values: '1x16'
   alert_rule_test:
   - eval_time: 13m
     alertname: QuotaNotEnforced
     exp_alerts:
-    - exp_labels: {severity: warning, quota_namespace: platform, quota: blue}
+    - exp_labels: {severity: warning, contact: ada@example.com, quota_namespace: platform, quota: blue}
       exp_annotations:
         summary: Quota platform/blue can be exceeded. Its condition Enforced says why, and what to do.
 
