@@ -35,7 +35,7 @@ DEADLINE_SECONDS: Final = 8.0
 """The time for one review. It is less than the webhook's timeout, so that the user learns what is wrong."""
 
 PATIENCE_SECONDS: Final = 3.0
-"""The time that a backlog gets to end, and an admitted create to land. Both together fit into the deadline."""
+"""The time that a backlog gets to end, and an admitted create to land. The deadline ends a review that waits for both."""
 
 _POLL_SECONDS: Final = 0.02
 _BUSY_SECONDS: Final = 0.2
