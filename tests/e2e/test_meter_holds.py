@@ -220,7 +220,7 @@ async def test_a_pod_stops_counting_after_its_grace_period_by_the_clusters_clock
     delete = ("delete", "pod/stuck", "-n", namespace, "--wait=false")
     await bench.start(cluster="right")
     _, ahead = await bench.start(
-        cluster="ahead", clock=lambda: datetime.now(UTC).timestamp() + 86400
+        cluster="ahead", unix_time=lambda: datetime.now(UTC).timestamp() + 86400
     )
     await bench.apply(pod)
     await bench.until_charged(namespace, "pods", ["1", "1"])
