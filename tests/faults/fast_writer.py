@@ -37,12 +37,10 @@ class FastWriter:
             while done < writes:
                 names = [f"h{next(serial)}" for _ in range(BATCH)]
                 for name in names:
-                    created = await wire.ask("POST", self._path, self._shoot.replace(_NAME, name))
-                    assert created == 201, created
+                    await wire.expect(201, "POST", self._path, self._shoot.replace(_NAME, name))
                 for name in names:
                     body = f'{{"metadata":{{"labels":{{"serial":"{name}"}}}}}}'
-                    patched = await wire.ask("PATCH", f"{self._path}/{name}", body, _PATCH)
-                    assert patched == 200, patched
+                    await wire.expect(200, "PATCH", f"{self._path}/{name}", body, _PATCH)
                 answer = await api.request("DELETE", self._path)
                 assert answer.status == 200, answer
                 done += 3 * BATCH
@@ -56,8 +54,10 @@ class _Wire:
         self._reader = reader
         self._writer = writer
 
-    async def ask(self, method: str, path: str, text: str, media: str = "application/json") -> int:
-        """Send a request. Returns the status of the response."""
+    async def expect(
+        self, status: int, method: str, path: str, text: str, media: str = "application/json"
+    ) -> None:
+        """Sends a request, whose response must have `status`."""
         body = text.encode()
         head = (
             f"{method} {path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: {media}\r\n"
@@ -70,5 +70,5 @@ class _Wire:
             for line in answer.lower().split(b"\r\n")
             if line.startswith(b"content-length:")
         )
-        await self._reader.readexactly(length)
-        return int(answer[9:12])
+        content = await self._reader.readexactly(length)
+        assert int(answer[9:12]) == status, content
