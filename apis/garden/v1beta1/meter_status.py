@@ -135,7 +135,8 @@ def derive_ready(meter: Object) -> None:
         "message": message,
     }
     observed = {"observedGeneration": min(map(_generation, clusters))} if clusters else {}
-    others = {field: value for field, value in status.items() if field != "observedGeneration"}
+    derived = ("observedGeneration", "conditions")
+    others = {field: value for field, value in status.items() if field not in derived}
     meter["status"] = {**others, **observed, "conditions": [condition | observed]}
 
 

@@ -85,5 +85,5 @@ def test_a_job_without_licences_does_not_build(
 
     server.request("DELETE", "namespaces/ci/quotaclaims")
     assert done.returncode != 0
-    assert example(PAGE, "claim-refusal").strip() in done.stdout + done.stderr
+    assert example(PAGE, "claim-refusal").strip(" …\n") in done.stdout + done.stderr
     assert not (tmp_path / "seen.json").exists()

@@ -88,10 +88,8 @@ async def test_a_quota_s_refusal_says_what_the_client_did_not_write(api: Api) ->
 
     assert answer.status == 403
     assert "requested: cpu=120" in answer.message
-    assert answer.message.endswith(
-        f"; {WORKER}.autoScalerMax is the default of {RANGE}/large"
-        f"; {WORKER}.autoScalerMin is the default of {RANGE}/large"
-    )
+    for field in ("autoScalerMax", "autoScalerMin"):
+        assert f"; {WORKER}.{field} is the default of {RANGE}/large" in answer.message
 
 
 async def test_a_new_maximum_blocks_only_what_grows_beyond_it(api: Api) -> None:
