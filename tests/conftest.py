@@ -1,7 +1,6 @@
 """For all tests: their order, a check for leftover asyncio tasks, and hypothesis profiles."""
 
 import asyncio
-import gc
 import inspect
 import os
 from asyncio.sslproto import SSLProtocolState
@@ -27,11 +26,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Begins with the files that have slow tests, so that no worker is left alone with one at the end."""
     slow = {item.path for item in items if item.get_closest_marker("slow")}
     items.sort(key=lambda item: item.path not in slow)
-
-
-def pytest_collection_finish() -> None:
-    """Spares the garbage collector the modules and tests, which stay until the end."""
-    gc.freeze()
 
 
 def _abort_tls_shutdowns() -> bool:
