@@ -17,6 +17,7 @@ import requests
 from hack.chart_values import CHART
 from quotaapi.cli import backup
 from quotaapi.cli.register.etcd_secret import etcd_files
+from tests.etcd_process import BINARIES
 from tests.harness.chart import rendered
 from tests.harness.ports import reserved_port
 from tests.waiting import until
@@ -24,6 +25,9 @@ from tests.waiting import until
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 NAMES = [f"quotaapi-etcd-{number}" for number in range(3)]
+ETCD = Path(next(iter(BINARIES.values()), "etcd"))
+"""In CI, the etcd of the image. The first on the PATH may be PyPI's, in .venv."""
+PATH = os.pathsep.join((str(ETCD.parent), os.environ["PATH"]))
 
 
 class Members:
@@ -60,7 +64,7 @@ class Members:
             return re.sub("^/etcd-tls/", f"{self.directory}/", value)
 
         given = {key: local(value) for key, value in self._env.items()}
-        return {**given, "ETCD_NAME": name, "PATH": os.environ["PATH"]}
+        return {**given, "ETCD_NAME": name, "PATH": PATH}
 
     def run(
         self, *command: str, on: str = NAMES[0], stdin: bytes = b"", **env: str
@@ -118,7 +122,7 @@ class Members:
 
 @pytest.fixture
 async def members(tmp_path: Path) -> AsyncIterator[Members]:
-    if not shutil.which("etcdutl"):
+    if not ETCD.with_name("etcdutl").exists():
         assert not os.environ.get("CI"), "the image's etcd is not on the PATH"
         pytest.skip("needs etcd 3.5, with etcdctl and etcdutl, on the PATH")
     members = Members(tmp_path)
