@@ -1,7 +1,7 @@
 """Explains why an object would not be refused whatever the limits, to those who may read Meters."""
 
 from apis.garden.v1beta1.meter import DENY
-from apis.garden.v1beta1.meter_status import SKIPPED, ready_condition
+from apis.garden.v1beta1.meter_status import OBSERVING, SKIPPED, clusters_of, ready_condition
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
 
@@ -22,4 +22,6 @@ def metering_note(resource: str, meter: Object | None, namespace: Object) -> str
         return f"The Meter {resource} may not be in force: {ready.get('message')}."
     if spec["action"] != DENY:
         return f"The Meter {resource} refuses nothing: its action is {spec['action']}."
+    if any(ready_condition(each).get("reason") == OBSERVING for each in clusters_of(meter)):
+        return f"The Meter {resource} may not be in force: a cluster runs its meter with --observe."
     return ""
