@@ -41,6 +41,7 @@ from apis.meta.values import Object
 PATIENCE: Final = timedelta(minutes=2)
 
 _NEVER_METERED: Final = "kube-system"
+_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _MAX_NAMED: Final = 10
 """The most faults in a message, and the most namespaces in a command."""
 
@@ -176,7 +177,9 @@ def _of_namespaces(meter: MeterState, namespaces: Mapping[str, Object] | None) -
         command, selector = f"kubectl edit meter {meter.name}", meter.spec["namespaceSelector"]
         labels = [f"{key}={value}" for key, value in dict_at(selector, "matchLabels").items()]
         # The label with a namespace's name cannot be changed.
-        if not selector.get("matchExpressions") and "/metadata.name=" not in str(meter.selector):
+        if not selector.get("matchExpressions") and _NAME_LABEL not in dict_at(
+            selector, "matchLabels"
+        ):
             words = " ".join((*left_out[:_MAX_NAMED], *labels))
             command = f"kubectl label --overwrite namespace {words}"
         message = f"the Meter {meter.name} does not select {some_names(left_out)}: run `{command}`"
@@ -189,7 +192,7 @@ def _exclusion(quota: Object) -> str:
     target = f"squota {named['name']} -n {named['namespace']}"
     if (selector := selector_of(quota)) is None:
         return f"kubectl edit {target}"
-    term = {"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": [_NEVER_METERED]}
+    term = {"key": _NAME_LABEL, "operator": "NotIn", "values": [_NEVER_METERED]}
     end, value = ("/-", term) if selector.get("matchExpressions") else ("", [term])
     patch = [
         {"op": "add", "path": f"/spec/namespaceSelector/matchExpressions{end}", "value": value}
