@@ -64,6 +64,15 @@ class ProjectQuotas:
         return "You may not see the project's quotas, so check yourself whether the shared total has room."
 
 
+async def has_profiles(asker: Asker) -> bool:
+    """Reports whether the installation has CloudProfiles. Without them, people are shown nothing about Shoots.
+
+    Everybody may list them, unless that role was removed. Then it counts whether the person sees a binding.
+    """
+    found = await if_allowed(asker.fetch(ListRead(asker.visitor, "cloudprofiles", limit=1)))
+    return bool(found.items if found else await bindings(asker, asker.home))
+
+
 async def own_quotas(asker: Asker, namespace: str = "") -> list[Object]:
     """Returns the Quotas of a namespace; by default, all that the person is known to see."""
     if not (namespace or asker.everywhere or asker.home):

@@ -6,16 +6,23 @@ Stored objects and API responses have canonical quantities, such as 1500m. Peopl
     amounts on one line       `in_one_unit`                 80Gi of 1024Gi
     columns, charts, bills    `PlainUnit`                   1,200.5 under the heading "GiB hours"
 
-Amounts are nanos, unless they are text.
+Amounts are nanos, unless they are text. `metric_title` and `metric_noun` have people's words for the usual metrics.
 """
 
 from bisect import bisect_right
+from collections.abc import Iterable
 from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
 from typing import Final
 
-from apis.garden.v1beta1.metric_names import COST, format_of
+from apis.garden.v1beta1.metric_names import (
+    COST,
+    DEVICES_OF_CLASS,
+    canonical_metric,
+    counts_as,
+    format_of,
+)
 from apis.meta.types.quantity import NANOS, Format, Quantity, nanos_of, text_of
 from apis.meta.values import valueclass
 
@@ -30,6 +37,67 @@ _UNSCALED = tuple("0123456789mun")
 _DECIMALS = 3
 _CENT = NANOS // 100
 _FINEST_PRICE = NANOS // 10**6
+
+_NOUNS = {
+    COST: "cost",
+    "cpu": "CPUs",
+    "requests.cpu": "CPUs",
+    "limits.cpu": "CPU limits",
+    "memory": "memory",
+    "requests.memory": "memory",
+    "limits.memory": "memory limits",
+    "requests.storage": "storage",
+    "requests.ephemeral-storage": "ephemeral storage",
+    "pods": "pods",
+    "count/pods": "pod objects",
+    "persistentvolumeclaims": "volumes",
+    "services": "services",
+    "services.loadbalancers": "load balancers",
+    "services.nodeports": "node ports",
+    "loadbalancer": "load balancers",
+    "machines": "machines",
+    "shoots": "clusters",
+    "quotaclaims": "claims",
+}
+_NOUNS_OF_CLASSES = {
+    DEVICES_OF_CLASS: "devices",
+    ".storageclass.storage.k8s.io/requests.storage": "storage",
+    ".storageclass.storage.k8s.io/persistentvolumeclaims": "volumes",
+}
+
+
+def metric_noun(metric: str, among: Iterable[str] = (), before: str = "") -> str:
+    """Returns people's word for a metric inside a sentence: `GPUs`, `memory`. Other metrics keep their names.
+
+    The name follows in brackets if another of the metrics `among` has the same word: `CPUs (requests.cpu)`.
+    `before` is a noun to append, as in `GPU budget`.
+    """
+    name = canonical_metric(metric) or metric
+    noun, detail = _noun_and_class(name)
+    if not noun:
+        return f"{metric} {before}".rstrip()
+    others = {canonical_metric(each) or each for each in among} - {name}
+    if any(_noun_and_class(each) == (noun, detail) for each in others):
+        detail = name
+    noun = f"{noun.removesuffix('s')} {before}" if before else noun
+    return f"{noun} ({detail})" if detail else noun
+
+
+def metric_title(metric: str, among: Iterable[str] = (), before: str = "") -> str:
+    """Returns `metric_noun` as a heading or a label: `Memory`. A metric's own name keeps its case."""
+    noun = metric_noun(metric, among, before)
+    is_known = _noun_and_class(canonical_metric(metric) or metric)[0]
+    return noun[0].upper() + noun[1:] if is_known else noun
+
+
+def _noun_and_class(metric: str) -> tuple[str, str]:
+    """Returns the word for a canonical name, or "", and the class of devices or volumes to which it is restricted."""
+    for suffix, noun in _NOUNS_OF_CLASSES.items():
+        if metric.endswith(suffix):
+            return noun, metric.removesuffix(suffix)
+    if metric.startswith("storage.") and "/" not in metric:
+        return "storage", metric.removeprefix("storage.")
+    return "GPUs" if counts_as(metric, "gpu") else _NOUNS.get(metric, ""), ""
 
 
 @lru_cache(maxsize=1024)  # the rows of a table repeat a few amounts

@@ -8,13 +8,14 @@ from typing import Final
 from aiohttp import web
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
-from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
 from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.common import amounts_text, enforced_condition
 from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.secretbindings import secret_of
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.types.times import parse_rfc3339
+from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, WriteUnconfirmed
 from quotaapi.console.display import relative_time, visible, why_not_enforced
 from quotaapi.console.faults import faults
@@ -44,6 +45,7 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
     try:
         user = await visit.user()
         await find_home(visit)
+        visit.has_profiles = await reader.has_profiles(visit)
         # Templates compute, too: they draw the charts, and fill the cells of tables.
         return screen_html(await view(visit), visit, user, live=live)
     except KubeError as error:
@@ -113,6 +115,7 @@ _TEMPLATES.filters.update(
     machine_facts=machine_facts,
     minute=lambda text: f"{parse_rfc3339(text).astimezone(UTC):%Y-%m-%d %H:%M} UTC",
     money=PlainUnit.of(COST).text,
+    noun=metric_noun,
     qualified=full_name,
     quota=quota_name_of,
     relative_to=relative_time,
@@ -120,6 +123,7 @@ _TEMPLATES.filters.update(
     selector=selector_text,
     some_of=some_of,
     terms=more_text,
+    titled=metric_title,
     urgency=urgency,
     why_not_enforced=why_not_enforced,
     enforced_condition=enforced_condition,

@@ -43,7 +43,8 @@ class Visit:
     `form` holds the posted fields, or a form's initial values. `error` says why the view or its form failed.
     `reads` is set only during live updates; `outdated` then has a task for each list that was read, which
     ends when that list changes. `everywhere` is set if the visitor may list quotas in all namespaces. Otherwise
-    `home` is the namespace in which they work, if that is known.
+    `home` is the namespace in which they work, if that is known. Unless `has_profiles` is set, the installation has
+    no CloudProfiles, and the page says nothing about clusters, bindings, cloud accounts and lifetimes.
     """
 
     request: web.Request
@@ -55,6 +56,7 @@ class Visit:
     error: KubeError | None = None
     everywhere: bool = False
     home: str = ""
+    has_profiles: bool = False
     _reviews: TTLCache[bytes, Object] = field(
         default_factory=lambda: TTLCache(_MAX_REVIEWS, KEEP_SECONDS)
     )

@@ -4,7 +4,13 @@ from typing import Any
 
 import pytest
 
-from apis.garden.v1beta1.amounts import in_one_unit, readable, shown_amount
+from apis.garden.v1beta1.amounts import (
+    in_one_unit,
+    metric_noun,
+    metric_title,
+    readable,
+    shown_amount,
+)
 from apis.garden.v1beta1.common import amounts_text, usage_text
 from apis.garden.v1beta1.register import BY_KIND, SHOOT_LIMIT_RANGE
 from apis.meta.storage.record import NO_HEADER
@@ -222,3 +228,26 @@ def test_a_line_has_one_unit(metric, given, shown) -> None:
     limit, *amounts = given.split()
 
     assert in_one_unit(metric, Quantity.parse(limit), *map(nanos_of, amounts)) == shown.split()
+
+
+@pytest.mark.parametrize(
+    ("metric", "title", "budget"),
+    [
+        ("gpus", "GPUs", "GPU budget"),
+        ("requests.nvidia.com/gpu", "GPUs", "GPU budget"),
+        ("requests.memory", "Memory", "memory budget"),
+        ("disk.premium", "Storage (premium)", "storage budget (premium)"),
+        ("fpga.deviceclass.resource.k8s.io/devices", "Devices (fpga)", "device budget (fpga)"),
+        ("example.com/licenses", "example.com/licenses", "example.com/licenses budget"),
+    ],
+)
+def test_the_usual_metrics_have_words(metric: str, title: str, budget: str) -> None:
+    assert (metric_title(metric), metric_noun(metric, before="budget")) == (title, budget)
+
+
+def test_two_metrics_with_one_word_stay_apart() -> None:
+    metrics = ["cpus", "requests.cpu", "limits.cpu", "gpu", "gpus"]
+
+    assert [metric_title(each, metrics) for each in metrics] == [
+        *("CPUs (cpu)", "CPUs (requests.cpu)", "CPU limits", "GPUs", "GPUs")
+    ]
