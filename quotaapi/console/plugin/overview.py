@@ -8,12 +8,13 @@ from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.display import unenforced
+from quotaapi.console.division import read_trees
 from quotaapi.console.names import full_name, key_of, quota_name_of
 from quotaapi.console.plugin.member_view import binding_warnings, print_left
 from quotaapi.console.plugin.scope import chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.sponsor_view import Sponsored, print_quotas
-from quotaapi.console.plugin.tree import print_tree, read_trees
+from quotaapi.console.plugin.tree import print_tree
 from quotaapi.console.plugin.view import View, note
 
 
