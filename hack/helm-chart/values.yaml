@@ -18,7 +18,7 @@ resources:
     memory: 512Mi
 
 etcd:
-  # Install [an etcd](etcd.md#the-charts-etcd) with this number of members: 3, or 1 for a trial. Cannot be changed later.
+  # Install [an etcd](operations.md#the-charts-etcd) with this number of members: 3, or 1 for a trial. Cannot be changed later.
   members: 0
   # StorageClass of its volumes, which should be SSDs. Empty: the cluster's default. Cannot be changed later.
   storageClass: ""

@@ -1,4 +1,4 @@
-"""The example of docs/budgets.md, run on a server whose clock is set to its days, and the plugin's report."""
+"""The budgets of docs/gardener.md, run on a server whose clock is set to its days, and the plugin's report."""
 
 import csv
 import io
@@ -23,7 +23,7 @@ from tests.harness.etcd import running_etcd
 from tests.harness.server import ROOT, ServerProcess
 from tests.harness.set_clock import SetClock
 
-PAGE = "docs/budgets.md"
+PAGE = "docs/gardener.md"
 DAYS = ("2026-11-02", "2026-11-07", "2026-11-12", "2026-12-01")
 
 
@@ -45,7 +45,7 @@ def server(clock: SetClock, tmp_path: Path) -> Iterator[ServerProcess]:
         yield process
 
 
-def run_session(name: str, server: ServerProcess, home: Path) -> None:
+def run_session(name: str, server: ServerProcess, home: Path, page: str = PAGE) -> None:
     """Runs the commands of an example on a terminal, and compares their output. `…` stands for any text."""
     environment = {
         **os.environ,
@@ -56,7 +56,7 @@ def run_session(name: str, server: ServerProcess, home: Path) -> None:
         "KUBECONFIG": str(server.data_dir / "admin.kubeconfig"),
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
     }
-    for step in example(PAGE, name).split("$ ")[1:]:
+    for step in example(page, name).split("$ ")[1:]:
         command, shown = step.split("\n", 1)
         done = subprocess.run(
             shlex.split(command),
@@ -86,7 +86,7 @@ def test_the_example_runs_as_it_is_shown(server, clock, tmp_path) -> None:
     for day in DAYS:
         clock.set(midnight(day))
         run_session(day, server, tmp_path)
-    run_session("usage", server, tmp_path)
+    run_session("usage", server, tmp_path, "docs/reference.md")
 
 
 def test_a_report_counts_a_project_once_under_two_quotas(server, clock, capsys) -> None:

@@ -111,11 +111,11 @@ def test_a_member_of_etcd_that_has_lost_its_volume_is_replaced(node: Node, team:
     before = member_ids()
 
     with nothing_is_refused(team):
-        node.shell(example("docs/etcd.md", "replace-member"))
+        node.shell(example("docs/operations.md", "replace-member"))
 
     after = member_ids()
     assert (len(after), len(after - before)) == (3, 1)
-    status = node.shell(example("docs/etcd.md", "chart-status"))
+    status = node.shell(example("docs/operations.md", "chart-status"))
     assert all(member in status for member in ETCD_MEMBERS)
 
 

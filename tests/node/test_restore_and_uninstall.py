@@ -19,11 +19,11 @@ def test_a_backup_is_restored_and_later_pods_are_charged_again(
     team.limit({"pods": "2"})
     assert team.create_pod("before", pod_spec()).returncode == 0
     for step in ("schedule-backups", "backup-now", "fetch-backup"):
-        node.shell(example("docs/etcd.md", step), cwd=tmp_path)
+        node.shell(example("docs/operations.md", step), cwd=tmp_path)
     team.limit({"pods": "100"})
     assert team.create_pod("after", pod_spec()).returncode == 0
 
-    node.shell(example("docs/etcd.md", "restore-chart"), cwd=tmp_path)
+    node.shell(example("docs/operations.md", "restore-chart"), cwd=tmp_path)
 
     until(team.charged_objects, {"before", "after"})
     wait_until_whole(node)

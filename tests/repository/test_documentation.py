@@ -1,11 +1,15 @@
-"""Documentation names files: each of them has to exist."""
+"""The files, sections and examples that documentation, code and tests refer to exist."""
 
+import ast
 import re
+from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 import pytest
 
 import apis
+from tests.documented import example
 
 ROOT = Path(apis.__file__).parent.parent
 PAGES = sorted(
@@ -16,10 +20,48 @@ PAGES = sorted(
 PACKAGES = ("apis", "admission", "storage", "quotaapi", "tests", "hack", "docs")
 
 _LINK = re.compile(r"\]\((?!https?:|#)([^)#\s]+)")
+_SECTION_LINK = re.compile(r"\]\(((?!https?:)[^)#\s]+\.md|)#([^)\s]+)\)")
 _PATH = re.compile(rf"(?<![\w./-])(?:{'|'.join(PACKAGES)})/[\w./-]*\w")
+_MENTION = re.compile(r'(?<![\w./-])(docs/[\w-]+\.md)(?:, \\?"([^"\\]+)\\?")?')
+_MARKER = re.compile(r"^<!-- test: (\S+) -->$", re.MULTILINE)
+
+each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
+def anchor(heading: str) -> str:
+    """Returns the fragment that GitHub gives a heading."""
+    return re.sub(r"\s", "-", re.sub(r"[^\w\s-]", "", heading.lower()))
+
+
+@cache
+def anchors(page: Path) -> set[str]:
+    return set(map(anchor, re.findall(r"^#+ (.*)", page.read_text(), re.MULTILINE)))
+
+
+@cache
+def sources() -> dict[Path, str]:
+    """Returns the text of all code, scripts and manifests."""
+    return {
+        path: path.read_text()
+        for package in PACKAGES
+        for path in (ROOT / package).rglob("*")
+        if path.suffix in ("", ".py", ".yaml", ".txt", ".html") and path.is_file()
+    }
+
+
+def examples_asked_for(source: str) -> Iterator[tuple[str, str]]:
+    """Yields page and name of each call of `example` whose arguments are constants."""
+    constants = dict(re.findall(r'^(\w+)\b.* = "([^"]+\.md)"', source, re.MULTILINE))
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.Call(ast.Name("example"), [page, ast.Constant(str(name))]):
+                if isinstance(page, ast.Constant):
+                    yield str(page.value), name
+                elif isinstance(page, ast.Name) and page.id in constants:
+                    yield constants[page.id], name
+
+
+@each_page
 def test_links_and_paths_of_the_documentation_exist(page: Path) -> None:
     text = page.read_text()
     linked = {link: page.parent / link for link in _LINK.findall(text)}
@@ -28,3 +70,62 @@ def test_links_and_paths_of_the_documentation_exist(page: Path) -> None:
     missing = [name for name, path in (linked | named).items() if not path.exists()]
 
     assert missing == []
+
+
+@each_page
+def test_the_sections_that_are_linked_exist(page: Path) -> None:
+    missing = [
+        f"{target}#{fragment}"
+        for target, fragment in _SECTION_LINK.findall(page.read_text())
+        if fragment not in anchors(page.parent / target if target else page)
+    ]
+
+    assert missing == []
+
+
+def test_the_pages_and_sections_that_code_and_messages_name_exist() -> None:
+    missing = [
+        (path.name, page, heading)
+        for path, text in sources().items()
+        for page, heading in _MENTION.findall(text)
+        if not (ROOT / page).exists()
+        or (heading[:1].isupper() and anchor(heading) not in anchors(ROOT / page))
+    ]
+
+    assert missing == []
+
+
+def test_the_examples_that_tests_ask_for_exist() -> None:
+    """Finds a missing example without running its test, which may need a cluster."""
+    asked = {
+        pair
+        for text in sources().values()
+        if re.search(r"^from tests\.documented import", text, re.MULTILINE)
+        for pair in examples_asked_for(text)
+    }
+
+    assert ("README.md", "two-commands") in asked
+    for page, name in asked:
+        example(page, name)
+
+
+@each_page
+def test_each_example_is_named_by_a_test_that_reads_its_page(page: Path) -> None:
+    """Finds an example that has moved to another page, also if its test computes the name."""
+    name = str(page.relative_to(ROOT))
+    tests = {path: text for path, text in sources().items() if path.is_relative_to(ROOT / "tests")}
+    readers = [path for path, text in tests.items() if name in text]
+    modules = [".".join(path.relative_to(ROOT).with_suffix("").parts) for path in readers]
+    theirs = "".join(
+        text
+        for path, text in tests.items()
+        if path in readers or any(f"from {module} import" in text for module in modules)
+    ).replace("'", '"')
+
+    unread = [
+        marker
+        for marker in _MARKER.findall(page.read_text())
+        if f'"{marker}"' not in theirs and f'"{marker.rpartition("-")[0]}-{{' not in theirs
+    ]
+
+    assert unread == []

@@ -9,7 +9,7 @@ Status. So the message holds the amounts, as exact canonical quantities:
     BudgetTooSmall  namespace/name[metric]  requested=90k,budget=1k,currency=EUR
     Objection                               a sentence: any other reason of the same refusal
 
-docs/quotas.md promises this form. The sentence may change at any time, except for the words `exceeded quota`.
+docs/reference.md promises this form. The sentence may change at any time, except for the words `exceeded quota`.
 """
 
 import re

@@ -11,7 +11,7 @@ object deleted, and a provisioner might act on that.
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "quotaapi-etcd" }}
 {{- $old := get (.metadata.annotations | default dict) "quota.garden.sapcloud.io/members" }}
 {{- if and $.Values.etcd.members (ne $old (toString $.Values.etcd.members)) }}
-{{- fail (printf "etcd.members is %s and cannot be changed: take a snapshot, uninstall, install again and restore it (docs/etcd.md)" $old) }}
+{{- fail (printf "etcd.members is %s and cannot be changed: take a snapshot, uninstall, install again and restore it (docs/operations.md)" $old) }}
 {{- end }}
 {{- end }}
 

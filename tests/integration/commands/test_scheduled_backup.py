@@ -22,7 +22,7 @@ from tests.integration.etcd.test_client import TlsEtcd
 
 pytestmark = pytest.mark.integration
 
-GUIDE = "docs/etcd.md"
+GUIDE = "docs/operations.md"
 
 
 def job_arguments(values: dict[str, Any], volumes: dict[str, Path]) -> list[str]:

@@ -238,7 +238,7 @@ async def test_a_metric_that_is_probably_not_the_intended_one_gets_a_warning(
 async def test_the_quota_of_the_guide_gets_no_warning(api: Api) -> None:
     await api.have(a_meter())
 
-    created = await api.create(yaml.safe_load(example("docs/meter.md", "gpus")))
+    created = await api.create(yaml.safe_load(example("docs/quotas.md", "gpus")))
 
     assert (created.status, list(created.warnings)) == (201, [])
 

@@ -14,7 +14,7 @@ from tests.documented import example
 from tests.harness.api import Api, Object
 from tests.harness.server import ServerProcess
 
-GUIDE = "docs/operations.md"
+GUIDE = "docs/security.md"
 PREFIX = "quota.garden.sapcloud.io/"
 
 

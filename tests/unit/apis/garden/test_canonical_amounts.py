@@ -6,7 +6,7 @@ from pathlib import Path
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.schema.structural import ListOf, MapOf, QuantityText, SchemaNode, Struct
 
-GUIDE = Path(__file__).parents[4] / "docs/gitops.md"
+GUIDE = Path(__file__).parents[4] / "docs/gardener.md"
 
 
 def is_rewritten(node: SchemaNode | None) -> bool:
