@@ -88,6 +88,7 @@ def test_a_member_sees_others_use_a_shared_quota_and_keeps_typing(
 
 def test_the_focus_follows_a_link_that_moves(site, browser, home, project) -> None:
     browser.open(f"{site.url}/?namespace={home}", SPONSOR)
+    browser.is_live()
     browser.run("arguments[0].focus()", browser.control(f"{home}/share"))
 
     site.api("PATCH", f"namespaces/{home}/quotas/total", {"spec": {"metrics": {"cpu": "9"}}})

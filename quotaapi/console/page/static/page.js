@@ -55,7 +55,8 @@ function connect() {
   events.addEventListener("page", ({ data }) => {
     const page = new DOMParser().parseFromString(JSON.parse(data), "text/html");
     document.title = page.title;
-    const address = document.querySelector("main a:focus:not([data-in-place])")?.href;
+    // :focus would match nothing while another window is in front.
+    const address = document.activeElement.closest("main a:not([data-in-place])")?.href;
     for (const id of ["navigation", "main"]) patch(document.getElementById(id), page.getElementById(id));
     if (address) refocus(address);
     current();
