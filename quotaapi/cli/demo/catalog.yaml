@@ -1,4 +1,112 @@
 # What exists when the demo's history begins. Prices are in euros. story.py stays within these limits and budgets.
+- kind: Meter
+  metadata: {name: pods}
+  spec:
+    namespaceSelector: &metered {matchLabels: {quota.garden.sapcloud.io/metered: "true"}}
+    version: v1
+    labels: [owner]
+    prices:
+    - {metric: requests.cpu, perHour: "0.04"}
+    - {metric: requests.memory, per: 1Gi, perHour: "0.005"}
+    - {metric: requests.nvidia.com/gpu, perHour: "0.35", nodeLabels: {nvidia.com/gpu.product: Tesla-T4}}
+    - {metric: requests.nvidia.com/gpu, perHour: "2.50"}
+- kind: Meter
+  metadata: {name: services}
+  spec: {version: v1, namespaceSelector: *metered}
+- kind: Meter
+  metadata: {name: clusters.postgresql.cnpg.io}
+  spec:
+    version: v1
+    namespaceSelector: *metered
+    charges:
+    - times: object.spec.instances
+      metrics: "{'postgresql.cnpg.io/instances': 1, 'postgresql.cnpg.io/storage': object.spec.storage.size}"
+
+# Finance gives each department a quota, which its head divides among the teams.
+- kind: Quota
+  metadata: {namespace: finance, name: research}
+  spec:
+    scope: shared
+    namespaceSelector: {matchLabels: {department: research}}
+    contact: fatima@example.com
+    metrics: {requests.cpu: "400", requests.nvidia.com/gpu: "40"}
+    budget: {metrics: {cost: "60000"}}
+- kind: Quota
+  metadata: {namespace: research, name: vision}
+  spec:
+    parentRef: &research {namespace: finance, name: research}
+    scope: shared
+    namespaceSelector: {matchLabels: {team: vision}}
+    contact: rahul@example.com
+    metrics: {requests.cpu: "140", requests.nvidia.com/gpu: "18"}
+    budget: {metrics: {cost: "28000"}}
+- kind: Quota
+  metadata: {namespace: research, name: speech}
+  spec:
+    parentRef: *research
+    scope: shared
+    namespaceSelector: {matchLabels: {team: speech}}
+    contact: rahul@example.com
+    metrics: {requests.cpu: "80", requests.nvidia.com/gpu: "6"}
+    budget: {metrics: {cost: "12000"}}
+- kind: Quota
+  metadata: {namespace: research, name: language}
+  spec:
+    parentRef: *research
+    scope: shared
+    namespaceSelector: {matchLabels: {team: language}}
+    contact: rahul@example.com
+    metrics: {requests.cpu: "140", requests.nvidia.com/gpu: "10"}
+    budget: {metrics: {cost: "20000"}}
+- kind: Quota
+  metadata: {namespace: research, name: students}
+  spec:
+    parentRef: *research
+    scope: shared
+    namespaceSelector: {matchLabels: {team: students}}
+    contact: rahul@example.com
+    metrics: {requests.cpu: "16", requests.nvidia.com/gpu: "4"}
+    budget: {metrics: {cost: "1200"}, period: Once}
+
+- kind: Quota
+  metadata: {namespace: finance, name: engineering}
+  spec:
+    scope: shared
+    namespaceSelector: {matchLabels: {department: engineering}}
+    contact: fatima@example.com
+    metrics: {requests.cpu: "320"}
+    budget: {metrics: {cost: "10000"}}
+- kind: Quota
+  metadata: {namespace: platform, name: team-shop}
+  spec:
+    parentRef: &engineering {namespace: finance, name: engineering}
+    scope: shared
+    namespaceSelector: {matchLabels: {team: shop}}
+    contact: petra@example.com
+    metrics:
+      requests.cpu: "64"
+      requests.memory: 256Gi
+      postgresql.cnpg.io/instances: "8"
+      postgresql.cnpg.io/storage: 1Ti
+- kind: Quota
+  metadata: {namespace: platform, name: team-search}
+  spec:
+    parentRef: *engineering
+    scope: shared
+    namespaceSelector: {matchLabels: {team: search}}
+    contact: petra@example.com
+    metrics: {requests.cpu: "128", requests.memory: 512Gi}
+# The Meter for services is not ready, so this quota is not enforced.
+- kind: Quota
+  metadata: {namespace: platform, name: team-payments}
+  spec:
+    parentRef: *engineering
+    scope: shared
+    namespaceSelector: {matchLabels: {team: payments}}
+    contact: petra@example.com
+    metrics: {requests.cpu: "64", requests.memory: 256Gi, services.loadbalancers: "4"}
+
+# Sales gives customers trials: short-lived clusters, and a credit that is never renewed.
 - kind: CloudProfile
   metadata: {name: aws}
   spec:
@@ -6,14 +114,9 @@
       constraints:
         machineTypes:
         - {name: small, cpu: "2", memory: 8Gi, pricePerHour: "0.09"}
-        - {name: medium, cpu: "4", memory: 16Gi, pricePerHour: "0.19"}
-        - {name: large, cpu: "8", memory: 32Gi, pricePerHour: "0.38"}
         - {name: gpu, cpu: "8", gpu: "1", memory: 64Gi, pricePerHour: "2.49"}
         volumeTypes:
         - {name: disk, class: standard, pricePerGiHour: "0.0001"}
-        - {name: fast-disk, class: premium, pricePerGiHour: "0.0002"}
-
-# Trials for customers: short-lived clusters, and a credit that is never renewed.
 - kind: Quota
   metadata: {namespace: trials, name: trial-account}
   spec:
@@ -23,69 +126,7 @@
   metadata: {namespace: trials, name: trial}
   spec:
     scope: project
+    contact: sofia@example.com
     clusterLifetimeDays: 14
-    metrics: {cpu: "24", gpu: "0", shoots: "6"}
+    metrics: {cpu: "24", shoots: "6"}
     budget: {metrics: {cost: "400"}, period: Once}
-
-# Research: the projects' shares add up to all GPUs of the pool, so a grant overbooks it.
-- kind: Quota
-  metadata: {namespace: research, name: gpu-pool}
-  spec:
-    scope: secret
-    metrics: {cpu: "320", gpu: "12"}
-- kind: Quota
-  metadata: {namespace: research, name: lab}
-  spec:
-    scope: project
-    metrics: {cpu: "120", gpu: "4"}
-    budget: {metrics: {cost: "9000", gpu: "2500"}}
-
-# Engineering: clusters on the company's account, and two teams that share the cluster `production`.
-- kind: Quota
-  metadata: {namespace: platform, name: company-account}
-  spec:
-    scope: secret
-    metrics: {cpu: "600", memory: 2400Gi, loadbalancer: "50"}
-    budget: {metrics: {cost: "16000"}}
-- kind: Quota
-  metadata: {namespace: platform, name: product}
-  spec:
-    scope: project
-    metrics: {cpu: "280", shoots: "20"}
-- kind: Quota
-  metadata: {namespace: platform, name: team-shop}
-  spec:
-    scope: shared
-    namespaceSelector: {matchLabels: {team: shop}}
-    metrics:
-      requests.cpu: "64"
-      requests.memory: 256Gi
-      postgresql.cnpg.io/instances: "8"
-      postgresql.cnpg.io/storage: 1Ti
-- kind: Quota
-  metadata: {namespace: platform, name: team-ml}
-  spec:
-    scope: shared
-    namespaceSelector: {matchLabels: {team: ml}}
-    metrics: {requests.cpu: "96", requests.nvidia.com/gpu: "8"}
-    budget: {metrics: {requests.nvidia.com/gpu: "3000"}}
-
-- kind: Meter
-  metadata: {name: pods}
-  spec:
-    namespaceSelector: &metered {matchLabels: {quota.garden.sapcloud.io/metered: "true"}}
-    version: v1
-- kind: Meter
-  metadata: {name: services}
-  spec: {version: v1, namespaceSelector: *metered}
-- kind: Meter
-  metadata: {name: nodes}
-  spec: {version: v1, action: Observe}
-- kind: Meter
-  metadata: {name: clusters.postgresql.cnpg.io}
-  spec:
-    version: v1
-    namespaceSelector: *metered
-    charges:
-    - times: object.spec.instances
-      metrics: "{'postgresql.cnpg.io/instances': 1, 'postgresql.cnpg.io/storage': object.spec.storage.size}"

@@ -16,7 +16,6 @@ from apis.garden.v1beta1.meter_status import ready_condition
 from apis.group import GARDEN_V1BETA1
 from apis.meta.clock import utc_now
 from apis.meta.encoding import codec
-from apis.meta.unstructured import at
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.demo.story import namespaces, story
 from quotaapi.cli.demo.writes import StoryRequest
@@ -75,23 +74,15 @@ async def play(
     set_time: Callable[[datetime], None],
 ) -> None:
     """Sends each write as its user, after setting the server's clock. Raises KubeError."""
-    uids: dict[tuple[str, str], str] = {}
     for write in writes:
         set_time(write.at)
-        body = write.body
-        if body and (shoot := at(body, "spec", "shootRef")):
-            uid = uids[body["metadata"]["namespace"], shoot["name"]]
-            body = {**body, "spec": {**body["spec"], "shootRef": {**shoot, "uid": uid}}}
-        response = await users[write.user].request(
+        await users[write.user].request(
             write.method,
             write.path,
-            body,
+            write.body,
             content_type=MERGE_PATCH if write.method == "PATCH" else "application/json",
             timeout_seconds=_TIMEOUT_SECONDS,
         )
-        if response.body.get("kind") == "Shoot":
-            metadata = response.body["metadata"]
-            uids[metadata["namespace"], metadata["name"]] = metadata["uid"]
 
 
 def _configure(directory: Path, port: int, tokens: Mapping[str, str]) -> QuotaConfig:

@@ -1,4 +1,4 @@
-"""The made-up history of three sponsors and twelve projects, as a list of writes.
+"""The made-up history of a company with three departments, as a list of writes.
 
 Times are relative to the present, so the story ends in the same state on any date. For that reason the budget that is
 nearly spent and the one that is spent are credits that never renew: a monthly one would be fresh on the first.
@@ -7,17 +7,20 @@ nearly spent and the one that is spent are credits that never renew: a monthly o
 from collections import Counter
 from collections.abc import Iterator
 from datetime import datetime, timedelta
-from functools import partial
 from importlib.resources import files
 from itertools import chain
 from typing import Final
+from zlib import crc32
 
+from admission.meter_pricing.price_list import MeterPrices, cost_of
+from admission.quota.usage import decode, encode
+from apis.garden.v1beta1.metric_names import COST
 from apis.meta.encoding import codec
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from quotaapi.cli.demo import writes
-from quotaapi.cli.demo.projects import CLUSTERS, NODES, PROJECTS, SPONSORS, TEAMS, Cluster
-from quotaapi.cli.demo.writes import METER_USER, METERED_CLUSTER, StoryRequest
+from quotaapi.cli.demo import company, writes
+from quotaapi.cli.demo.company import HEADS, Workload
+from quotaapi.cli.demo.writes import StoryRequest
 from quotaapi.kube.keys import Key
 from quotaapi.meter.keys import ApiResource
 
@@ -25,24 +28,33 @@ DAYS: Final = 63
 """The length of the history. It includes all of last month, even on the 31st."""
 
 _TRIAL_LIFETIME: Final = timedelta(days=14)
-_MONDAY, _FRIDAY = 0, 4
+_FRIDAY: Final = 4
+_GPU: Final = "requests.nvidia.com/gpu"
 _PODS: Final = ApiResource("", "v1", "pods")
 _DATABASES: Final = ApiResource("postgresql.cnpg.io", "v1", "clusters")
 
 
 def story(now: datetime) -> list[StoryRequest]:
     """Returns all writes up to `now`, in their order."""
-    clusters = (_cluster(now, name, each) for name, rows in CLUSTERS.items() for each in rows)
-    parts = chain(_setup(now), *clusters, _requests(now), _services(now), _jobs(now), _nodes(now))
+    catalog = codec.decode_yaml((files(__package__) / "catalog.yaml").read_bytes()).value
+    start = _ago(now, DAYS)
+    setup = (
+        writes.create(start, HEADS[obj["metadata"].get("namespace", "platform")], obj)
+        for obj in catalog
+    )
+    prices = next(MeterPrices(obj["spec"]) for obj in catalog if "prices" in obj["spec"])
+    pods = (_pods(now, each, prices) for each in (*company.WORKLOADS, *_daily_jobs(now)))
+    parts = chain(setup, *pods, _databases(now), _trials(now), _requests(now))
     past = sorted((write for write in parts if write.at <= now), key=lambda write: write.at)
     return [*past, *_reports(now, past)]
 
 
 def namespaces() -> list[Object]:
     """Returns the Namespaces, from which a stand-alone server learns their labels."""
-    labels: dict[str, dict[str, str]] = {name: {} for name in (*SPONSORS, *PROJECTS)}
-    for name, team in TEAMS.items():
-        labels[name] = {"team": team, "quota.garden.sapcloud.io/metered": "true"}
+    labels: dict[str, dict[str, str]] = {name: {} for name in (*HEADS, *company.CUSTOMERS)}
+    metered = {"quota.garden.sapcloud.io/metered": "true"}
+    for name, (department, team) in company.TEAMS.items():
+        labels[name] = {"department": department, "team": team, **metered}
     return [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": each}}
         for name, each in labels.items()
@@ -53,118 +65,81 @@ def _ago(now: datetime, days: float) -> datetime:
     return now - timedelta(days=days)
 
 
-def _midnights(now: datetime) -> Iterator[datetime]:
-    """Yields the beginning of each day after the first of the history."""
-    today = now.replace(hour=0, minute=0, second=0, microsecond=0)
-    return (_ago(today, days) for days in reversed(range(DAYS)))
+def _daily_jobs(now: datetime) -> Iterator[Workload]:
+    """Yields the builds and evaluations that start at 7:00 on each working day."""
+    for days in range(DAYS - 1):
+        start = _ago(now, days).replace(hour=7, minute=0, second=0)
+        if start.weekday() > _FRIDAY:
+            continue
+        age = (now - start) / timedelta(days=1)
+        # Varies from day to day, without a weekly pattern.
+        load = start.toordinal() ** 2 % 11 % 4
+        yield Workload("shop-ci", "CronJob/build", "elena", 1, 16 + 4 * load, age, (9 + load) / 24)
+        yield Workload(
+            "vision-training", "CronJob/evaluate", "noor", 1, 32, age, (14 - load) / 24, 1 + load
+        )
 
 
-def _setup(now: datetime) -> Iterator[StoryRequest]:
-    start = _ago(now, DAYS)
-    for obj in codec.decode_yaml((files(__package__) / "catalog.yaml").read_bytes()).value:
-        sponsor = SPONSORS[obj["metadata"].get("namespace", "platform")]
-        yield writes.create(start, sponsor, obj)
-    for name, project in PROJECTS.items():
-        binding = writes.binding(name, project.sponsor, *project.quotas)
-        yield writes.create(start, SPONSORS[project.sponsor], binding)
+def _pods(now: datetime, workload: Workload, prices: MeterPrices) -> Iterator[StoryRequest]:
+    cpus = workload.cpus
+    asked = {"pods": "1", "requests.cpu": str(cpus), "requests.memory": f"{4 * cpus}Gi"}
+    usage = decode(asked | ({_GPU: str(workload.gpus)} if workload.gpus else {}))
+    cost = cost_of(usage, prices.on_node({"nvidia.com/gpu.product": workload.gpu_type}))
+    start = _ago(now, workload.age)
+    end = start + timedelta(days=workload.days) if workload.days else None
+    kind, name = workload.name.split("/")
+    for index in range(workload.replicas):
+        random = f"{crc32(f'{workload}{index}'.encode()):08x}"[:5]
+        key = Key(workload.namespace, f"{name}-{index if kind == 'StatefulSet' else random}")
+        claim = writes.metered(_PODS, key, encode({**usage, COST: cost}))
+        claim["spec"]["objectRef"] |= {
+            "workload": workload.name,
+            "labels": {"owner": workload.owner},
+        }
+        yield from writes.run(start, end if end and end <= now else None, claim)
 
 
-def _cluster(now: datetime, project: str, cluster: Cluster) -> Iterator[StoryRequest]:
-    members = PROJECTS[project].members
-    owner = members[len(cluster.name) % len(members)]
-    sized = partial(writes.shoot, project, cluster.name, cluster.machine_type)
-    start = _ago(now, cluster.age)
-    end = start + timedelta(days=cluster.days) if cluster.days else None
-    if PROJECTS[project].sponsor == "trials":
-        end = start + _TRIAL_LIFETIME
-    yield from writes.lifetime(start, end, owner, sized(cluster.machines))
-    for day in _midnights(now) if cluster.on_weekends else ():
-        if day > start and day.weekday() == _FRIDAY:
-            yield writes.resize(day.replace(hour=18), owner, sized(cluster.on_weekends))
-        elif day > start and day.weekday() == _MONDAY:
-            yield writes.resize(day.replace(hour=6), owner, sized(cluster.machines))
+def _databases(now: datetime) -> Iterator[StoryRequest]:
+    for each in company.DATABASES:
+        metrics = {
+            "postgresql.cnpg.io/instances": str(each.instances),
+            "postgresql.cnpg.io/storage": f"{each.instances * each.gibibytes}Gi",
+        }
+        claim = writes.metered(_DATABASES, Key(each.namespace, each.name), metrics)
+        yield from writes.run(_ago(now, each.age), None, claim)
+
+
+def _trials(now: datetime) -> Iterator[StoryRequest]:
+    for customer in company.CUSTOMERS:
+        binding = writes.binding(customer, "trials", "trial-account", "trial")
+        yield writes.create(_ago(now, DAYS), HEADS["trials"], binding)
+    for each in company.CLUSTERS:
+        start = _ago(now, each.age)
+        shoot = writes.shoot(each.namespace, each.name, "small", each.machines)
+        yield from writes.lifetime(start, start + _TRIAL_LIFETIME, each.owner, shoot)
 
 
 def _requests(now: datetime) -> Iterator[StoryRequest]:
-    reason = "Variant calling for the paper that is due this month."
-    until = format_rfc3339(_ago(now, -3))
-    grant = writes.request(
-        "genomics", "paper-deadline", "research/lab", reason, metrics={"gpu": "2"}, until=until
-    )
-    yield writes.create(_ago(now, 5), "mei", grant)
+    reason = "A distillation run for the paper that is due this month."
+    terms = {"metrics": {_GPU: "6"}, "until": format_rfc3339(_ago(now, -3))}
+    grant = writes.request("language-training", "paper", "research/language", reason, **terms)
+    yield writes.create(_ago(now, 5), "chiara", grant)
     yield writes.decide(_ago(now, 4.8), "rahul", grant, "Grant", "Good luck with the paper.")
 
-    reason = "We would like to try our model on a GPU."
-    denied = writes.request("kestrel", "one-gpu", "trials/trial", reason, metrics={"gpu": "1"})
-    yield writes.create(_ago(now, 8), "kofi", denied)
-    yield writes.decide(_ago(now, 7.5), "sofia", denied, "Deny", "Trials have no GPUs, sorry.")
+    reason = "We would like to keep a second copy of the index warm."
+    terms = {"metrics": {"requests.cpu": "48"}}
+    denied = writes.request("search", "second-index", "platform/team-search", reason, **terms)
+    yield writes.create(_ago(now, 8), "sam", denied)
+    yield writes.decide(_ago(now, 7.5), "petra", denied, "Deny", "Not before the next quarter.")
 
-    # The pool has one GPU left, and three on weekends.
-    reason = "Training the new grasping model takes a week on two GPUs."
-    gpus = writes.request("robotics", "more-gpus", "research/lab", reason, metrics={"gpu": "4"})
+    reason = "Training the new dialect model takes a week on four more GPUs."
+    gpus = writes.request("speech", "more-gpus", "research/speech", reason, metrics={_GPU: "4"})
     yield writes.create(_ago(now, 1.2), "yuki", gpus)
 
-    reason = "Our credit ran out in the middle of the evaluation."
-    budget = {"metrics": {"cost": "200"}}
-    credit = writes.request("bluebird", "more-credit", "trials/trial", reason, budget=budget)
-    yield writes.create(_ago(now, 0.8), "bruno", credit)
-
-    reason = "A load test of the new index."
-    cpus = writes.request("search", "load-test", "platform/product", reason, metrics={"cpu": "64"})
-    yield writes.create(_ago(now, 0.1), "sam", cpus)
-
-
-def _pod(namespace: str, name: str, cpus: int, gpus: int = 0) -> Object:
-    metrics = {"pods": "1", "requests.cpu": str(cpus), "requests.memory": f"{4 * cpus}Gi"}
-    if gpus:
-        metrics["requests.nvidia.com/gpu"] = str(gpus)
-    return writes.metered(_PODS, Key(namespace, name), metrics)
-
-
-def _database(namespace: str, name: str, instances: int, gibibytes: int) -> Object:
-    metrics = {
-        "postgresql.cnpg.io/instances": str(instances),
-        "postgresql.cnpg.io/storage": f"{instances * gibibytes}Gi",
-    }
-    return writes.metered(_DATABASES, Key(namespace, name), metrics)
-
-
-def _services(now: datetime) -> Iterator[StoryRequest]:
-    """Yields the teams' pods and databases that still exist."""
-    for age, claim in (
-        *((DAYS, _pod("shop-prod", f"storefront-{index}", 4)) for index in range(3)),
-        *((24, _pod("shop-prod", f"checkout-{index}", 2)) for index in range(3)),
-        (DAYS, _database("shop-prod", "orders", 3, 150)),
-        (17, _database("shop-prod", "catalog", 2, 50)),
-        (DAYS, _pod("shop-ci", "runner", 2)),
-        (38, _database("shop-ci", "test-data", 1, 20)),
-        (DAYS, _pod("ml-training", "inference", 4, gpus=1)),
-        (11, _pod("ml-training", "notebook-noor", 4, gpus=1)),
-    ):
-        yield from writes.run(_ago(now, age), None, METER_USER, writes.protected(claim))
-
-
-def _jobs(now: datetime) -> Iterator[StoryRequest]:
-    """Yields the builds and training runs of each working day."""
-    for day in _midnights(now):
-        if day.weekday() > _FRIDAY:
-            continue
-        # Varies from day to day, without a weekly pattern.
-        load = day.toordinal() ** 2 % 11 % 4
-        for hours, claim in (
-            (9 + load, _pod("shop-ci", f"build-{day:%m%d}", 16 + 4 * load)),
-            (14 - load, _pod("ml-training", f"train-{day:%m%d}", 32, gpus=3 + load)),
-        ):
-            start, end = day.replace(hour=7), day.replace(hour=7 + hours)
-            kept = claim if end <= now else writes.protected(claim)
-            yield from writes.run(start, end, METER_USER, kept)
-
-
-def _nodes(now: datetime) -> Iterator[StoryRequest]:
-    for (project, cluster), (count, capacity) in NODES.items():
-        for index in range(count):
-            claim = writes.node(project, cluster, f"workers-{index}", capacity)
-            yield from writes.run(_ago(now, 20), None, METER_USER, claim)
+    reason = "Our credit ran out in the middle of the course."
+    budget = {"metrics": {COST: "500"}}
+    credit = writes.request("summer-school", "credit", "research/students", reason, budget=budget)
+    yield writes.create(_ago(now, 0.8), "kofi", credit)
 
 
 def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:
@@ -173,8 +148,8 @@ def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:
         each.body for each in past if each.body and "finalizers" in each.body.get("metadata", ())
     )
     counts = Counter(claim["spec"]["objectRef"]["resource"] for claim in claims)
-    yield writes.report(now, "pods", {METERED_CLUSTER: counts["pods"]})
-    yield writes.report(now, "clusters.postgresql.cnpg.io", {METERED_CLUSTER: counts["clusters"]})
-    yield writes.report(now, "nodes", {"-".join(key): count for key, (count, _) in NODES.items()})
+    since = now - timedelta(hours=1)
+    yield writes.report(now, since, "pods", counts["pods"])
+    yield writes.report(now, since, "clusters.postgresql.cnpg.io", counts["clusters"])
     fault = "the meter may not list services: give its service account that right"
-    yield writes.report(now, "services", {METERED_CLUSTER: 0}, fault)
+    yield writes.report(now, since, "services", 0, fault)

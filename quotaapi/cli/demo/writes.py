@@ -14,8 +14,8 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.claim_format import claim_name
 from quotaapi.meter.keys import ApiResource
 
-METER_USER: Final = "system:serviceaccount:quotaapi:quotaapi-meter"
-METERED_CLUSTER: Final = "production"
+_METER_USER: Final = "system:serviceaccount:quotaapi:quotaapi-meter"
+_CLUSTER: Final = "production"
 
 _PLURALS: Final = {resource.kind: resource.plural for resource in RESOURCES}
 _BINDING: Final = {"kind": "CrossSecretBinding", "name": "aws"}
@@ -90,12 +90,6 @@ def shoot(project: str, name: str, machine_type: str, machines: int) -> Object:
     return _object("Shoot", project, name, spec=spec)
 
 
-def resize(at: datetime, user: str, resized: Object) -> StoryRequest:
-    """Returns the patch that gives a Shoot the worker groups of `resized`."""
-    patch = {"spec": {"cloud": {"aws": resized["spec"]["cloud"]["aws"]}}}
-    return StoryRequest(at, user, "PATCH", path_of(resized), patch)
-
-
 def request(project: str, name: str, quota: str, reason: str, **terms: object) -> Object:
     """Returns a QuotaRequest. `quota` is NAMESPACE/NAME."""
     reference = dict(zip(("namespace", "name"), quota.split("/"), strict=True))
@@ -108,53 +102,41 @@ def decide(at: datetime, user: str, asked: Object, decision: str, message: str) 
     return StoryRequest(at, user, "PATCH", f"{path_of(asked)}/approval", body)
 
 
-def metered(
-    resource: ApiResource, key: Key, metrics: Mapping[str, str], cluster: str = METERED_CLUSTER
-) -> Object:
+def metered(resource: ApiResource, key: Key, metrics: Mapping[str, str]) -> Object:
     """Returns the claim that a meter keeps for an object, without its finalizer."""
-    reference = {"cluster": cluster, "group": resource.group, "resource": resource.plural}
+    reference = {"cluster": _CLUSTER, "group": resource.group, "resource": resource.plural}
     spec = {
         "objectRef": {name: text for name, text in (reference | key._asdict()).items() if text},
         "metrics": {f"count/{resource.plural}.{resource.group}".rstrip("."): "1", **metrics},
     }
-    return _object("QuotaClaim", key.namespace, claim_name(cluster, resource, key), spec=spec)
+    return _object("QuotaClaim", key.namespace, claim_name(_CLUSTER, resource, key), spec=spec)
 
 
-def run(start: datetime, end: datetime | None, user: str, claim: Object) -> Iterator[StoryRequest]:
-    """Yields the `lifetime` of a metered claim, and the status which says that its object runs."""
-    created, *deleted = lifetime(start, end, user, claim)
+def run(start: datetime, end: datetime | None, claim: Object) -> Iterator[StoryRequest]:
+    """Yields the `lifetime` of a metered claim, and the status which says that its object runs.
+
+    Only a claim without an end gets the meter's finalizer, which saves a write for each of the others.
+    """
+    if end is None:
+        claim = {**claim, "metadata": {**claim["metadata"], "finalizers": [METER_FINALIZER]}}
+    created, *deleted = lifetime(start, end, _METER_USER, claim)
     status = {"status": {"running": claim["spec"]["metrics"]}}
-    yield from (created, StoryRequest(start, user, "PATCH", f"{path_of(claim)}/status", status))
+    yield created
+    yield StoryRequest(start, _METER_USER, "PATCH", f"{path_of(claim)}/status", status)
     yield from deleted
 
 
-def protected(claim: Object) -> Object:
-    """Returns a claim with the meter's finalizer. Claims of the past have none, which saves a write for each."""
-    return {**claim, "metadata": {**claim["metadata"], "finalizers": [METER_FINALIZER]}}
-
-
-def node(project: str, cluster: str, name: str, metrics: Mapping[str, str]) -> Object:
-    """Returns the claim for a node of a Shoot. It lacks the Shoot's uid, which only the server knows."""
-    claim = metered(ApiResource("", "v1", "nodes"), Key("", name), metrics, f"{project}-{cluster}")
-    claim["metadata"]["namespace"] = project
-    claim["spec"] |= {"secretBindingRef": _BINDING, "shootRef": {"name": cluster}}
-    return protected(claim)
-
-
-def report(at: datetime, meter: str, objects: Mapping[str, int], fault: str = "") -> StoryRequest:
-    """Returns the status of a Meter, given the number of objects in each cluster. With a `fault` it is not ready."""
+def report(
+    at: datetime, since: datetime, meter: str, objects: int, fault: str = ""
+) -> StoryRequest:
+    """Returns the status of a Meter that has been ready `since` a time or, with a `fault`, not ready."""
     ready = {
         "type": "Ready",
         "status": str(not fault),
-        "lastTransitionTime": format_rfc3339(at),
+        "lastTransitionTime": format_rfc3339(since),
         "reason": "NotWatching" if fault else "Charged",
         "message": fault or "all objects that exist are charged",
     }
-    clusters = [
-        {"name": name, "observedGeneration": 1, "conditions": [ready], "objects": count}
-        for name, count in objects.items()
-    ]
-    path = path_of({"kind": "Meter", "metadata": {"name": meter}})
-    return StoryRequest(
-        at, METER_USER, "PATCH", f"{path}/status", {"status": {"clusters": clusters}}
-    )
+    cluster = {"name": _CLUSTER, "observedGeneration": 1, "conditions": [ready], "objects": objects}
+    path = f"{path_of({'kind': 'Meter', 'metadata': {'name': meter}})}/status"
+    return StoryRequest(at, _METER_USER, "PATCH", path, {"status": {"clusters": [cluster]}})

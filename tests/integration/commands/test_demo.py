@@ -20,6 +20,7 @@ from quotaapi.kube.api_client import KubeClient
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
 LISTS = ("shoots", "quotarequests", "meters", "appliedquotas", "quotas")
+GPU = "requests.nvidia.com/gpu"
 SHOP = "namespaces/platform/quotas/team-shop/usage"
 
 
@@ -52,14 +53,21 @@ async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now:
     found = await read_demo(tmp_path, now)
     shoots, requests, meters, applied, quotas = (found[each]["items"] for each in LISTS)
 
-    assert len(shoots) == 60
+    assert len(shoots) == 6
     key = "shoot.garden.sapcloud.io/expirationTimestamp"
     ends = [end for each in shoots if (end := each["metadata"]["annotations"].get(key))]
     assert now < parse_rfc3339(min(ends)) < now + timedelta(hours=6)
     phases = Counter(each["status"]["phase"] for each in requests)
-    assert phases == {"Pending": 3, "Granted": 1, "Denied": 1}
-    (pool,) = (each["status"] for each in quotas if each["metadata"]["name"] == "gpu-pool")
-    assert int(pool["hard"]["gpu"]) - int(pool["used"]["gpu"]) < 4
+    assert phases == {"Pending": 2, "Granted": 1, "Denied": 1}
+    status = {each["metadata"]["name"]: each.get("status", {}) for each in quotas}
+    assert status["speech"]["used"][GPU] == status["speech"]["hard"][GPU]
+    assert int(status["language"]["used"][GPU]) > 10
+    assert [
+        name
+        for name, each in status.items()
+        for condition in each.get("conditions", ())
+        if condition["status"] != "True" and condition["type"] == "Enforced"
+    ] == ["team-payments"]
     assert sorted(ready_condition(each["status"])["status"] for each in meters)[:2] == [
         "False",
         "True",
@@ -67,9 +75,9 @@ async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now:
     states = {
         each["metadata"]["namespace"]: each["status"]["budget"]["metrics"]["cost"]["state"]
         for each in applied
-        if each["metadata"]["name"] == "trials.trial"
+        if each["metadata"]["name"] in ("trials.trial", "research.students")
     }
-    assert (states["acme"], states["bluebird"]) == ("NearLimit", "Exhausted")
+    assert (states["trial-acme"], states["summer-school"]) == ("NearLimit", "Exhausted")
 
     (builds,) = (each["history"] for each in found[SHOP]["projects"] if each["name"] == "shop-ci")
     assert builds[0]["date"].endswith("-01")
