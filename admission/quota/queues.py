@@ -19,6 +19,9 @@ from apis.meta.trace import Trace
 MAX_BATCH_BYTES = 1_000_000
 """The total size of one batch's objects. As base64, and with the ledgers, they fit into etcd's 1.5 MiB."""
 
+_UNDIVIDED = 4
+"""So few waiters always share a batch: a second transaction would cost more than taking turns gains."""
+
 LedgerSet = frozenset[str]
 """The ledgers that all waiters of one queue write."""
 
@@ -126,8 +129,11 @@ class LedgerQueues:
                 found.extend(joined)
         return found
 
-    def oldest(self, queues: Iterable[LedgerSet]) -> list[Waiter]:
-        """Returns the oldest waiters of the queues, as many as fit into one transaction, and at least one."""
+    def oldest(self, queues: Iterable[LedgerSet], last_batch: int) -> list[Waiter]:
+        """Returns the oldest waiters of the queues that fit into one transaction, and at least one.
+
+        They are at most half of those that wait and of the `last_batch` together.
+        """
         ordered = sorted(
             itertools.chain.from_iterable(self._queues[queue] for queue in queues),
             key=lambda waiter: waiter.sequence,
@@ -135,7 +141,7 @@ class LedgerQueues:
         chosen: list[Waiter] = []
         keys: set[str] = set()
         size = 0
-        for waiter in ordered:
+        for waiter in ordered[: max(_UNDIVIDED, (len(ordered) + last_batch + 1) // 2)]:
             size += waiter.change.size_bytes
             if not waiter.required_keys.exclusive <= keys:
                 keys.update(idle_spending_keys(waiter.required_keys.exclusive))

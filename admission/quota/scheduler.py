@@ -7,6 +7,10 @@ batch. If a key is taken, the waiters stay queued until keys are released. So no
 holds the locks of a batch, writers without a common ledger never wait for each other, and a burst
 needs few batches.
 
+**Even batches.** Clients that wait for their answers fall into two groups: the server reads the requests
+of one while etcd commits the batch of the other. Nothing would even out a split of 1 to 99, at which server
+and etcd wait for each other. So a batch takes at most half of the waiters and the last batch together.
+
 Changes of bindings and quotas go alone, since their callers hold locks that charged writes need.
 
 **Starvation.** After `STARVING_SECONDS`, a waiter holds back younger charged writes that need the
@@ -95,6 +99,7 @@ class BatchScheduler:
         self._tasks: asyncio.TaskGroup | None = None
         self._stopped = asyncio.Event()
         self._running = 0
+        self._last_batch = 0
         self._is_scheduled = False
         self._freed = asyncio.Event()
         self._starving: dict[int, asyncio.Task[None] | None] = {}
@@ -198,9 +203,9 @@ class BatchScheduler:
         if head.change.goes_alone:
             return self._try([head], held)
         connected = self._queues.connected(head)
-        batch = self._try(self._queues.oldest(connected), held)
+        batch = self._try(self._queues.oldest(connected, self._last_batch), held)
         if batch is None and len(connected) > 1:
-            batch = self._try(self._queues.oldest(connected[:1]), held)
+            batch = self._try(self._queues.oldest(connected[:1], self._last_batch), held)
         return batch
 
     async def _prevent_starvation(self, head: Waiter) -> None:
@@ -244,6 +249,7 @@ class BatchScheduler:
             self._queues.leave(waiter)
             _QUEUE_DURATION.observe(instant - waiter.since)
         _QUEUE_ADDS.inc(len(waiters))
+        self._last_batch = len(waiters)
         return Batch(waiters, lock, exclusive | shared, exclusive)
 
     async def _run_batch(self, batch: Batch) -> None:

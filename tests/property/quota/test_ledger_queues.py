@@ -1,6 +1,7 @@
 """Which ledger queues share a batch: those that share a ledger, directly or through others."""
 
 import asyncio
+from itertools import count
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -13,7 +14,8 @@ queues = st.lists(st.frozensets(st.sampled_from("abcdefgh"), max_size=3), min_si
 
 
 def a_waiter(sequence: int, queue: LedgerSet, loop: asyncio.AbstractEventLoop) -> Waiter:
-    change = ChargedChange.__new__(ChargedChange)  # only its kind counts here
+    change = ChargedChange.__new__(ChargedChange)  # only its kind and size count here
+    change.size_bytes = 1
     return Waiter(
         change, sequence, 0.0, loop.create_future(), required_keys=RequiredKeys(exclusive=queue)
     )
@@ -51,5 +53,24 @@ def test_lanes_are_connected_by_what_is_waiting_and_by_nothing_else(
             assert room.leave(waiter)
         assert not room
         assert room._queues_by_ledger == {}
+    finally:
+        loop.close()
+
+
+@given(clients=st.integers(10, 200), data=st.data())
+def test_clients_that_take_turns_fall_into_even_groups(clients: int, data: st.DataObject) -> None:
+    loop = asyncio.new_event_loop()
+    try:
+        room, ledger, numbers = LedgerQueues(1000), frozenset("a"), count()
+        committing = data.draw(st.integers(1, clients - 1))
+        arriving = clients - committing
+        for _ in range(4):
+            for _ in range(arriving):
+                room.enter(a_waiter(next(numbers), ledger, loop))
+            batch = room.oldest([ledger], committing)
+            assert all(map(room.leave, batch))
+            arriving, committing = committing, len(batch)
+
+        assert abs(arriving - committing) <= 1
     finally:
         loop.close()
