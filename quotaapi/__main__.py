@@ -13,6 +13,7 @@ from quotaapi.cli.parser import CommandParser
 
 _COMMANDS = {
     "demo": "try it: a temporary server with made-up data, and its web page",
+    "observe": "try it: see what your cluster uses, without changing anything in it",
     "serve": "run the API server",
     "meter": "charge the pods and other objects of a cluster on quotas",
     "ui": "serve the web page for sponsors and members",
@@ -25,6 +26,7 @@ _COMMANDS = {
 }
 _MODULES = {
     "demo": "demo.command",
+    "observe": "observe.command",
     "serve": "serve.command",
     "meter": "meter.command",
     "ui": "ui",
@@ -71,7 +73,7 @@ def _run(command: str, arguments: Sequence[str]) -> int:
     gc.set_threshold(*_GC_THRESHOLDS)
     # Each command imports only what it needs, since imports are most of the start-up time.
     run: Callable[..., int] = import_module(f"quotaapi.cli.{_MODULES[command]}").run
-    if command in ("demo", "serve", "meter", "ui", "verify"):
+    if command in ("demo", "observe", "serve", "meter", "ui", "verify"):
         return run(arguments)
     return run(command, arguments)  # modules with two commands
 

@@ -108,6 +108,11 @@ class MeterService:
             if shoot or name != NODES
         ]
 
+    @property
+    def inventories(self) -> Mapping[str, Inventory]:
+        """The inventory of each Meter, by its name."""
+        return self._inventories
+
     def set_in_force(self, generations: Mapping[str, int], fault: str = "") -> None:
         """Records the Meters, by name and generation, for which the cluster calls the webhook.
 

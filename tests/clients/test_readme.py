@@ -1,4 +1,4 @@
-"""The README's first command and its first session. tests/e2e/test_readme.py observes a cluster."""
+"""The README's first command and its first session. tests/e2e/test_observe.py observes a cluster."""
 
 import os
 import re

@@ -15,11 +15,10 @@ from typing import Final
 from apis.garden.v1beta1.meter_status import ready_condition
 from apis.group import GARDEN_V1BETA1
 from apis.meta.clock import utc_now
-from apis.meta.encoding import codec
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.demo.story import namespaces, story
 from quotaapi.cli.demo.writes import StoryRequest
-from quotaapi.cli.serve.flags import parse
+from quotaapi.cli.temporary import configure
 from quotaapi.controllers.manager import run_controllers
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.quotaserver.config import QuotaConfig
@@ -87,22 +86,10 @@ async def play(
 
 def _configure(directory: Path, port: int, tokens: Mapping[str, str]) -> QuotaConfig:
     """Writes the files with the users and the namespaces, and returns the server's configuration."""
-    token_file, manifests = directory / "tokens.csv", directory / "namespaces"
+    token_file = directory / "tokens.csv"
     token_file.write_text("".join(f"{token},{user},{user}\n" for user, token in tokens.items()))
-    manifests.mkdir()
-    for namespace in namespaces():
-        (manifests / f"{namespace['metadata']['name']}.json").write_bytes(codec.encode(namespace))
-    return parse(
-        [
-            "--stand-alone",
-            "--currency=EUR",
-            f"--secure-port={port}",
-            f"--data-dir={directory}",
-            f"--token-auth-file={token_file}",
-            f"--admission-manifests-dir={manifests}",
-            f"--admission-timeout={_TIMEOUT_SECONDS}",
-        ]
-    )
+    flags = f"--token-auth-file={token_file}", f"--admission-timeout={_TIMEOUT_SECONDS}"
+    return configure(directory, port, namespaces(), *flags)
 
 
 async def _until_quotas_are_ready(client: KubeClient) -> None:

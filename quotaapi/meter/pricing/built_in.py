@@ -12,7 +12,7 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
 
-_OTHER_GPUS: Final = ("gpu.intel.com/i915", "gpu.intel.com/xe")
+OTHER_GPUS: Final = ("gpu.intel.com/i915", "gpu.intel.com/xe")
 _VPN_SERVICE: Final = "vpn-shoot"
 _NGINX_SERVICE: Final = "addons-nginx-ingress-controller"
 _LONGEST_GRACE_SECONDS: Final = 2**63 // NANOS
@@ -85,7 +85,7 @@ def _is_charged_with(shoot: Object, metadata: Object) -> bool:
 
 def node_usage(node: Object) -> Usage:
     capacity = amounts((node.get("status") or {}).get("capacity"))
-    gpus = (n for name, n in capacity.items() if name.endswith("/gpu") or name in _OTHER_GPUS)
+    gpus = (n for name, n in capacity.items() if name.endswith("/gpu") or name in OTHER_GPUS)
     return {
         "nodes.cpu": capacity.get("cpu", 0),
         "nodes.memory": capacity.get("memory", 0),

@@ -1,0 +1,128 @@
+"""The command line of `quotaapi observe`. Exit codes: 0 stopped by a signal; 1 cannot start; 2 wrong usage.
+
+Server, meter and page run in one process. The meter is the only part that talks to the cluster.
+"""
+
+import argparse
+import asyncio
+import logging
+import socket
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import AsyncExitStack
+from pathlib import Path
+from typing import Final
+from urllib.parse import urlsplit
+
+from apis.meta.clock import utc_now
+from apis.meta.unstructured import dict_at
+from apis.meta.values import Object
+from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
+from quotaapi.cli import temporary
+from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
+from quotaapi.cli.observe import counting, preflight
+from quotaapi.cli.observe.summary import print_summary
+from quotaapi.cli.parser import CommandParser
+from quotaapi.console.usage_reports import read_report, usage_path
+from quotaapi.controllers.manager import run_controllers
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.informer import Informer
+from quotaapi.meter.service import MeterService
+from quotaapi.meter.settings import MeterSettings
+from quotaapi.quotaserver.server import QuotaServer, serve
+
+_ABOUT: Final = (
+    "See what the namespaces and workloads of a cluster request, and what that costs at example prices. "
+    "This runs a temporary server and its web page on your machine. It changes nothing in the cluster, "
+    "where the ClusterRole view is enough."
+)
+_FAREWELL: Final = """
+The temporary data are deleted, and the cluster is as it was.
+To keep a history, set your own prices and enforce quotas, install quotaapi with Helm: docs/install.md"""
+
+_NEW_DEVICES_SECONDS: Final = 5.0
+
+
+def run(arguments: Sequence[str]) -> int:
+    parser = CommandParser("quotaapi observe", description=_ABOUT)
+    temporary.add_port_flags(parser)
+    add_connection_flags(parser)
+    # These warnings say that the cluster can no longer be read, as when credentials expire.
+    logging.getLogger("quotaapi.kube").setLevel(logging.WARNING)
+    return temporary.run_command(parser.prog, _observe(parser.parse_args(arguments)))
+
+
+async def _observe(options: argparse.Namespace) -> None:
+    kubeconfig, overrides = kubeconfig_of(options), overrides_of(options)
+    cluster = await KubeClient.connect(kubeconfig, time.monotonic, overrides=overrides)
+    async with AsyncExitStack() as stack:
+        stack.push_async_callback(cluster.close)
+        versions, left_out = await preflight.readable(cluster)
+        directory, stop, listener = stack.enter_context(temporary.workspace(options.port))
+        start = f"Counting what is in {cluster.server}. Nothing is changed there."
+        print(start, *left_out, sep="\n", flush=True)
+        config = temporary.configure(directory, options.secure_port, ())
+
+        async def post_start(server: QuotaServer, port: int) -> None:
+            await server.generic.storage.stack.reflector.filled.wait()
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(run_controllers(server))
+                tasks.create_task(_copy_namespaces(cluster, directory))
+                await _show(cluster, AdminAccess.of(config, port), versions, left_out, listener)
+
+        await serve(config, stop, post_start, utc_now)
+    print(_FAREWELL)
+
+
+async def _copy_namespaces(cluster: KubeClient, directory: Path) -> None:
+    """Keeps the server's namespaces and their labels equal to the cluster's, until it is cancelled."""
+
+    def reduced(namespace: Object) -> Object:
+        labels = dict_at(namespace, "metadata", "labels")
+        return {"metadata": {"name": namespace["metadata"]["name"], "labels": labels}}
+
+    changed = asyncio.Event()
+    namespaces = Informer(cluster, "/api/v1/namespaces", reduced, lambda *_: changed.set())
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(namespaces.run())
+        while await changed.wait():
+            changed.clear()
+            temporary.write_namespaces(directory, namespaces.values.values())
+
+
+async def _show(
+    cluster: KubeClient,
+    admin: AdminAccess,
+    versions: Mapping[str, str],
+    left_out: Sequence[str],
+    listener: socket.socket,
+) -> None:
+    """Runs the meter and, once everything is counted, the page, until it is cancelled."""
+    name = urlsplit(cluster.server).netloc
+    # Nothing is refused, so kube-system need not be spared.
+    settings = MeterSettings(name, observe=True, excluded_namespaces=frozenset())
+    async with AsyncExitStack() as stack:
+        server = await KubeClient.connect(admin.kubeconfig, time.monotonic)
+        stack.push_async_callback(server.close)
+        await counting.create_objects(server, versions)
+        service = MeterService(cluster, server, settings)
+        (await stack.enter_async_context(asyncio.TaskGroup())).create_task(service.run())
+        uncounted = await counting.until_counted(server, service)
+        print(*uncounted, "\nWhat the largest namespaces request now:", sep="\n", flush=True)
+        print_summary(await _projects(server))
+        notice = f"Observing {name}. Nothing is limited or changed there. The prices are examples."
+        notice, example = " ".join((notice, *left_out, *uncounted)), "kubectl quota top -A"
+        page = temporary.showing_page(listener, admin, notice, example)
+        directions = await stack.enter_async_context(page)
+        print(f"{counting.PRICES_TEXT}\n\n{directions}\n\nCtrl-C stops it.", flush=True)
+        while True:
+            await asyncio.sleep(_NEW_DEVICES_SECONDS)
+            await counting.price_new_devices(server, service)
+
+
+async def _projects(server: KubeClient) -> list[Object]:
+    async def get(path: str, query: Mapping[str, str]) -> Object:
+        return dict((await server.request("GET", path, query=query)).body)
+
+    report = await read_report(get, usage_path(*counting.QUOTA_KEY), {"include": "projects"})
+    return list(report["projects"])

@@ -1,0 +1,115 @@
+"""Makes a temporary server count everything in a cluster, and limit nothing.
+
+A ledger sums all metrics, whichever its quota names. So one quota without limits selects all namespaces, and has their
+usage and spending. A meter drops the metrics whose names tenants choose, such as `requests.amd.com/gpu`, unless a quota
+or a price names them. So each device that the meter comes across gets a price: that of a GPU, or else zero.
+"""
+
+import asyncio
+import time
+from collections.abc import Mapping
+from typing import Final
+
+from admission.meter_pricing.charged_metrics import meter_for
+from apis.garden.v1beta1.meter import METER, OBSERVE, PODS, VOLUME_CLAIMS
+from apis.garden.v1beta1.meter_prices import MAX_PRICES
+from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
+from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS, counts_as
+from apis.garden.v1beta1.quota import QUOTA
+from apis.meta.unstructured import list_at
+from apis.meta.values import Object
+from quotaapi.cli.observe.preflight import NOUNS
+from quotaapi.cli.temporary import CURRENCY
+from quotaapi.console.calls import path_of
+from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
+from quotaapi.meter.inventory import Inventory
+from quotaapi.meter.keys import METERS
+from quotaapi.meter.pricing.built_in import OTHER_GPUS
+from quotaapi.meter.service import MeterService
+
+QUOTA_KEY: Final = ("observed", "cluster")
+"""The namespace and the name of the quota."""
+
+_CPU, _MEMORY, _GPU, _VOLUME = "0.04", "0.005", "2.50", "0.0001"
+_PRICES: Final[Mapping[str, list[Object]]] = {
+    PODS: [
+        {"metric": "requests.cpu", "perHour": _CPU},
+        {"metric": "requests.memory", "per": "1Gi", "perHour": _MEMORY},
+    ],
+    VOLUME_CLAIMS: [{"metric": "requests.storage", "per": "1Gi", "perHour": _VOLUME}],
+}
+PRICES_TEXT: Final = (
+    f"The prices are examples, in {CURRENCY} per hour: {_CPU} for a CPU, {_MEMORY} for a GiB of memory, "
+    f"{_GPU} for any GPU, {_VOLUME} for a GiB of volume."
+)
+
+_LABELS: Final = ["app", "app.kubernetes.io/name", "team"]
+_POLL_SECONDS: Final = 0.5
+_PROGRESS_SECONDS: Final = 3.0
+
+
+def is_gpu(metric: str) -> bool:
+    """Reports whether a metric counts whole GPUs, as an extended resource or as devices such as `gpu.nvidia.com`."""
+    is_device = metric.startswith("gpu.") and metric.endswith(DEVICES_OF_CLASS)
+    return is_device or counts_as(metric, "gpu") or metric.removeprefix("requests.") in OTHER_GPUS
+
+
+async def create_objects(server: KubeClient, versions: Mapping[str, str]) -> None:
+    """Creates the quota, and a Meter for each name in `versions`. Raises KubeError."""
+    namespace, name = QUOTA_KEY
+    spec: Object = {"scope": "shared", "namespaceSelector": {}, "metrics": {}}
+    await server.request("POST", path_of(QUOTA.plural, namespace), _object(QUOTA.kind, name, spec))
+    for name, version in versions.items():
+        spec = {"version": version, "action": OBSERVE, "namespaceSelector": {}, "labels": _LABELS}
+        spec["prices"] = _PRICES.get(name, [])
+        await server.request("POST", METERS.path(), _object(METER.kind, name, spec))
+
+
+def _object(kind: str, name: str, spec: Object) -> Object:
+    return {"apiVersion": QUOTA.api_version, "kind": kind, "metadata": {"name": name}, "spec": spec}
+
+
+async def price_new_devices(server: KubeClient, service: MeterService) -> bool:
+    """Adds prices for the devices that the meter has seen but does not count. Returns whether there were any."""
+    is_changed = False
+    for name, inventory in list(service.inventories.items()):
+        prices = list_at(inventory.meter, "spec", "prices")
+        seen = {it for each in inventory.objects.values.values() for it in each.price.dynamic}
+        # The storage classes would only repeat the sum of all volumes.
+        devices = sorted(it for it in seen if meter_for(it) != VOLUME_CLAIMS)
+        new = [{"metric": it, "perHour": _GPU if is_gpu(it) else "0"} for it in devices]
+        if new and len(prices) < MAX_PRICES:
+            is_changed, patch = True, {"spec": {"prices": [*prices, *new][:MAX_PRICES]}}
+            path = f"{METERS.path()}/{name}"
+            await server.request("PATCH", path, patch, content_type=MERGE_PATCH)
+    return is_changed
+
+
+async def until_counted(server: KubeClient, service: MeterService) -> list[str]:
+    """Waits until all objects are counted, and prints the progress. Returns sentences about objects that cannot be."""
+    due = time.monotonic() + _PROGRESS_SECONDS
+    while True:
+        await asyncio.sleep(_POLL_SECONDS)
+        meters = (await server.request("GET", METERS.path())).body["items"]
+        if not await price_new_devices(server, service) and all(map(_is_done, meters)):
+            conditions = (ready_condition(each["status"]) for each in meters)
+            return [f"Not counted: {it['message']}." for it in conditions if it["status"] != "True"]
+        if time.monotonic() >= due:
+            due = time.monotonic() + _PROGRESS_SECONDS
+            inventories = (service.inventories[it] for it in NOUNS if it in service.inventories)
+            print(f"  {', '.join(map(_progress, inventories)) or 'reading namespaces'}", flush=True)
+
+
+def _is_done(meter: Object) -> bool:
+    """Reports whether a Meter has charged what it can under its present spec."""
+    condition = ready_condition(next(iter(clusters_of(meter)), None))
+    is_current = condition.get("observedGeneration") == meter["metadata"]["generation"]
+    is_over = condition.get("status") == "True" or condition.get("reason") == "NotCharged"
+    return bool(is_current and is_over)
+
+
+def _progress(inventory: Inventory) -> str:
+    noun = NOUNS[inventory.name]
+    if not inventory.objects.synced.is_set():
+        return f"reading {noun}"
+    return f"{len(inventory.claims.values):,} of {len(inventory.objects.values):,} {noun}"

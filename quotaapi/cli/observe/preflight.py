@@ -1,0 +1,64 @@
+"""Finds out what a person may count in a cluster. It only lists and watches, as the meter will."""
+
+import asyncio
+from contextlib import aclosing
+from typing import Final
+
+from apis.garden.v1beta1.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS, group_and_resource
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.discovery import discover_group, versions_of
+from quotaapi.kube.errors import Forbidden, KubeError, NotFound, Unauthorized
+from quotaapi.kube.kube_api import ClusterAccessError
+from quotaapi.meter.keys import ApiResource
+
+NOUNS: Final = {PODS: "pods", VOLUME_CLAIMS: "volumes", RESOURCE_CLAIMS: "DRA claims"}
+"""The Meters of an observation, and what people call their objects."""
+
+
+class _LeftOut(Exception):
+    """A resource cannot be counted. The text says why."""
+
+
+async def readable(cluster: KubeClient) -> tuple[dict[str, str], list[str]]:
+    """Returns the API version for each Meter whose objects can be read, and a sentence about each other Meter.
+
+    Raises ClusterAccessError if namespaces or pods cannot be read.
+    """
+    names = ("namespaces", *NOUNS)
+    found = await asyncio.gather(*(_version(cluster, it) for it in names), return_exceptions=True)
+    versions, left_out = {}, []
+    for name, result in zip(names, found, strict=True):
+        match result:
+            case str():
+                versions[name] = result
+            case _LeftOut() if name not in ("namespaces", PODS):
+                left_out.append(f"Not counted: {NOUNS[name]}, since {result}.")
+            case _LeftOut():
+                need = "It takes the ClusterRole view, bound by a ClusterRoleBinding"
+                raise ClusterAccessError(f"{cluster.server}: {result}. {need}")
+            case Unauthorized():
+                why = "does not accept your credentials. If they have expired, log in again"
+                raise ClusterAccessError(f"{cluster.server} {why}")
+            case KubeError():
+                raise ClusterAccessError(f"cannot read the cluster at {cluster.server}: {result}")
+            case _:
+                raise result
+    return {name: versions[name] for name in NOUNS if name in versions}, left_out
+
+
+async def _version(cluster: KubeClient, name: str) -> str:
+    """Returns the preferred version of a resource, after a list and a watch of it. Raises _LeftOut or KubeError."""
+    group, plural = group_and_resource(name)
+    try:
+        for version in versions_of(plural, await discover_group(cluster, group)):
+            path = ApiResource(group, version, plural).path()
+            listed = await cluster.request("GET", path, query={"limit": "1"})
+            since = {"resourceVersion": listed.body["metadata"]["resourceVersion"]}
+            async with aclosing(cluster.watch(path, query=since, seconds=1)) as events:
+                await anext(events, None)
+            return version
+    except Forbidden:
+        raise _LeftOut(f"you may not list and watch {name} in all namespaces") from None
+    except NotFound:
+        pass
+    raise _LeftOut(f"the cluster does not serve {name}")

@@ -1,0 +1,42 @@
+"""Prints what the largest namespaces of an observed cluster request, and what that costs."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.metric_names import COST
+from apis.meta.values import Object
+from quotaapi.cli.observe.counting import is_gpu
+from quotaapi.cli.temporary import CURRENCY
+from quotaapi.console.charged import nanos_by_metric
+from quotaapi.console.plugin.view import Row, View
+
+_SHOWN: Final = 10
+_HOURS_PER_MONTH: Final = 730
+
+
+def print_summary(projects: Sequence[Object]) -> None:
+    """Prints a table of the `projects` of a UsageReport, the most expensive first, and their sum."""
+    charged = {each["name"]: Counter(nanos_by_metric(each["charged"])) for each in projects}
+    ranked = sorted(filter(charged.get, charged), key=lambda name: (-charged[name][COST], name))
+    rows = [_row(name, charged[name]) for name in ranked[:_SHOWN]]
+    rows.append(_row("(all)", sum(charged.values(), Counter[str]())))
+    View().columns(rows)
+
+
+def _row(name: str, charged: Mapping[str, int]) -> Row:
+    def text(metric: str) -> str:
+        unit = PlainUnit.of(metric)
+        return f"{unit.text(charged[metric])} {unit.name}".strip()
+
+    gpus = sum(nanos for metric, nanos in charged.items() if is_gpu(metric))
+    return {
+        "namespace": name,
+        "pods": text("pods"),
+        "cpus": text("requests.cpu"),
+        "memory": text("requests.memory"),
+        "gpus": PlainUnit.of("gpu").text(gpus),
+        "volumes": text("requests.storage"),
+        f"{CURRENCY}/month": PlainUnit.of(COST).text(charged[COST] * _HOURS_PER_MONTH),
+    }

@@ -1,0 +1,120 @@
+"""What `quotaapi demo` and `quotaapi observe` share: a stand-alone server whose data are thrown away, and its page."""
+
+import argparse
+import asyncio
+import shlex
+import signal
+import socket
+import sys
+import time
+from collections.abc import AsyncIterator, Coroutine, Iterable, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final
+
+import uvloop
+
+from apis.meta.encoding import codec
+from apis.meta.values import Object
+from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
+from quotaapi.cli.log_format import set_up_logging
+from quotaapi.cli.parser import CommandParser, non_negative
+from quotaapi.cli.serve.command import flatten, stop_signals
+from quotaapi.cli.serve.flags import parse
+from quotaapi.cli.ui import serving_page
+from quotaapi.console.page.visitors import LocalLogin
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeError
+from quotaapi.kube.kube_api import ClusterAccessError
+from quotaapi.quotaserver.config import QuotaConfig
+from storage.etcd.releases import EmbeddedEtcdError
+
+HOST: Final = "127.0.0.1"
+CURRENCY: Final = "EUR"
+
+_MAX_PORT: Final = 65535
+
+
+def add_port_flags(parser: CommandParser) -> None:
+    for flag, what in (("--port", "the page"), ("--secure-port", "the API")):
+        text = f"the port of {what} (default: a free one)"
+        parser.add_argument(flag, type=_port, default=0, metavar="PORT", help=text)
+
+
+def _port(text: str) -> int:
+    if (port := non_negative(text)) > _MAX_PORT:
+        raise argparse.ArgumentTypeError(f"must be at most {_MAX_PORT}")
+    return port
+
+
+def run_command(name: str, main: Coroutine[object, object, None]) -> int:
+    """Runs `main`, and returns the exit code: 0 if it has ended, and 1 if it has failed for a reason that is printed."""
+    # The server's warnings are about keeping data safe, and these data are thrown away.
+    set_up_logging("text", "ERROR")
+    code = 0
+    try:
+        uvloop.run(main)
+    except* (OSError, ClusterAccessError, EmbeddedEtcdError, KubeError) as errors:
+        reason = str(next(flatten(errors))) or "the server did not get ready in time"
+        print(f"{name}: {reason}", file=sys.stderr)
+        code = 1
+    # The event loop's signal handlers ended with it. A second signal must not change the exit code.
+    for signum in stop_signals():
+        signal.signal(signum, signal.SIG_IGN)
+    return code
+
+
+@contextmanager
+def workspace(port: int) -> Iterator[tuple[Path, asyncio.Event, socket.socket]]:
+    """Yields an empty directory that is deleted afterwards, an event that signals set, and the page's socket."""
+    stop = asyncio.Event()
+    for signum in stop_signals():
+        asyncio.get_running_loop().add_signal_handler(signum, stop.set)
+    with (
+        socket.create_server((HOST, port)) as listener,
+        TemporaryDirectory(prefix="quotaapi-") as directory,
+    ):
+        yield Path(directory), stop, listener
+
+
+def configure(directory: Path, port: int, namespaces: Iterable[Object], *flags: str) -> QuotaConfig:
+    """Returns the configuration of a server that keeps its files in `directory`, and knows these Namespaces."""
+    (directory / "namespaces").mkdir()
+    write_namespaces(directory, namespaces)
+    return parse(
+        [
+            "--stand-alone",
+            f"--currency={CURRENCY}",
+            f"--secure-port={port}",
+            f"--data-dir={directory}",
+            f"--admission-manifests-dir={directory / 'namespaces'}",
+            *flags,
+        ]
+    )
+
+
+def write_namespaces(directory: Path, namespaces: Iterable[Object]) -> None:
+    """Replaces the Namespaces that the server in `directory` knows."""
+    new = directory / "namespaces.json"
+    new.write_bytes(
+        codec.encode({"apiVersion": "v1", "kind": "NamespaceList", "items": list(namespaces)})
+    )
+    new.replace(directory / "namespaces" / new.name)
+
+
+@asynccontextmanager
+async def showing_page(
+    listener: socket.socket, admin: AdminAccess, notice: str, example: str
+) -> AsyncIterator[str]:
+    """Serves the page during the block. Yields the directions for people, which end with the command `example`."""
+    client = await KubeClient.connect(admin.kubeconfig, time.monotonic)
+    login = LocalLogin(client, f"http://{HOST}:{listener.getsockname()[1]}", client.namespace)
+    async with serving_page(login, listener, notice=notice):
+        yield f"""Open the page:
+  {login.address}
+
+Or use kubectl in another shell:
+  export KUBECONFIG={shlex.quote(str(admin.kubeconfig))}
+  export PATH="$PATH":{shlex.quote(str(Path(sys.executable).parent))}
+  {example}"""
