@@ -19,7 +19,8 @@ class ClaimRights:
     owners, expiration or Shoot, and each of them could end the charge of an object that still exists.
 
     In a terminating namespace, the right to delete suffices: the namespace controller has no other.
-    A claim that must outlast that needs a finalizer, which only an observer can remove.
+    A claim that must outlast that needs a finalizer, which only an observer can remove. A delete with a
+    resourceVersion as its precondition removes the meter's finalizer, so that is for observers, too.
     """
 
     def __init__(self, rights: Rights, namespaces: NamespaceLookup) -> None:
@@ -56,6 +57,7 @@ class ClaimRights:
         )
 
     async def _empties_namespace(self, attributes: Attributes) -> bool:
-        if attributes.obj is not None:
+        options = attributes.options and attributes.options.to_object(attributes.operation)
+        if attributes.obj is not None or text_at(options, "preconditions", "resourceVersion"):
             return False
         return await self._namespaces.phase(attributes.namespace) is NamespacePhase.TERMINATING

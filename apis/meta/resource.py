@@ -52,6 +52,8 @@ class Resource:
     * `server_status` names the top-level fields of `status` that only the server writes.
     * `initial_status` returns the status of a new object, given its creator's name and its creationTimestamp.
     * `in_use_finalizer` keeps a deleted object for as long as the final admission raises `InUseError` for it.
+    * `released_finalizer` is removed by a delete that has the object's resourceVersion as a precondition. So the
+      controller that owns the finalizer can delete an object in one write.
     * `watch_instead` tells a client what to watch if the kind can be listed but not watched.
     * `stable_part` returns an object without the fields that change when other objects are written. Every write
       computes those fields anew.
@@ -80,6 +82,7 @@ class Resource:
     server_status: frozenset[str] = frozenset()
     initial_status: Callable[[str, str], Object] | None = None
     in_use_finalizer: str = ""
+    released_finalizer: str = ""
     watch_instead: str = ""
     stable_part: Callable[[Object], Object] | None = None
     defaults: Callable[[Object], None] = lambda _obj: None

@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final
 
-from apis.garden.v1beta1.claim_owners import METER_FINALIZER, OWNER_INDEX, Owner
+from apis.garden.v1beta1.claim_owners import OWNER_INDEX, Owner
 from apis.garden.v1beta1.meter_status import clusters_of, shoot_of_cluster
 from apis.garden.v1beta1.register import METER, QUOTA_CLAIM, SHOOT
 from apis.meta import metrics
@@ -84,19 +84,10 @@ def _is_owner(record: Record | None, owner: Owner) -> bool:
 
 
 async def _release(context: ControllerContext, claim: Record) -> None:
-    """Deletes a claim, and then removes its finalizer. In the other order, a crash would lose track of the claim."""
+    """Deletes a claim. The precondition also removes the meter's finalizer."""
     unchanged = DeleteOptions(resource_version=str(claim.resource_version))
-    deleted = await context.delete(USER, claim.key, unchanged)
-    if not deleted.removed:
-        await context.patch(USER, claim.key, partial(_without_finalizer, deleted.resource_version))
+    await context.delete(USER, claim.key, unchanged)
     _CLAIMS_RELEASED.inc()
-
-
-def _without_finalizer(resource_version: int, claim: Object) -> Object:
-    metadata = claim["metadata"]
-    metadata["resourceVersion"] = str(resource_version)
-    metadata["finalizers"] = [f for f in metadata.get("finalizers", ()) if f != METER_FINALIZER]
-    return claim
 
 
 def _without_cluster(shoot: Owner, meter: Object) -> Object:

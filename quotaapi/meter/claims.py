@@ -113,26 +113,22 @@ class ClaimStore:
             response = await self._write(key, claim, holding, attribution, query)
             version = text_at(response.body, "metadata", "resourceVersion")
             warnings = response.warnings
+            if before.running and not dict_at(response.body, "status", "running"):
+                before = replace(before, running={}, node=None)  # The pod has become inactive.
         await self._write_status(key, version, before, holding)
         return warnings
 
     async def release(self, key: Key, claim: Claim) -> None:
-        """Deletes a claim. The finalizer is removed first, so that a concurrent admission can still keep the claim."""
+        """Deletes a claim. The precondition also removes the meter's finalizer."""
         version = claim.resource_version
-        if set(claim.finalizers) - {METER_FINALIZER}:  # It stays, but its object runs no longer.
+        if set(claim.finalizers) - {METER_FINALIZER}:  # It stays, but nothing runs or is pending.
+            metadata = {"resourceVersion": version, "annotations": {PENDING_WRITES: None}}
+            response = await self._patch(key, {"metadata": metadata})
+            version = text_at(response.body, "metadata", "resourceVersion")
             stopped = replace(claim.holding, running={})
             version = await self._write_status(key, version, claim.holding, stopped)
-        if METER_FINALIZER in claim.finalizers:
-            metadata = {
-                "resourceVersion": version,
-                "finalizers": [each for each in claim.finalizers if each != METER_FINALIZER],
-                "annotations": {PENDING_WRITES: None},
-            }
-            response = await self._patch(key, {"metadata": metadata})
-            version = response.body["metadata"]["resourceVersion"]
-        if not claim.terminating:
-            options = {"preconditions": {"resourceVersion": version}}
-            await self._send(key, "DELETE", self._path(key), options)
+        options = {"preconditions": {"resourceVersion": version}}
+        await self._send(key, "DELETE", self._path(key), options)
 
     async def _refuse_unprotected(self, key: Key, claim: Claim) -> NoReturn:
         """Refuses to hold room in a claim that can go at any moment, since it cannot get the meter's finalizer."""
@@ -160,7 +156,7 @@ class ClaimStore:
                 "annotations": {PENDING_WRITES: annotation},
             }
             spec["metrics"] = _replacing(claim.holding.asked, holding.asked)
-            if not claim.is_protected:  # `release` has got halfway.
+            if not claim.is_protected:  # Somebody has removed the finalizer.
                 metadata["finalizers"] = [*claim.finalizers, METER_FINALIZER]
             return await self._patch(key, {"metadata": metadata, "spec": spec}, query=query)
         metadata = {"name": self._name(key), "finalizers": [METER_FINALIZER]}

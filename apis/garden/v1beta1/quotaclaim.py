@@ -66,10 +66,11 @@ def state_of(claim: Object) -> str:
         return ""
     if running_of(claim):
         return RUNNING
-    is_inactive = resource_of(claim) == "pods" and charged_of(claim).keys() & _POD_COUNTS == {
-        "count/pods"
-    }
-    return INACTIVE if is_inactive else PENDING
+    return INACTIVE if _is_inactive(claim, charged_of(claim)) else PENDING
+
+
+def _is_inactive(claim: Object, charged: Mapping[str, str]) -> bool:
+    return charged.keys() & _POD_COUNTS == {"count/pods"} and resource_of(claim) == "pods"
 
 
 def _largest(claim: Object, *paths: tuple[str, str]) -> dict[str, str]:
@@ -90,10 +91,14 @@ def binding_of(claim: Object) -> tuple[str, str] | None:
     return text_at(ref, "kind") or DEFAULT_BINDING_KIND, text_at(ref, "name")
 
 
-def _set_charged(claim: Object) -> None:
+def _complete_status(claim: Object) -> None:
+    """Sets `status.charged`. An inactive pod does not run, so the write that lowers its charge also ends its spending."""
     # Validation refuses larger maps, and its message must not be about `charged`.
     if all(len(dict_at(claim, *path)) <= MAX_CLAIMED_METRICS for path in (_ASKED, _OBSERVED)):
-        claim["status"] = {**dict_at(claim, "status"), "charged": charged_of(claim)}
+        status = claim["status"] = {**dict_at(claim, "status"), "charged": charged_of(claim)}
+        if _is_of_a_cluster(claim) and _is_inactive(claim, status["charged"]):
+            status.pop("running", None)
+            status.pop("node", None)
 
 
 def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
@@ -242,7 +247,8 @@ QUOTA_CLAIM = Resource(
     has_status=True,
     writers="claimant",
     server_status=frozenset({"charged"}),
-    defaults=_set_charged,
+    released_finalizer=METER_FINALIZER,
+    defaults=_complete_status,
     rules=bounded(_rules),
     warnings=_warnings,
     selectable_fields={path: _field(path) for path in _SELECTABLE},

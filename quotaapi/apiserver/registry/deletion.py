@@ -103,6 +103,8 @@ async def _commit(
     finalizers = finalizers_after(
         attributes.old["metadata"].get("finalizers", ()), options.propagation
     )
+    if options.resource_version is not None:
+        finalizers = [f for f in finalizers if f != store.resource.released_finalizer]
     protection = store.resource.in_use_finalizer
     try:
         return await _store(store, record, attributes, [f for f in finalizers if f != protection])

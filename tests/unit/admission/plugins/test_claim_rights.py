@@ -1,5 +1,6 @@
 """What the plugins let claimants and observers do with claims."""
 
+from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -18,6 +19,7 @@ from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
 from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
+from quotaapi.apiserver.registry.request_options import DeleteOptions
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claim_format import claim_name
 from quotaapi.meter.keys import ApiResource
@@ -83,6 +85,10 @@ async def test_a_terminating_namespace_can_be_emptied_but_finalizers_stay_protec
     await validate(lookups, write(CLAIMANT, None, OF_CLUSTER))
     with pytest.raises(StatusError, match="quotaclaims/status"):
         await validate(lookups, write(CLAIMANT, OF_CLUSTER, OF_CLUSTER))
+    release = DeleteOptions(resource_version="7")
+    await validate(lookups, replace(write(OBSERVER, None, OF_CLUSTER), options=release))
+    with pytest.raises(StatusError, match="quotaclaims/status"):
+        await validate(lookups, replace(write(CLAIMANT, None, OF_CLUSTER), options=release))
 
 
 async def test_a_terminating_namespace_takes_only_the_empty_claims_of_observers(

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from admission.quota.spending import HOUR
 from admission.quota.usage import add, adjustments, rate_of, without_adjustments
-from apis.garden.v1beta1.quotaclaim import state_of
+from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, state_of
 from apis.garden.v1beta1.refusal_causes import TooFastForBudget, refusal_message, shortages_of
 from apis.meta.errors import StatusError
 from apis.meta.types.quantity import NANOS
@@ -75,6 +75,15 @@ def test_what_waits_spends_nothing_on_the_quota_that_its_binding_moves_to() -> N
 
     assert simulator.charge(QUOTA)["cpu"] == "4"
     assert spending_in(simulator, QUOTA).total == {}
+
+
+@pytest.mark.parametrize(("pods", "fields"), [("1", {"charged", "running"}), ("0", {"charged"})])
+def test_a_pod_that_is_charged_only_its_count_does_not_run(pods: str, fields: set[str]) -> None:
+    claim = pod({"count/pods": "1", "pods": pods}, {"count/pods": "1", "pods": "1"})
+
+    QUOTA_CLAIM.defaults(claim)
+
+    assert claim["status"].keys() == fields
 
 
 def test_a_plain_claim_cannot_say_what_it_spends() -> None:

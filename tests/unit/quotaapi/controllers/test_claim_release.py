@@ -118,15 +118,12 @@ async def test_the_finalizers_of_others_stay(garden: Garden, counted) -> None:
     assert counted("quotaapi_claims_released_total") == 1
 
 
-@pytest.mark.parametrize("writes_before", [0, 1])
-async def test_a_claim_stays_if_a_new_meter_raises_it_during_the_release(
-    garden: Garden, writes_before: int
-) -> None:
+async def test_a_claim_stays_if_a_new_meter_raises_it_during_the_release(garden: Garden) -> None:
     await garden.create(a_metered_claim())
     writes: list[object] = []
 
     async def run_write(write: Coroutine[Any, Any, Any]) -> Any:
-        if len(writes) == writes_before:
+        if not writes:
             await garden.create(a_meter())
             await garden.served["quotaclaims"].patch(
                 USER, "garden-dev", "claim", _raised, WriteOptions()
