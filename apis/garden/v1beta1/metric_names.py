@@ -200,10 +200,18 @@ def is_integer_metric(metric: str) -> bool:
 def counts_as(metric: str, measure: str) -> bool:
     """Reports whether a metric counts when Shoots and pods are compared by the metric `measure`.
 
-    `requests.cpu` counts as `cpu`, and the GPUs of any vendor, such as `requests.nvidia.com/gpu`, count as `gpu`.
+    `requests.cpu` counts as `cpu`. The GPUs of any vendor count as `gpu`: extended resources such as
+    `requests.nvidia.com/gpu`, and the devices of classes such as `gpu.nvidia.com`.
     """
-    is_gpu = measure == "gpu" and metric.startswith("requests.") and metric.endswith("/gpu")
-    return is_gpu or measure in (metric, metric.removeprefix("requests."))
+    name = metric.removeprefix("requests.")
+    if measure == "gpu" and metric.endswith(DEVICES_OF_CLASS):
+        return metric.startswith("gpu.")
+    return measure in (metric, name) or (measure == "gpu" and name != metric and is_gpu(name))
+
+
+def is_gpu(resource: str) -> bool:
+    """Reports whether an extended resource of a node counts GPUs."""
+    return resource.endswith("/gpu") or resource in ("gpu.intel.com/i915", "gpu.intel.com/xe")
 
 
 def measured(amounts: Mapping[str, int], measure: str) -> int:

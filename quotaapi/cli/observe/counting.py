@@ -14,7 +14,7 @@ from admission.meter_pricing.charged_metrics import meter_for
 from apis.garden.v1beta1.meter import METER, OBSERVE, PODS, VOLUME_CLAIMS
 from apis.garden.v1beta1.meter_prices import MAX_PRICES
 from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
-from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS, counts_as
+from apis.garden.v1beta1.metric_names import counts_as
 from apis.garden.v1beta1.quota import QUOTA
 from apis.meta.unstructured import list_at
 from apis.meta.values import Object
@@ -24,7 +24,6 @@ from quotaapi.console.calls import path_of
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import METERS
-from quotaapi.meter.pricing.built_in import OTHER_GPUS
 from quotaapi.meter.service import MeterService
 
 QUOTA_KEY: Final = ("observed", "cluster")
@@ -40,18 +39,12 @@ _PRICES: Final[Mapping[str, list[Object]]] = {
 }
 PRICES_TEXT: Final = (
     f"The prices are examples, in {CURRENCY} per hour: {_CPU} for a CPU, {_MEMORY} for a GiB of memory, "
-    f"{_GPU} for any GPU, {_VOLUME} for a GiB of volume."
+    f"{_GPU} for any GPU, {_VOLUME} for a GiB of volume, and nothing for other devices."
 )
 
 _LABELS: Final = ["app", "app.kubernetes.io/name", "team"]
 _POLL_SECONDS: Final = 0.5
 _PROGRESS_SECONDS: Final = 3.0
-
-
-def is_gpu(metric: str) -> bool:
-    """Reports whether a metric counts whole GPUs, as an extended resource or as devices such as `gpu.nvidia.com`."""
-    is_device = metric.startswith("gpu.") and metric.endswith(DEVICES_OF_CLASS)
-    return is_device or counts_as(metric, "gpu") or metric.removeprefix("requests.") in OTHER_GPUS
 
 
 async def create_objects(server: KubeClient, versions: Mapping[str, str]) -> None:
@@ -77,7 +70,7 @@ async def price_new_devices(server: KubeClient, service: MeterService) -> bool:
         seen = {it for each in inventory.objects.values.values() for it in each.price.dynamic}
         # The storage classes would only repeat the sum of all volumes.
         devices = sorted(it for it in seen if meter_for(it) != VOLUME_CLAIMS)
-        new = [{"metric": it, "perHour": _GPU if is_gpu(it) else "0"} for it in devices]
+        new = [{"metric": it, "perHour": _GPU if counts_as(it, "gpu") else "0"} for it in devices]
         if new and len(prices) < MAX_PRICES:
             is_changed, patch = True, {"spec": {"prices": [*prices, *new][:MAX_PRICES]}}
             path = f"{METERS.path()}/{name}"

@@ -5,9 +5,8 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.metric_names import COST, measured
 from apis.meta.values import Object
-from quotaapi.cli.observe.counting import is_gpu
 from quotaapi.cli.temporary import CURRENCY
 from quotaapi.console.charged import nanos_by_metric
 from quotaapi.console.plugin.view import Row, View
@@ -30,13 +29,12 @@ def _row(name: str, charged: Mapping[str, int]) -> Row:
         unit = PlainUnit.of(metric)
         return f"{unit.text(charged[metric])} {unit.name}".strip()
 
-    gpus = sum(nanos for metric, nanos in charged.items() if is_gpu(metric))
     return {
         "namespace": name,
         "pods": text("pods"),
         "cpus": text("requests.cpu"),
         "memory": text("requests.memory"),
-        "gpus": PlainUnit.of("gpu").text(gpus),
+        "gpus": PlainUnit.of("gpu").text(measured(charged, "gpu")),
         "volumes": text("requests.storage"),
         f"{CURRENCY}/month": PlainUnit.of(COST).text(charged[COST] * _HOURS_PER_MONTH),
     }

@@ -8,11 +8,11 @@ from typing import Final, NamedTuple
 from admission.meter_pricing.pod_resources import amounts, pod_resources, running_pod_resources
 from admission.quota.usage import Usage
 from admission.shoots.prices.demand import nginx_enabled
+from apis.garden.v1beta1.metric_names import is_gpu
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
 
-OTHER_GPUS: Final = ("gpu.intel.com/i915", "gpu.intel.com/xe")
 _VPN_SERVICE: Final = "vpn-shoot"
 _NGINX_SERVICE: Final = "addons-nginx-ingress-controller"
 _LONGEST_GRACE_SECONDS: Final = 2**63 // NANOS
@@ -85,7 +85,7 @@ def _is_charged_with(shoot: Object, metadata: Object) -> bool:
 
 def node_usage(node: Object) -> Usage:
     capacity = amounts((node.get("status") or {}).get("capacity"))
-    gpus = (n for name, n in capacity.items() if name.endswith("/gpu") or name in OTHER_GPUS)
+    gpus = (n for name, n in capacity.items() if is_gpu(name))
     return {
         "nodes.cpu": capacity.get("cpu", 0),
         "nodes.memory": capacity.get("memory", 0),

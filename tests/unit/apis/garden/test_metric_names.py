@@ -2,7 +2,7 @@
 
 import pytest
 
-from apis.garden.v1beta1.metric_names import canonical_metric, format_of
+from apis.garden.v1beta1.metric_names import canonical_metric, counts_as, format_of
 
 
 @pytest.mark.parametrize(
@@ -61,3 +61,10 @@ def test_an_unsupported_metric_is_unknown(name: str) -> None:
 )
 def test_bytes_are_counted_in_powers_of_two(metric: str, format_: str) -> None:
     assert format_of(metric) == format_
+
+
+def test_the_gpus_of_all_vendors_count_as_gpu_and_other_devices_do_not() -> None:
+    devices = ".deviceclass.resource.k8s.io/devices"
+    gpus = ["gpu", "requests.amd.com/gpu", "requests.gpu.intel.com/xe", f"gpu.nvidia.com{devices}"]
+    others = ["requests.nvidia.com/gpumem", "example.com/gpu", f"nic.example.com{devices}"]
+    assert [each for each in (*gpus, *others) if counts_as(each, "gpu")] == gpus
