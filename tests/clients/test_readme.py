@@ -66,6 +66,16 @@ def test_the_first_session_prints_what_the_readme_shows(demo: Demo, clone: Path)
     assert spec.items() <= decode_json(stored.encode()).value["spec"].items()
 
 
+def test_the_first_quota_of_the_guide_refuses_until_a_request_is_granted(
+    demo: Demo, clone: Path
+) -> None:
+    session = example("docs/start.md", "first-quota") + example("docs/start.md", "first-request")
+    for command, _, shown in (step.partition("\n") for step in session.split("$ ")[1:]):
+        printed = in_second_shell(f"{command} && echo succeeded", demo, clone)
+        assert re.search(re.escape(shown).replace("…", ".*"), printed), printed
+        assert printed.endswith("succeeded\n") != shown.startswith("Error"), printed
+
+
 def test_the_demo_says_that_it_is_made_up_warns_of_nothing_and_leaves_nothing(
     tmp_path: Path,
 ) -> None:
