@@ -18,7 +18,7 @@ TABLE: Final = "application/json;as=Table;g=meta.k8s.io;v=v1"
 
 NAME_RULE: Final = "may have only lower-case letters, digits and “-”, with no “-” at either end"
 
-_STORED: Final = re.compile(rf"{re.escape(GROUP_PATH)}/namespaces/[^/]+/(?!quotareviews)")
+_STORED: Final = re.compile(rf"{re.escape(GROUP_PATH)}/(meters/|namespaces/[^/]+/(?!quotareviews))")
 """The paths of the objects that clients write. Reviews store nothing."""
 
 
@@ -39,8 +39,10 @@ class WriteUnconfirmed(ConsoleError):
     """The response to a write was lost. The message says how to find out whether it was stored."""
 
     def __init__(self, path: str) -> None:
-        _, namespace, plural, *rest = path.removeprefix(f"{GROUP_PATH}/").split("/")
-        command = " ".join(("kubectl get", f"{plural}.{GROUP}", *rest[:1], "-n", namespace))
+        parts = path.removeprefix(f"{GROUP_PATH}/").split("/")
+        place = ("-n", parts[1]) if parts[0] == "namespaces" else ()
+        plural, *rest = parts[len(place) :]
+        command = " ".join(("kubectl get", f"{plural}.{GROUP}", *rest[:1], *place))
         super().__init__(
             "The API server's answer was lost, so the change may have been stored. "
             f"Check with `{command} -o yaml` before you try again.",

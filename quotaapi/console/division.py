@@ -26,7 +26,7 @@ from quotaapi.console.limits import (
     declared_budgets,
     is_shared,
 )
-from quotaapi.console.names import key_of
+from quotaapi.console.names import canonical, key_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +42,11 @@ class Allotment:
     used: int | None
     text: Callable[[int], str]
     given: int | None = None
+
+    @property
+    def key(self) -> tuple[str, str]:
+        """The canonical metric and the period. Only amounts with equal keys can be added."""
+        return canonical(self.name), self.period
 
     @property
     def excess(self) -> int:
@@ -74,10 +79,10 @@ class Tree:
         given = Counter[tuple[str, str]]()
         for child in children:
             times = 1 if is_shared(child) else child["namespaces"]
-            given.update({key: it.hard * times for key, it in _allotments(child, now).items()})
-        own = _allotments(quota, now).items()
+            given.update({it.key: it.hard * times for it in _allotments(child, now)})
+        own = _allotments(quota, now)
         yield Branch(
-            quota, depth, [replace(it, given=given[key]) if children else it for key, it in own]
+            quota, depth, [replace(it, given=given[it.key]) for it in own] if children else own
         )
         for child in children:
             yield from self._below(child, depth + 1, now)
@@ -108,14 +113,14 @@ async def read_tree(asker: reader.Asker, key: reader.QuotaKey) -> Tree | None:
     return None
 
 
-def _allotments(quota: Object, now: datetime) -> dict[tuple[str, str], Allotment]:
-    """Returns the limits and budgets by canonical metric and period. Only equal keys can be added."""
+def _allotments(quota: Object, now: datetime) -> list[Allotment]:
     whole, period = as_whole(quota), text_at(quota, "spec", "budget", "period") or Period.MONTH
     counted = applied_budgets([whole], now)
-    return {(it.metric, ""): _limit(it, quota) for it in applied_limits([whole])} | {
-        (it.metric, period): _budget(it, period, is_counted=bool(counted))
-        for it in counted or declared_budgets(whole, now)
-    }
+    budgets = counted or declared_budgets(whole, now)
+    return [
+        *(_limit(it, quota) for it in applied_limits([whole])),
+        *(_budget(it, period, is_counted=bool(counted)) for it in budgets),
+    ]
 
 
 def _limit(it: AppliedLimit, quota: Object) -> Allotment:

@@ -29,6 +29,8 @@ class ScriptedApi:
 
     async def _handle(self, request: web.BaseRequest) -> web.Response:
         await request.read()
+        if request.path.endswith("/cloudprofiles"):
+            return web.json_response({"metadata": {"resourceVersion": "1"}, "items": []})
         step = "200" if "selfsubject" in request.path else self.script.pop(0)
         if step == "close" and request.transport:
             request.transport.close()

@@ -15,7 +15,7 @@ from quotaapi.cli.demo import writes
 from quotaapi.cli.demo.server import play
 from quotaapi.cli.demo.writes import StoryRequest
 from quotaapi.kube.api_client import KubeClient
-from tests.builders import a_core, a_profile, a_quota, an_object
+from tests.builders import a_core, a_meter, a_profile, a_quota, an_object
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import served
 from tests.e2e.people import RBAC, person, wait_allowed
@@ -24,6 +24,7 @@ from tests.harness.set_clock import SetClock
 
 PROJECTS = ("climate", "genomics", "robotics", "students", "visitors")
 TEAMS = {"shop-ci": "shop", "shop-prod": "shop", "ml-training": "ml"}
+GPU = "requests.nvidia.com/gpu"
 MACHINES = {
     "small": {"cpu": "2", "memory": "8Gi", "pricePerHour": "0.1"},
     "gpu": {"cpu": "8", "gpu": "1", "memory": "64Gi", "pricePerHour": "2.5"},
@@ -36,6 +37,7 @@ class Institute:
 
     `sponsor` is a kubeconfig with `quotaapi:operator`, and the rights to list namespaces and to get the account's Secret.
     `member` is a token with `edit` in students. `local_sponsor` is one with `quotaapi:operator` only in research.
+    `team_member` has `edit` in ml-training. `head` has the rights that let her divide platform/ml in ml-leads.
     """
 
     cluster: RealCluster
@@ -43,6 +45,8 @@ class Institute:
     sponsor: Path
     member: str
     local_sponsor: str
+    team_member: str
+    head: str
 
 
 @contextmanager
@@ -60,8 +64,31 @@ def running_institute(kube_bin: Path, directory: Path) -> Iterator[Institute]:
             clock.release()
             sponsor = person(cluster, "sam")
             wait_allowed(cluster, sponsor, "create", "quotas.garden.sapcloud.io", "-A")
-            tokens = _token(cluster, "students", "eve"), _token(cluster, "research", "lou")
+            _add_team(cluster)
+            tokens = (
+                _token(cluster, "students", "eve"),
+                _token(cluster, "research", "lou"),
+                _token(cluster, "ml-training", "tim"),
+                _token(cluster, "ml-leads", "hanna", "quotas.garden.sapcloud.io"),
+            )
             yield Institute(cluster, now, sponsor, *tokens)
+
+
+def _add_team(cluster: RealCluster) -> None:
+    """Adds a team with eight GPUs, which are not enforced: the Meter only warns, and no meter runs."""
+    cluster.apply(
+        a_meter(action="Warn"),
+        a_quota(
+            name="ml",
+            namespace="platform",
+            scope="shared",
+            metrics={GPU: "8"},
+            selects={"team": "ml"},
+        ),
+    )
+    cluster.kubectl(
+        "wait", "--for=condition=Ready", "quotas.garden.sapcloud.io/ml", "-n", "platform"
+    )
 
 
 def _history(now: datetime) -> Iterator[StoryRequest]:
@@ -119,7 +146,7 @@ async def _play(cluster: RealCluster, history: list[StoryRequest], clock: SetClo
 
 
 def _namespaces() -> Iterator[Object]:
-    for name in ("research", "newcomers", *PROJECTS, *TEAMS):
+    for name in ("research", "newcomers", "platform", "ml-leads", *PROJECTS, *TEAMS):
         namespace = a_core("Namespace", name)
         namespace["metadata"]["labels"] = {"team": TEAMS[name]} if name in TEAMS else {}
         yield namespace
@@ -150,9 +177,22 @@ def _rights() -> Iterator[Object]:
         yield rbac("ClusterRole", role, rules=[{"apiGroups": [""], **rule}])
         yield bind(role, sam, namespace)
     yield bind("quotaapi:operator", sam)
+    parent = {"apiGroups": ["garden.sapcloud.io"], "resourceNames": ["ml"]}
+    rules = [
+        {**parent, "resources": ["quotas"], "verbs": ["divide"]},
+        {**parent, "resources": ["quotas/usage"], "verbs": ["get"]},
+    ]
+    yield rbac("ClusterRole", "divide-ml", rules=rules)
+    yield bind(
+        "divide-ml",
+        {"kind": "ServiceAccount", "name": "hanna", "namespace": "ml-leads"},
+        "platform",
+    )
     for name, role, namespace in (
         ("eve", "edit", "students"),
         ("lou", "quotaapi:operator", "research"),
+        ("tim", "edit", "ml-training"),
+        ("hanna", "quotaapi:head", "ml-leads"),
     ):
         yield a_core("ServiceAccount", name, namespace)
         yield bind(
@@ -160,9 +200,7 @@ def _rights() -> Iterator[Object]:
         )
 
 
-def _token(cluster: RealCluster, namespace: str, name: str) -> str:
+def _token(cluster: RealCluster, namespace: str, name: str, creates: str = "shoots") -> str:
     token = cluster.kubectl("create", "token", name, "-n", namespace).stdout.decode().strip()
-    wait_allowed(
-        cluster, cluster.kubeconfig(name, token=token), "create", "shoots", "-n", namespace
-    )
+    wait_allowed(cluster, cluster.kubeconfig(name, token=token), "create", creates, "-n", namespace)
     return token

@@ -14,8 +14,9 @@ from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.group import GARDEN_V1BETA1
 from apis.meta.encoding.codec import encode_yaml
 from quotaapi.cli.demo import writes
+from tests.builders import a_claim
 from tests.e2e.cluster import RealCluster
-from tests.e2e.institute import Institute, running_institute
+from tests.e2e.institute import GPU, Institute, running_institute
 from tests.e2e.people import refusal
 from tests.harness.ports import reserved_port
 from tests.ui.browser import Browser, chromium
@@ -108,13 +109,13 @@ def member(start, institute: Institute) -> Task:
 
 
 def test_a_sponsor_creates_a_quota_for_the_namespaces_of_a_team(sponsor, cluster) -> None:
-    sponsor.click("New team quota")
+    sponsor.click("New quota")
     sponsor.fill({"Name": "shop", "Namespace": "research", "Labels of the namespaces": "team=shop"})
     sponsor.fill({"requests.cpu": "64"})
     sponsor.click("Continue")
     sponsor.sees("shop-ci, shop-prod")
     assert "ml-training" not in sponsor.text()
-    sponsor.sees("create the Meter pods")
+    sponsor.sees("the quota is not enforced: the Meter pods only warns")
     sponsor.click("Create this quota")
 
     spec = cluster.get("quotas.garden.sapcloud.io", "shop", "-n", "research")["spec"]
@@ -250,6 +251,73 @@ def test_a_member_extends_a_cluster_by_the_days_that_were_granted(
 
     annotations = cluster.get("shoot", "thesis", "-n", "students")["metadata"]["annotations"]
     assert datetime.fromisoformat(annotations[EXPIRATION]) == institute.now + timedelta(days=4 + 7)
+
+
+def test_a_sponsor_sets_prices_and_a_budget_for_a_team(sponsor, cluster) -> None:
+    sponsor.click("Set prices")
+    sponsor.fill({"Price per hour 1": "0.04", "Price per hour 3": "2.50"})
+    sponsor.click("Save, and give a team a budget")
+    sponsor.fill({"Namespace": "platform"})
+    sponsor.fill(
+        {"Name": "money", "Labels of the namespaces": "team=ml", "Budget in money": "5000"}
+    )
+    sponsor.fill({"GPUs": "100"})
+    sponsor.click("Continue")
+    sponsor.click("Create this quota")
+
+    assert cluster.get("meter", "pods")["spec"]["prices"] == [
+        {"metric": "requests.cpu", "perHour": "0.04"},
+        {"metric": GPU, "perHour": "2.50"},
+    ]
+    sponsor.sees("5,000.00 a month")
+    spec = cluster.get("quotas.garden.sapcloud.io", "money", "-n", "platform")["spec"]
+    assert spec["namespaceSelector"] == {"matchLabels": {"team": "ml"}}
+
+
+def test_a_sponsor_learns_that_a_quota_is_not_enforced_and_why(sponsor) -> None:
+    sponsor.click("Quotas")
+    assert "platform/ml" in [
+        it["Quota"] for it in sponsor.table() if it["Enforcement"] == "Not enforced"
+    ]
+    sponsor.click("platform/ml")
+    sponsor.sees("This quota is not enforced: the Meter pods only warns")
+    sponsor.click("Open the Meter pods")
+
+    sponsor.sees("Only warns")
+    sponsor.sees("no meter has reported yet")
+
+
+def test_a_head_divides_her_quota(start, institute, cluster) -> None:
+    head = in_namespace(start(institute.head), "ml-leads")
+
+    head.click("New quota")
+    head.fill({"Name": "training", "Part of": "platform/ml", "Labels of the namespaces": "*"})
+    head.fill({"GPUs": "20"})
+    head.click("Continue")
+    head.sees("The whole has 8")
+    head.sees("but it has only 8")
+    head.click("Create this quota")
+
+    head.sees("20 given away, 12 too much", ".tree")
+    assert head.offers("Divide platform/ml")
+    spec = cluster.get("quotas.garden.sapcloud.io", "training", "-n", "ml-leads")["spec"]
+    assert spec["parentRef"] == {"namespace": "platform", "name": "ml"}
+
+
+def test_a_team_gets_from_a_refusal_to_a_sent_request(start, institute, cluster) -> None:
+    claim = encode_yaml(a_claim("job", {GPU: "11"}, namespace="ml-training", binding=None))
+    refused = cluster.kubectl("create", "-f", "-", stdin=claim, check=False)
+    assert "exceeded quota: ml" in refusal(refused)
+    member = in_namespace(start(institute.team_member), "ml-training")
+
+    member.click("Would it fit?")
+    member.fill({"GPUs": "11"})
+    member.click("Check")
+    member.click("Send the request")
+
+    (sent,) = cluster.get("quotarequests", "-n", "ml-training")["items"]
+    assert sent["spec"]["quotaRef"] == {"namespace": "platform", "name": "ml"}
+    assert sent["spec"]["metrics"] == {GPU: "3"}
 
 
 def test_an_open_page_follows_the_api(member, cluster) -> None:

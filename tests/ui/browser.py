@@ -43,7 +43,8 @@ CLICK = """
 """
 FIND_CONTROL = """
     return [...document.querySelectorAll("a, button, summary, input, select, textarea")].find((each) =>
-        [each.ariaLabel, (each.labels?.[0] ?? each).textContent.trim()].includes(arguments[0]));
+        [each.ariaLabel, (each.labels?.[0] ?? each).textContent.trim(), each.labels?.[0]?.firstElementChild?.title]
+            .includes(arguments[0]));
 """
 
 

@@ -54,9 +54,11 @@ class Reader:
         return text_of(self._by_id(element_id))
 
     def control(self, name: str) -> Element:
-        """Returns the first link, button or field with that text or label."""
+        """Returns the first link, button or field with that text or label. A metric's tooltip counts too."""
         for each in self.page.iter():
-            if each.tag == "label" and text_of(each) == name:
+            if each.tag == "input" and each.get("aria-label") == name:
+                return each
+            if each.tag == "label" and name in (text_of(each), *(it.get("title") for it in each)):
                 return self._by_id(each.attrib["for"])
             if each.tag in ("a", "button") and name in (text_of(each), each.get("aria-label")):
                 return each

@@ -246,7 +246,7 @@ def test_a_cluster_that_does_not_fit_leads_to_a_request_that_makes_it_fit(site, 
 
     page.press("Send the request")
 
-    assert re.search(r"machine types would fit.*small 2 CPUs, 8Gi Ask for 8 more cpu", refusal)
+    assert re.search(r"machine types would fit.*small 2 CPUs, 8Gi Ask for 8 more CPUs", refusal)
     assert "gpu (4 CPUs, 61Gi, 1 GPU)" in refusal
     (request,) = items(site, project, "quotarequests")
     assert re.fullmatch("cpu-[0-9a-f]+", request["metadata"]["name"])
@@ -266,7 +266,7 @@ def test_a_type_is_named_only_if_the_api_would_admit_it(site, home, project) -> 
     page.press("Check")
 
     assert re.search(
-        r"come first. tiny 1 CPU, 2Gi, 0.0125 per hour \w+/total needs 1 more gpu", page.text()
+        r"come first. tiny 1 CPU, 2Gi, 0.0125 per hour \w+/total needs 1 more GPU", page.text()
     )
     assert "small 2 CPUs" not in page.text()
     assert "a request cannot raise it. Ask the help desk" in page.text()
@@ -354,7 +354,7 @@ def test_ending_access_deletes_all_bindings_to_that_account_and_keeps_the_cluste
 
 def test_a_team_quota_shows_its_namespaces_before_it_is_created(site, home, team) -> None:
     page = sponsor(site, home)
-    page.press("New team quota")
+    page.press("New quota")
     assert f"team={team}" in page.choices(LABELS)
     assert "limits.cpu" in page.choices("Metric 1")
     page.fill({"Name": "all", LABELS: f"team={team}", "Metric 1": "limits.cpu", "Limit 1": "8"})
@@ -402,13 +402,14 @@ def test_machine_types_are_ticked_and_unknown_ones_are_kept(site, home, project)
         ("new", "memory", "20 GB", "an amount such as"),
         ("new", "memory", "20Ki1", "an amount such as"),
         ("new", "gpu", "0.5", "must be an integer"),
-        ("new", "clusters", "-1", "an amount such as"),
+        ("new", "Clusters", "-1", "an amount such as"),
         ("new", "Lifetime in days", "soon", "Enter a whole number"),
         ("new", "Warn at percent", "200", "100"),
         ("new", "Metric 1", "cpuu", 'did you mean "cpu"?'),
         ("new", "Limit 1", "some", "an amount such as"),
         ("team", LABELS, "team in blue", "Write labels as team=blue"),
         ("team", LABELS, "", "Enter a label"),
+        ("team", "Part of", "total", "as namespace/name"),
         ("bind", "Project", "nowhere", 'There is no namespace "nowhere"'),
         ("bind", "Account", "absent", "there is no Secret of this name"),
         ("ask", "cpu", "lots", "an amount such as"),
@@ -425,8 +426,8 @@ def test_bad_input_gets_a_sentence_at_its_field(site, unchanged, form, label, te
     home, project = unchanged
     quota = {"Name": "q", "Namespace": home, "Metric 1": "limits.cpu", "Limit 1": "1"}
     path, valid, button = {
-        "new": ("/quotas/new", quota, "Create"),
-        "team": ("/quotas/new-for-team", quota, "Continue"),
+        "new": ("/quotas/new-for-account", quota, "Create"),
+        "team": ("/quotas/new", quota | {LABELS: "*"}, "Continue"),
         "bind": (f"/quotas/{home}/share/bind", {"Project": home}, "Bind"),
         "ask": (
             f"/projects/{project}/ask?quota={home}/share",

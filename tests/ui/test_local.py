@@ -64,12 +64,12 @@ def test_another_site_cannot_write_even_with_the_cookie(server, address) -> None
     form = {"metadata.namespace": "forged", "metadata.name": "q", "spec.metrics[cpu]": "1"}
 
     def post(**headers: str) -> int:
-        url = f"{origin}/quotas/new"
+        url = f"{origin}/quotas/new-for-account"
         return fetch("POST", url, data=form, cookies=cookies, headers=headers).status_code
 
     assert {post(), post(Origin="null"), post(Origin="http://127.0.0.1:1")} == {403}
     assert post(Origin="http://rebound.example", Host="rebound.example") == 421
-    fetch("GET", f"{origin}/quotas/new", params=form, data=form, cookies=cookies)
+    fetch("GET", f"{origin}/quotas/new-for-account", params=form, data=form, cookies=cookies)
     assert server.request("GET", "namespaces/forged/quotas/q").status_code == 404
     assert post(Origin=origin) == 303
 

@@ -1,18 +1,21 @@
 """Quotas with a selector, their own metrics, and claims, in a browser. Each test has its own namespace."""
 
+from collections.abc import Iterator
 from uuid import uuid4
 
 import pytest
 
 from admission.quota.selection import MAX_QUOTAS
-from tests.builders import a_claim, a_quota
+from tests.builders import a_claim, a_meter, a_quota
 from tests.harness.api import Object
-from tests.ui.installation import SPONSOR, Installation
+from tests.ui.installation import OPERATOR, SPONSOR, Installation
 from tests.ui.reader import Reader
+from tests.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600)]
 
 LICENSES = "example.com/licenses"
+GPU = "requests.nvidia.com/gpu"
 LABELS = "Labels of the namespaces"
 
 
@@ -40,12 +43,13 @@ def test_a_sponsor_creates_a_quota_with_a_selector_and_sees_who_uses_it(
     site, browser, team
 ) -> None:
     browser.keyboard = True
-    browser.open(f"{site.url}/quotas/new-for-team?namespace={team}", SPONSOR)
+    browser.open(f"{site.url}/quotas/new?namespace={team}", SPONSOR)
     browser.fill({"Name": "budget", LABELS: f"team={team}", "requests.cpu": "10"})
     browser.press("Limit other metrics", navigates=False)
     browser.fill({"Metric 1": LICENSES, "Limit 1": "5"})
     browser.press("Continue")
     browser.sees(f"It selects 1 namespace: {team}.")
+    browser.sees("Warning: the quota is not enforced: no Meter charges requests.cpu")
 
     browser.press("Create this quota")
     browser.sees("This quota is not enforced: no Meter charges requests.cpu")
@@ -100,6 +104,117 @@ def test_a_child_is_not_said_to_select_namespaces_outside_its_parent(site, team)
     assert f"selects all namespaces within {parent}" in shown
     assert f"{team}-outside" not in shown
     assert f"only namespaces that its parent {parent} selects too" in form.text()
+
+
+def test_the_page_of_a_quota_names_its_namespaces_to_someone_who_cannot_list_them(
+    site, team
+) -> None:
+    page = Reader(site.url, site.user(OPERATOR), f"/quotas/new?namespace={team}")
+    page.fill({"Name": "budget", LABELS: f"team={team}", "CPUs": "10", "Budget in money": "500"})
+    page.press("Continue")
+    assert f"It selects the namespaces with the labels team={team}." in page.text()
+
+    page.press("Create this quota")
+
+    assert stored_spec(site, team)["budget"]["metrics"] == {"cost": "500"}
+    wait_until(lambda: f"Namespaces {team}" in Reader(site.url, OPERATOR, page.url).text())
+
+
+def test_a_part_is_made_from_the_page_of_its_quota_and_shown_in_the_tree(site, team) -> None:
+    site.cluster.add_namespace(head := f"{team}-head")
+    site.have(quota_of(team), a_claim("build", {LICENSES: "2"}, namespace=team, binding=None))
+    page = Reader(site.url, SPONSOR, f"/quotas/{team}/budget")
+
+    page.press("Divide")
+    assert page.hint(LICENSES) == "The whole has 5."
+    page.fill({"Name": "part", "Namespace": head, LABELS: "*", LICENSES: "7"})
+    page.press("Continue")
+    assert f"add up to {LICENSES}=7, but it has only 5" in page.text()
+    page.press("Create this quota")
+
+    assert f"How {team}/budget is divided" in page.text()
+    assert "2 of 5 7 given away, 2 too much" in page.text()
+
+
+@pytest.fixture
+def prices(site: Installation) -> Iterator[Reader]:
+    """The form for the prices of the Meter pods, which has one for CPUs and one for GPUs."""
+    listed = [{"metric": "requests.cpu", "perHour": "0.04"}, {"metric": GPU, "perHour": "2.50"}]
+    site.have(a_meter(prices=listed, namespaceSelector={"matchLabels": {"metered": "yes"}}))
+    yield Reader(site.url, SPONSOR, "/meters/pods/prices")
+    site.api("DELETE", "meters/pods").raise_for_status()
+    wait_until(lambda: site.api("GET", "meters/pods").status_code == 404)
+
+
+def stored_prices(site: Installation) -> object:
+    return site.api("GET", "meters/pods").json()["spec"].get("prices")
+
+
+def test_prices_are_added_changed_and_removed(site, prices) -> None:
+    prices.fill({"Metric 3": GPU, "Price per hour 3": "0.35", "Node labels 3": "gpu=t4, zone=a"})
+    prices.press("Add a row")
+    prices.fill({"Metric 4": "requests.memory", "Price per hour 4": "0.005", "Per 4": "1Gi"})
+    prices.fill({"Remove 1": "on", "Price per hour 3": "3"})
+
+    prices.press("Save")
+
+    assert stored_prices(site) == [
+        {"metric": GPU, "perHour": "0.35", "nodeLabels": {"gpu": "t4", "zone": "a"}},
+        {"metric": GPU, "perHour": "3"},
+        {"metric": "requests.memory", "perHour": "0.005", "per": "1Gi"},
+    ]
+    assert "GPUs 0.35 each gpu=t4, zone=a GPUs 3 each all others" in prices.text()
+
+
+def test_a_refused_price_is_explained_at_its_field_although_rows_have_moved(prices) -> None:
+    prices.fill({"Remove 1": "on", "Node labels 2": "gpu=t4"})
+
+    prices.press("Save")
+
+    assert "add an entry for all other nodes" in prices.hint("Node labels 1")
+
+
+def test_a_doubtful_price_must_be_confirmed(site, prices) -> None:
+    before = stored_prices(site)
+    prices.fill({"Metric 3": "requests.memory", "Price per hour 3": "0.005"})
+
+    prices.press("Save")
+    assert "this is the price of one byte" in prices.text()
+    assert stored_prices(site) == before
+    prices.press("Save anyway")
+
+    assert stored_prices(site) != before
+
+
+def test_prices_do_not_replace_those_that_were_saved_meanwhile(site, prices) -> None:
+    others = [{"metric": "requests.cpu", "perHour": "1"}]
+    site.api("PATCH", "meters/pods", {"spec": {"prices": others}}).raise_for_status()
+    prices.fill({"Price per hour 2": "9"})
+
+    prices.press("Save")
+
+    assert "Someone has changed this Meter" in prices.text()
+    assert stored_prices(site) == others
+    assert prices.control("Price per hour 2").get("value") == "9"
+
+
+def test_a_request_begins_with_the_excess_and_its_warnings_must_be_confirmed(site, team) -> None:
+    quota = quota_of(team)
+    quota["spec"]["metrics"]["requests.memory"] = "8Gi"
+    site.have(quota, a_claim("build", {LICENSES: "5"}, namespace=team, binding=None))
+    lower = {"spec": {"metrics": {LICENSES: "3"}}}
+    site.api("PATCH", f"namespaces/{team}/quotas/budget", lower).raise_for_status()
+    page = Reader(site.url, site.user(f"edit@{team}"), f"/projects/{team}/ask?quota={team}/budget")
+    path = f"namespaces/{team}/quotarequests"
+
+    page.fill({"Memory": "200", "Reason": "Builds."})
+    page.press("Send the request")
+    assert "is a suffix such as Gi missing?" in page.text()
+    assert site.api("GET", path).json()["items"] == []
+    page.press("Send it anyway")
+
+    (sent,) = site.api("GET", path).json()["items"]
+    assert sent["spec"]["metrics"] == {LICENSES: "2", "requests.memory": "200"}
 
 
 def test_a_member_sees_claims_and_what_is_left(site, browser, team) -> None:

@@ -55,6 +55,7 @@ def test_an_open_page_shows_a_quota_that_is_created_bound_and_raised(site, brows
     page = Reader(site.url, SPONSOR, f"/?namespace={home}")
 
     page.press("New quota")
+    page.press("For a cloud account")
     page.fill({"Namespace": home, "Name": "trial", "cpu": "3000", "memory": "200G"})
     page.fill({"Project": "newcomer", "Account": "account"})
     page.press("Create")
@@ -112,7 +113,7 @@ def test_a_lower_limit_is_saved_only_as_it_was_confirmed(site, home, project) ->
 
 
 def test_a_warning_of_the_api_comes_before_the_write(site, home) -> None:
-    page = Reader(site.url, SPONSOR, f"/quotas/new?namespace={home}")
+    page = Reader(site.url, SPONSOR, f"/quotas/new-for-account?namespace={home}")
     page.fill({"Name": "tiny", "memory": "200"})
     page.press("Create")
 
@@ -168,6 +169,7 @@ def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:
     browser.keyboard = True
     browser.open(f"{site.url}/?namespace={home}", SPONSOR)
     browser.press("New quota")
+    browser.press("For a cloud account")
     browser.fill({"Name": "q", "Scope": "One", "cpu": "9"})
     browser.press("Create")
     browser.press("Bind to a project")
@@ -277,7 +279,7 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, project
         (f"/projects/{project}/fit-amounts", {"cpu": together}, "Check"),
         (f"/projects/{project}/fit", {"Manifest": together}, "Check the manifest"),
         (
-            "/quotas/new-for-team",
+            "/quotas/new",
             {
                 "Namespace": home,
                 "Labels of the namespaces": "*",
@@ -308,7 +310,7 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, project
     browser.open(site.url, "hostile")
     assert name.replace("\u202e", "[U+202E]") in shown()
 
-    browser.open(f"{site.url}/quotas/new", SPONSOR)
+    browser.open(f"{site.url}/quotas/new-for-account", SPONSOR)
     browser.fill({"Namespace": together, "Name": together})
     browser.press("Create")
     browser.sees("<script>alert(1)</script> <img src=x")

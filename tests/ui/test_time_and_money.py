@@ -236,7 +236,7 @@ def test_the_form_keeps_a_budget_and_extends_it(site, own) -> None:
     assert budget_of(site, own) == before
 
     more = {"Metric of the budget": "pods", "Amount times hours": "5", "Renews": "Month"}
-    page = edited(site, own, {"cost budget": "1099.5", **more})
+    page = edited(site, own, {"Budget in money": "1099.5", **more})
     assert "spec.budget.metrics[pods]: has no limit" in page.text()
     page.press("Save anyway")
 
@@ -249,7 +249,7 @@ def test_the_form_keeps_a_budget_and_extends_it(site, own) -> None:
 
 
 def test_a_budget_is_only_removed_after_a_confirmation(site, own) -> None:
-    page = edited(site, own, {"memory budget": "", "gpus budget": ""})
+    page = edited(site, own, {"Memory budget": "", "GPU budget": ""})
     assert "The budget of memory is removed." in page.text()
     assert budget_of(site, own) is not None
 
@@ -260,13 +260,13 @@ def test_a_budget_is_only_removed_after_a_confirmation(site, own) -> None:
 
 @pytest.mark.parametrize("amount", ["much", "0", "-1"])
 def test_a_wrong_amount_is_explained_at_its_field(site, own, amount) -> None:
-    hint = edited(site, own, {"cost budget": amount}).hint("cost budget")
+    hint = edited(site, own, {"Budget in money": amount}).hint("Budget in money")
 
     assert re.match(r'Enter an amount such as|Invalid value: "0": must be greater than 0', hint)
 
 
 def test_a_sponsor_is_warned_of_a_budget_that_would_delete_clusters(site) -> None:
-    page = edited(site, "quotas/share", {"cost budget": "0.5", "When it is spent": "Expire"})
+    page = edited(site, "quotas/share", {"Budget in money": "0.5", "When it is spent": "Expire"})
 
     assert "the clusters that spend it will be deleted" in page.text()
     assert "Save anyway" in page.text()

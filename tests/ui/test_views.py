@@ -20,7 +20,7 @@ from apis.meta.types.times import format_rfc3339
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
 from quotaapi.console.page.application import FORM_VIEWS, LIVE_VIEWS
 from quotaapi.console.page.live import MAX_STREAMS_PER_VISITOR
-from tests.builders import a_binding, a_claim, a_quota, a_request, a_shoot, a_worker
+from tests.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_shoot, a_worker
 from tests.frontproxy.scene import kubeconfig
 from tests.ui.browser import Browser
 from tests.ui.installation import SPONSOR, Installation, fetch, running_ui
@@ -38,6 +38,11 @@ VIEWS = {
     "quota": (SPONSOR, QUOTA),
     "selecting": (SPONSOR, "/quotas/platform/team-ci"),
     "edit-selector": (SPONSOR, "/quotas/platform/team-ci/edit"),
+    "quotas": (SPONSOR, "/quotas"),
+    "divide": (SPONSOR, "/quotas/new?parent=platform/team-ci"),
+    "meters": (SPONSOR, "/meters"),
+    "meter": (SPONSOR, "/meters/pods"),
+    "prices": (SPONSOR, "/meters/pods/prices"),
     "claims": ("view@ci", "/projects/ci"),
     "projects": (SPONSOR, "/projects"),
     "inventory": (SPONSOR, "/inventory"),
@@ -51,8 +56,8 @@ VIEWS = {
     "report": (SPONSOR, "/report"),
     "quota-report": (SPONSOR, f"{QUOTA}/report"),
     "project-report": (MEMBER, f"{PROJECT}/report"),
-    "new": (SPONSOR, "/quotas/new"),
-    "new-for-team": (SPONSOR, "/quotas/new-for-team?namespace=platform"),
+    "new-for-account": (SPONSOR, "/quotas/new-for-account"),
+    "new": (SPONSOR, "/quotas/new?namespace=platform"),
     "edit": (SPONSOR, f"{QUOTA}/edit"),
     "delete": (SPONSOR, f"{QUOTA}/delete"),
     "bind": (SPONSOR, f"{QUOTA}/bind"),
@@ -69,9 +74,10 @@ VIEWS = {
     "not-found": (MEMBER, "/nowhere"),
 }
 SUBMITTED = {
-    "new": ({"Namespace": "garden-trial", "Name": "new", "cpu": "many"}, "Create"),
+    "prices": ({"Price per hour 1": "a lot"}, "Save"),
+    "new-for-account": ({"Namespace": "garden-trial", "Name": "new", "cpu": "many"}, "Create"),
     "edit": ({"cpu": "12"}, "Preview"),
-    "new-for-team": (
+    "new": (
         {"Name": "ci", "Labels of the namespaces": "team in (ci,cj)", "pods": "50"},
         "Continue",
     ),
@@ -132,6 +138,15 @@ def _garden(site: Installation) -> None:
             metrics=limits,
             selects={"team": "ci"},
         ),
+        a_quota(
+            name="builds",
+            namespace="ci-leads",
+            scope="shared",
+            metrics={"example.com/licenses": "25"},
+            selects={},
+            parent="platform/team-ci",
+        ),
+        a_meter(action="Observe", prices=[{"metric": "requests.cpu", "perHour": "0.04"}]),
         a_claim("build-4711", claimed, namespace="ci", binding=None),
     )
     site.user("view@ci")
@@ -195,7 +210,7 @@ def test_members_are_offered_what_they_may_do_and_see_no_other_project(site) -> 
     [
         "/projects/garden-red",
         "/clusters/garden-red/staging",
-        "/quotas/new",
+        "/quotas/new-for-account",
         QUOTA,
         f"{QUOTA}/edit",
         UNBIND,
@@ -208,7 +223,7 @@ def test_a_page_that_is_forbidden_names_the_missing_right(site, path) -> None:
     assert re.search("You need the right to| cannot [a-z]+ resource", answer.text)
 
 
-@pytest.mark.parametrize("path", [REQUEST, "/quotas/new"])
+@pytest.mark.parametrize("path", [REQUEST, "/quotas/new-for-account"])
 def test_the_api_refuses_a_form_that_was_not_offered(site, path) -> None:
     form = {"decision": "Grant", "metadata.namespace": "garden-blue", "metadata.name": "mine"}
 
@@ -276,7 +291,9 @@ def test_one_person_cannot_take_all_live_updates(site) -> None:
 def test_a_form_with_too_many_fields_is_refused(site) -> None:
     headers, form = {"Origin": site.url}, b"a&" * 20_000
 
-    answer = fetch("POST", f"{site.url}/quotas/new", SPONSOR, data=form, headers=headers)
+    answer = fetch(
+        "POST", f"{site.url}/quotas/new-for-account", SPONSOR, data=form, headers=headers
+    )
 
     assert (answer.status_code, answer.text) == (400, "The form has too many fields.")
 
@@ -286,7 +303,9 @@ def test_a_malformed_form_is_refused(site, charset) -> None:
     media_type = f"application/x-www-form-urlencoded; charset={charset}"
     headers, form = {"Origin": site.url, "Content-Type": media_type}, b"metadata.name=\xff\\ud800"
 
-    answer = fetch("POST", f"{site.url}/quotas/new", SPONSOR, data=form, headers=headers)
+    answer = fetch(
+        "POST", f"{site.url}/quotas/new-for-account", SPONSOR, data=form, headers=headers
+    )
 
     assert answer.status_code == 400
 

@@ -19,7 +19,9 @@ from quotaapi.console.page.views import (
     clusters,
     fit,
     inventory,
+    meters,
     quota_forms,
+    quotas,
     report,
     requests,
     start,
@@ -30,11 +32,15 @@ from quotaapi.console.page.visitors import Login
 from quotaapi.console.page.watched_reads import WatchedReads
 
 _NAMESPACE: Final = "{namespace:[a-z0-9-]+}"
-_OBJECT: Final = _NAMESPACE + "/{name:[a-z0-9.-]+}"
+_NAME: Final = "{name:[a-z0-9.-]+}"
+_OBJECT: Final = f"{_NAMESPACE}/{_NAME}"
 
 LIVE_VIEWS: Final[dict[str, ViewFunction]] = {
     "/": start.start,
+    "/quotas": quotas.index,
     f"/quotas/{_OBJECT}": usage.quota_detail,
+    "/meters": meters.index,
+    f"/meters/{_NAME}": meters.detail,
     "/projects": inventory.projects,
     f"/projects/{_NAMESPACE}": usage.project_detail,
     "/inventory": inventory.charged,
@@ -49,7 +55,8 @@ FORM_VIEWS: Final[dict[str, ViewFunction]] = {
     "/namespace": start.choose,
     f"/clusters/{_OBJECT}/extend": clusters.extend,
     "/quotas/new": quota_forms.create,
-    "/quotas/new-for-team": quota_forms.create_for_team,
+    "/quotas/new-for-account": quota_forms.create_for_account,
+    f"/meters/{_NAME}/prices": meters.prices,
     f"/quotas/{_OBJECT}/edit": quota_forms.edit,
     f"/quotas/{_OBJECT}/delete": quota_forms.delete,
     f"/quotas/{_OBJECT}/bind": binding_forms.bind,

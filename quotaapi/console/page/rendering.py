@@ -11,6 +11,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
 from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.common import amounts_text, enforced_condition
+from apis.garden.v1beta1.meter_status import ready_condition
 from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.secretbindings import secret_of
 from apis.garden.v1beta1.workers import MAX_MACHINES
@@ -30,6 +31,8 @@ from quotaapi.console.names import full_name, metric_word, quota_name_of, worded
 from quotaapi.console.page.home import find_home
 from quotaapi.console.page.models.fitting import machine_facts
 from quotaapi.console.page.models.form_fields import selector_text
+from quotaapi.console.page.models.object_columns import enforcement
+from quotaapi.console.page.models.price_fields import labels_text
 from quotaapi.console.page.models.selections import some_of
 from quotaapi.console.page.visit import Screen, ViewFunction, Visit
 from quotaapi.kube.errors import KubeError
@@ -45,6 +48,8 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
     try:
         user = await visit.user()
         await find_home(visit)
+        visit.sees_meters = await visit.may("list", "meters")
+        visit.sees_quotas = visit.everywhere or await visit.may("create", "quotas", visit.home)
         visit.has_profiles = await reader.has_profiles(visit)
         # Templates compute, too: they draw the charts, and fill the cells of tables.
         return screen_html(await view(visit), visit, user, live=live)
@@ -115,9 +120,11 @@ _TEMPLATES.filters.update(
     machine_facts=machine_facts,
     minute=lambda text: f"{parse_rfc3339(text).astimezone(UTC):%Y-%m-%d %H:%M} UTC",
     money=PlainUnit.of(COST).text,
+    node_labels=labels_text,
     noun=metric_noun,
     qualified=full_name,
     quota=quota_name_of,
+    ready_condition=ready_condition,
     relative_to=relative_time,
     secret=lambda binding: "/".join(secret_of(binding)),
     selector=selector_text,
@@ -127,6 +134,7 @@ _TEMPLATES.filters.update(
     urgency=urgency,
     why_not_enforced=why_not_enforced,
     enforced_condition=enforced_condition,
+    enforcement=enforcement,
     worded=metric_word,
 )
 _TEMPLATES.tests.update(

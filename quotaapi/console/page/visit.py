@@ -25,7 +25,7 @@ from quotaapi.kube.errors import KubeError, KubeUnavailable, Unauthorized
 from quotaapi.kube.kube_api import KubeResponse
 
 _MAX_REVIEWS: Final = 100
-_NOUNS: Final = {"shoots": "cluster", "quotarequests": "request"}
+_NOUNS: Final = {"shoots": "cluster", "quotarequests": "request", "meters": "Meter"}
 
 
 class Screen:
@@ -45,6 +45,7 @@ class Visit:
     ends when that list changes. `everywhere` is set if the visitor may list quotas in all namespaces. Otherwise
     `home` is the namespace in which they work, if that is known. Unless `has_profiles` is set, the installation has
     no CloudProfiles, and the page says nothing about clusters, bindings, cloud accounts and lifetimes.
+    `sees_quotas` and `sees_meters` say whether the navigation leads to those lists.
     """
 
     request: web.Request
@@ -57,6 +58,8 @@ class Visit:
     everywhere: bool = False
     home: str = ""
     has_profiles: bool = False
+    sees_quotas: bool = False
+    sees_meters: bool = False
     _reviews: TTLCache[bytes, Object] = field(
         default_factory=lambda: TTLCache(_MAX_REVIEWS, KEEP_SECONDS)
     )
@@ -122,7 +125,8 @@ class Visit:
         found = await self.items(plural, self.namespace, f"metadata.name={self.name}")
         if not found:
             kind = _NOUNS.get(plural) or BY_PLURAL[plural].kind.lower()
-            raise ConsoleError(f"There is no {kind} {self.namespace}/{self.name}.", 404)
+            name = f"{self.namespace}/{self.name}".lstrip("/")
+            raise ConsoleError(f"There is no {kind} {name}.", 404)
         return found[0]
 
     async def may(self, verb: str, resource: str, namespace: str = "", name: str = "") -> bool:

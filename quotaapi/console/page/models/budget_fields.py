@@ -44,14 +44,14 @@ def with_budget(spec: Object, form: Mapping[str, str]) -> Object:
 
 def budget_hints(spec: Object, *, selects: bool) -> dict[str, str]:
     """Returns the metrics that have a field, each with its unit: the usual ones, and all of the stored budget."""
-    usual = ("requests.nvidia.com/gpu", "requests.cpu") if selects else ("gpu", "cpu")
+    usual = ("requests.nvidia.com/gpu",) if selects else ("gpu", "cpu")
     names = {canonical(name): name for name in (COST, *usual, *budget_metrics(spec))}
     return {name: _hint(metric) for metric, name in names.items()}
 
 
 def _hint(metric: str) -> str:
     if metric == COST:
-        return "money, in the currency of the prices"
+        return "Money, at the prices that are set."
     if format_of(metric) == "BinarySI":
-        return "size times hours: 240Gi is 10Gi for a day"
-    return "number times hours: 240 is 10 for a day"
+        return "Size times hours: 240Gi is 10Gi for a day."
+    return "In hours: 240 is 10 for a day."

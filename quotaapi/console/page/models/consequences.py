@@ -102,8 +102,8 @@ def _left_spent(
         if each.metric == metric and lower.use.is_exhausted:
             amounts = f"{metric_word(metric)} {lower.spent} of {lower.hard}{lower.unit}"
             deletes = text_at(quota, "spec", "budget", "whenSpent") == WhenSpent.EXPIRE
-            fate = "be deleted" if deletes else "stay, but cannot grow"
-            yield f"{each.project or _ALL} would have spent the budget: {amounts}. Clusters will {fate}."
+            fate = "Clusters will be deleted" if deletes else "What exists stays, but cannot grow"
+            yield f"{each.project or _ALL} would have spent the budget: {amounts}. {fate}."
 
 
 def _nanos(obj: Object, *path: str) -> dict[str, int]:

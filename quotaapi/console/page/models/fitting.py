@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from typing import Final
 
 from apis.garden.v1beta1.amounts import exact_text, in_one_unit
@@ -12,7 +13,7 @@ from apis.garden.v1beta1.refusal_causes import TooFastForBudget, refusal_message
 from apis.meta.types.quantity import NANOS, Quantity, coerce, nanos_of
 from apis.meta.values import Object
 from quotaapi.console.allowances import Allowance
-from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_limits
+from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
 
 _MACHINE_FIELDS: Final = {"gpu": "gpu", "cpu": "cpu", "memory": "memory", COST: MACHINE_PRICE}
 """The metrics that depend on the machine type, and its fields for them."""
@@ -40,6 +41,26 @@ class Need:
         """Returns the missing amount as an exact quantity, for a request."""
         text = self.texts()["missing"]
         return exact_text(Quantity(self.missing, self.of.limit.format)) if "~" in text else text
+
+
+def lacking(quota: Object, now: datetime) -> Object:
+    """Returns the terms of a request for what an AppliedQuota is known to lack.
+
+    That is what a limit is exceeded by, and what a budget needs to last until it renews at the present rate.
+    """
+    over = (it for it in applied_limits([quota]) if it.level == "over")
+    metrics = {
+        it.name: exact_text(Quantity(it.used_nanos - it.limit.nanos, it.limit.format))
+        for it in over
+    }
+    budgets, end = {}, {}
+    for it in applied_budgets([quota], now):
+        use, seconds = it.use, int(((it.renews or now) - now).total_seconds())
+        if (missing := use.spent + use.rate * seconds // 3600 - use.hard) > 0:
+            # One unit more, because a budget that is spent exactly still refuses.
+            budgets[it.name] = f"{missing // use.unit.nanos + 1}{'Gi' * use.is_size}"
+            end = {"until": f"{it.renews - timedelta(days=1):%Y-%m-%d}"} if it.renews else {}
+    return {"metrics": metrics, "budget": {"metrics": budgets}, **end}
 
 
 def needs_of_review(review: Object, applied: Sequence[Object]) -> list[Need]:

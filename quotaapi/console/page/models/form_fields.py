@@ -26,6 +26,7 @@ Form = Mapping[str, str]
 _QUOTA_NUMBERS: Final = ("clusterLifetimeDays", "warnAtPercent")
 _QUOTA_FIELDS: Final = ("scope", "metrics", "machineTypes", "contact", *_QUOTA_NUMBERS)
 _SELECTOR: Final = "spec.namespaceSelector"
+PARENT: Final = "spec.parentRef"
 _MACHINE_TYPES: Final = "spec.machineTypes"
 _ALL_NAMESPACES: Final = "*"
 """Stands for the empty selector, because an empty field means that there is none."""
@@ -33,12 +34,12 @@ _MAX_DIGITS: Final = 18
 MORE_METRICS: Final = tuple((f"more.{row}.metric", f"more.{row}.limit") for row in (1, 2, 3))
 """The pairs of fields for limits that have no field of their own."""
 TEAM_METRICS: Final = {
-    "requests.cpu": "CPUs that pods request",
-    "requests.memory": "memory that pods request, such as 200Gi",
-    "requests.nvidia.com/gpu": "GPUs that pods request",
-    "requests.storage": "size of all volume claims, such as 1Ti",
-    "pods": "number of pods",
-    "services.loadbalancers": "number of load balancers",
+    "requests.cpu": "What pods request.",
+    "requests.memory": "What pods request, such as 200Gi.",
+    "requests.nvidia.com/gpu": "What pods request of nvidia.com/gpu.",
+    "requests.storage": "All volume claims, such as 1Ti.",
+    "pods": "Those that have not finished.",
+    "services.loadbalancers": "Services of that type.",
 }
 """The metrics that the form of a quota with a selector offers, each with its meaning."""
 
@@ -57,6 +58,10 @@ def quota_spec(form: Form, stored: Object) -> Object:
     spec |= {"scope": form.get("spec.scope", ""), "metrics": _quota_metrics(form)}
     if _SELECTOR in form and form[_SELECTOR] != (selector_text(stored) or None):
         spec["namespaceSelector"] = _selector(form[_SELECTOR])
+    if form.get(PARENT):
+        if (parent := parent_in(form)) is None:
+            raise ConsoleError.at(PARENT, "Enter a quota as namespace/name")
+        spec["parentRef"] = {"namespace": parent[0], "name": parent[1]}
     for name in _QUOTA_NUMBERS:
         if text := form.get(f"spec.{name}"):
             spec[name] = _whole_number(f"spec.{name}", text)
@@ -71,6 +76,12 @@ def quota_spec(form: Form, stored: Object) -> Object:
     _check_amounts(spec["metrics"], "spec.metrics")
     _check_amounts(budget_metrics(spec), "spec.budget.metrics")
     return spec
+
+
+def parent_in(form: Form) -> tuple[str, str] | None:
+    """Returns the namespace and the name of the parent, or None unless its field has both."""
+    namespace, _, name = form.get(PARENT, "").partition("/")
+    return None if dns1123_subdomain(namespace) or dns1123_subdomain(name) else (namespace, name)
 
 
 def selector_text(spec: Object) -> str:

@@ -1,17 +1,29 @@
-"""The columns of the tables whose rows are API objects: requests and bindings."""
+"""The columns of the tables whose rows are API objects: requests, bindings and quotas."""
 
 from collections.abc import Sequence
+from decimal import Decimal
 from typing import Final
 
+from apis.garden.v1beta1.amounts import metric_noun
+from apis.garden.v1beta1.common import enforced_condition
+from apis.garden.v1beta1.quota import parent_of
 from apis.garden.v1beta1.secretbindings import secret_of
 from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.display import terms_words
+from quotaapi.console.fullness import Fullness
+from quotaapi.console.limits import is_shared
 from quotaapi.console.names import full_name, quota_name_of
 from quotaapi.console.page.models.columns import project_cell
+from quotaapi.console.page.models.form_fields import selector_text
 from quotaapi.console.page.models.tables import Cell, TableColumn
 
 _PHASE_LEVELS: Final = {"Pending": "near", "Granted": "ok", "Denied": "over"}
+_ENFORCEMENT: Final = {
+    "True": Cell("Enforced", level="ok"),
+    "False": Cell("Not enforced", level="over"),
+    "Unknown": Cell("May not be enforced", level="near"),
+}
 
 
 def _request_name(request: Object) -> Cell:
@@ -34,6 +46,28 @@ def _exported(title: str, *path: str) -> TableColumn[Object]:
     return TableColumn(path[-1], title, lambda it: Cell(text_at(it, *path)), shown=False)
 
 
+def enforcement(quota: Object) -> Cell:
+    """Returns the badge for the condition `Enforced`. It is empty for a quota without a selector."""
+    condition = enforced_condition(quota)
+    return _ENFORCEMENT[condition["status"]] if condition else Cell()
+
+
+def _applies_to(row: Fullness) -> Cell:
+    labels, parent = selector_text(row.source["spec"]), parent_of(row.source)
+    text = {"": "bound projects", "*": "all namespaces"}.get(labels, labels)
+    return Cell(text, note=f"within {'/'.join(parent)}" if parent else "")
+
+
+def _fullest(row: Fullness) -> Cell:
+    used = [(it.percent, metric_noun(it.name)) for it in row.limits]
+    used += [(it.percent, metric_noun(it.name, before="budget")) for it in row.budgets]
+    if not (used and row.measured):
+        return Cell()
+    percent, noun = max(used)
+    level = "" if row.level == "ok" else row.level
+    return Cell(f"{percent}%", Decimal(percent), note=noun, level=level)
+
+
 REQUEST_COLUMNS: Final[Sequence[TableColumn[Object]]] = (
     TableColumn("name", "Request", _request_name),
     _exported("Requested by", "status", "requestedBy"),
@@ -52,4 +86,14 @@ BINDING_COLUMNS: Final[Sequence[TableColumn[Object]]] = (
     TableColumn("name", "Binding", _binding_name),
     TableColumn("account", "Account", lambda it: Cell("/".join(secret_of(it)))),
     _exported("Access ended", "metadata", "deletionTimestamp"),
+)
+QUOTA_COLUMNS: Final[Sequence[TableColumn[Fullness]]] = (
+    TableColumn("name", "Quota", lambda it: Cell(it.name, link=f"/quotas/{it.name}")),
+    TableColumn("selects", "Applies to", _applies_to),
+    TableColumn(
+        "scope", "Counts", lambda it: Cell("together" if is_shared(it.source) else "each by itself")
+    ),
+    TableColumn("fullest", "Fullest", _fullest, "number"),
+    TableColumn("enforced", "Enforcement", lambda it: enforcement(it.source)),
+    TableColumn("contact", "Whom to ask", lambda it: Cell(it.source["spec"].get("contact", ""))),
 )

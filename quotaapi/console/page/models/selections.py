@@ -26,9 +26,9 @@ def selected(selector: Object, namespaces: Namespaces) -> list[str]:
 def preview(selector: Object, before: Object | None, namespaces: Namespaces | None) -> list[str]:
     """Returns sentences about a new selector. `namespaces` is None if the visitor cannot list them."""
     if namespaces is None:
-        return [
-            "You cannot list namespaces, so check the labels yourself: a misspelt one selects nothing."
-        ]
+        labels = str(LabelSelector.of_object(selector))
+        which = f"the namespaces with the labels {labels}" if labels else "all namespaces"
+        return [f"It selects {which}. Once it is saved, its page names them."]
     now = selected(selector, namespaces)
     count = f"{len(now)} namespace{'s' * (len(now) != 1)}"
     found = [f"It selects {count}: {some_of(now)}." if now else "It selects no namespace."]

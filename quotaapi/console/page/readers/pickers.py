@@ -1,6 +1,6 @@
 """The choices that forms offer. If the visitor may not list something, the form has a plain text field for it."""
 
-from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric
+from apis.garden.v1beta1.metric_names import COST, KNOWN, SUPPORTED, canonical_metric
 from apis.garden.v1beta1.workers import providers_in
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
@@ -28,7 +28,8 @@ async def metrics(visit: Visit) -> list[str]:
     """Returns the metrics with a fixed name, and those that other quotas limit."""
     quotas = await if_allowed(visit.items("quotas")) or ()
     named = {name for quota in quotas for name in dict_at(quota, "spec", "metrics")}
-    return sorted(set(filter(None, map(canonical_metric, (*SUPPORTED, *named)))))
+    fixed = (name for name in SUPPORTED if visit.has_profiles or name not in KNOWN or name == COST)
+    return sorted(set(filter(None, map(canonical_metric, (*fixed, *named)))))
 
 
 async def offers(visit: Visit) -> dict[str, Object]:

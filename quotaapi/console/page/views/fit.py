@@ -4,7 +4,9 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final
 
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT
+from admission.meter_pricing.charged_metrics import meter_for
+from apis.garden.v1beta1.meter import PODS
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
 from apis.garden.v1beta1.workers import OWN_VOLUMES, provider_of, workers_of
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import NANOS
@@ -83,7 +85,9 @@ async def plain_amounts(visit: Visit) -> Screen:
             # Whatever is charged is a claim, or has one.
             wanted = {CLAIM_COUNT: NANOS} | amounts(visit.form)
             needs = fitting.needs_of_amounts(wanted, allowance.quotas)
-            spent = [each for each in allowance.spent if wanted.get(each.metric)]
+            # Members may not read the prices, so whatever a pod requests is taken to cost money.
+            grown = {COST for it in wanted if wanted[it] and meter_for(it) == PODS}
+            spent = [it for it in allowance.spent if wanted.get(it.metric) or it.metric in grown]
     return Screen(
         "fit_amounts",
         metrics=sorted(

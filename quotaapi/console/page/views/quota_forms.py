@@ -3,63 +3,73 @@
 A change must be confirmed if it selects other namespaces, restricts a project, or causes a warning.
 """
 
+from collections import Counter
 from functools import partial
-from typing import Final
 
 from aiohttp import web
 
-from apis.garden.v1beta1.quota import parent_of, selector_of
+from apis.garden.v1beta1.quota import Scope, parent_of, selector_of
+from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import reader
-from quotaapi.console.calls import ConsoleError, new_object, path_of
+from quotaapi.console.calls import new_object, path_of
+from quotaapi.console.division import read_tree
 from quotaapi.console.fullness import in_use
 from quotaapi.console.names import key_of
+from quotaapi.console.page import confirming
 from quotaapi.console.page.models import selections
 from quotaapi.console.page.models.budget_fields import OTHER_BUDGET, budget_hints
 from quotaapi.console.page.models.consequences import budget_consequences, limit_consequences
 from quotaapi.console.page.models.form_fields import (
     MORE_METRICS,
+    PARENT,
     TEAM_METRICS,
     metric_hints,
     name_in,
+    parent_in,
     quota_form,
     quota_spec,
 )
 from quotaapi.console.page.readers import pickers
 from quotaapi.console.page.views import binding_forms
-from quotaapi.console.page.visit import Screen, Visit, fingerprint
-
-_DRY_RUN: Final = {"dryRun": "All"}
-_JSON_PATCH: Final = "application/json-patch+json"
+from quotaapi.console.page.visit import Screen, Visit
 
 
 async def create(visit: Visit) -> Screen:
+    """Creates a quota with a selector. With a parent it is a part of that, and needs no right in all namespaces."""
+    visit.form.setdefault("spec.scope", "shared")
+    if not visit.posted:
+        quotas = [it for it in await reader.own_quotas(visit) if selector_of(it) is not None]
+        parents = {"/".join(key) for it in quotas if (key := parent_of(it))}
+        is_head = len(parents) == 1 and not await visit.may("update", "quotas")
+        parent = visit.form[PARENT] = visit.query.get("parent", min(parents) if is_head else "")
+        siblings = (it for it in quotas if "/".join(parent_of(it) or ()) == parent)
+        usual = Counter(map(own_namespace, siblings))
+        visit.form["metadata.namespace"] = max(usual, key=usual.__getitem__, default="")
+    return await _create(visit, selects=True)
+
+
+async def create_for_account(visit: Visit) -> Screen:
     """Creates a quota that is bound to projects, which the form can also do."""
     visit.form.setdefault("spec.scope", "project")
     return await _create(visit, selects=False)
 
 
-async def create_for_team(visit: Visit) -> Screen:
-    """Creates a quota with a selector."""
-    await visit.require("update", "quotas")
-    visit.form.setdefault("spec.scope", "shared")
-    return await _create(visit, selects=True)
-
-
 async def _create(visit: Visit, *, selects: bool) -> Screen:
     form, effects = visit.form, None
-    await visit.require("create", "quotas", visit.query.get("namespace", ""))
+    home = visit.query.get("namespace") or visit.home
+    await visit.require("create", "quotas", home)
     if not visit.posted:
-        form["metadata.namespace"] = visit.query.get("namespace", "")
+        form["metadata.namespace"] = home or form.get("metadata.namespace", "")
         form |= {"spec.contact": await visit.user(), "total": "on"}
         return await _screen(visit, {}, None, selects=selects)
     with visit.attempt():
         namespace, name = name_in(form, "metadata.namespace"), name_in(form, "metadata.name")
         quota = new_object("Quota", name=name, spec=quota_spec(form, {}))
         write = partial(visit.call, "POST", path_of("quotas", namespace), quota)
-        trial = await write(query=_DRY_RUN)
-        effects = [*await _selection(visit, {}, trial.body), *trial.warnings]
-        if _goes_ahead(visit, effects):
+        trial = await write(query=confirming.DRY_RUN)
+        effects = [*await _selection(visit, {}, trial.body), *confirming.warnings(trial)]
+        if confirming.goes_ahead(visit, effects):
             created = (await write()).body
             if form.get("project") or form.get("secretRef.name"):
                 return await binding_forms.bind(visit, created)
@@ -76,33 +86,25 @@ async def edit(visit: Visit) -> Screen:
             effects = await _change(visit, quota)
     else:
         offered = _machine_types(await pickers.offers(visit))
-        visit.form = quota_form(quota["spec"], offered) | {"version": fingerprint(quota["spec"])}
+        visit.form = quota_form(quota["spec"], offered) | confirming.version(quota)
     return await _screen(visit, quota["spec"], effects, selects=selector_of(quota) is not None)
 
 
 async def _change(visit: Visit, quota: Object) -> list[str]:
     """Saves the quota and redirects, or returns the effects that must be confirmed first."""
-    # The resourceVersion is no precondition, because it changes with every charge.
-    if visit.form.get("version") != fingerprint(quota["spec"]):
-        raise ConsoleError(
-            "Someone has changed this quota meanwhile. Cancel and edit it again.", 409
-        )
-    patch = [
-        {"op": "test", "path": "/spec", "value": quota["spec"]},
-        {"op": "replace", "path": "/spec", "value": quota_spec(visit.form, quota["spec"])},
-    ]
-    path = path_of("quotas", visit.namespace, visit.name)
-    write = partial(visit.call, "PATCH", path, patch, content_type=_JSON_PATCH)
-    trial = await write(query=_DRY_RUN)
+    confirming.require_unchanged(visit, quota)
+    spec = quota_spec(visit.form, quota["spec"])
+    write = confirming.spec_writer(visit, "quotas", quota["spec"], spec)
+    trial = await write(query=confirming.DRY_RUN)
     projects = (await reader.projects_of(visit, [quota])).get(key_of(quota))
     usages = projects and in_use(projects)
     effects = [
         *await _selection(visit, quota, trial.body),
         *limit_consequences(quota, trial.body["spec"], usages),
         *budget_consequences(quota, trial.body["spec"], usages, visit.clock()),
-        *trial.warnings,
+        *confirming.warnings(trial),
     ]
-    if _goes_ahead(visit, effects):
+    if confirming.goes_ahead(visit, effects):
         await write()
         raise web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done=saved")
     return effects
@@ -118,27 +120,26 @@ async def _selection(visit: Visit, old: Object, new: Object) -> list[str]:
     return selections.preview(selector, before, await pickers.namespaces(visit))
 
 
-def _goes_ahead(visit: Visit, effects: list[str]) -> bool:
-    confirmed = visit.form.get("confirm") == _confirmation(visit)
-    return "preview" not in visit.form and (confirmed or not effects)
-
-
-def _confirmation(visit: Visit) -> str:
-    return fingerprint(
-        {name: text for name, text in visit.form.items() if name.startswith(("spec.", "more."))}
-    )
-
-
 async def _screen(
     visit: Visit, stored: Object, effects: list[str] | None, *, selects: bool
 ) -> Screen:
     offers, namespaces = await pickers.offers(visit), await pickers.namespaces(visit) or {}
     classes = {volume["class"] for offer in offers.values() for volume in offer["volumeTypes"]}
     hints = metric_hints(stored.get("metrics", ()), classes or {"standard", "premium"})
+    parent = parent_of({"spec": stored}) or parent_in(visit.form)
+    tree = await read_tree(visit, parent) if parent else None
+    branches = tree.branches(visit.clock()) if tree else []
+    allotments = {it.key: it for root in branches[:1] for it in root.allotments}
     if selects:
-        hints = {name: hints[name] for name in sorted(stored.get("metrics", ()))} | TEAM_METRICS
+        named = {
+            *stored.get("metrics", ()),
+            *(it.name for it in allotments.values() if not it.period),
+        }
+        hints = {it: "" for it in sorted(named) if it not in TEAM_METRICS} | TEAM_METRICS
     may_bind = not (visit.name or selects) and await visit.may("create", "secretbindings")
-    namespace = visit.form.get("metadata.namespace", "")
+    namespace, quotas = visit.form.get("metadata.namespace", ""), await reader.own_quotas(visit)
+    parents = {*filter(None, map(parent_of, quotas))}
+    parents.update(key_of(it) for it in quotas if it["spec"]["scope"] == Scope.SHARED)
     return Screen(
         "quota_form",
         selects=selects,
@@ -146,14 +147,17 @@ async def _screen(
         more_metrics=MORE_METRICS,
         budget_hints=budget_hints(stored, selects=selects),
         other_budget=OTHER_BUDGET,
+        currency=await reader.currency(visit, quotas=[tree.root] if tree else quotas),
         metrics=[name for name in await pickers.metrics(visit) if name not in hints],
         machine_types=_machine_types(offers),
         namespaces=sorted(namespaces),
         labels=selections.common_labels(namespaces),
+        parents=sorted(map("/".join, parents)),
+        allotments=allotments,
         accounts=await binding_forms.accounts(visit, namespace) if may_bind else None,
         may_select=await visit.may("update", "quotas"),
         effects=effects,
-        confirmation=_confirmation(visit),
+        confirmation=confirming.confirmation(visit),
     )
 
 

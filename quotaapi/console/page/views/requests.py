@@ -1,6 +1,7 @@
 """The pages that list, create, decide and withdraw QuotaRequests."""
 
 import re
+from functools import partial
 from typing import Final
 
 from aiohttp import web
@@ -16,8 +17,10 @@ from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, new_object, path_of
 from quotaapi.console.grant_effects import companions, halved, increases, more_text
-from quotaapi.console.limits import applied_limits, is_shared
+from quotaapi.console.limits import applied_budgets, applied_limits, is_shared
 from quotaapi.console.names import metric_word, quota_name_of
+from quotaapi.console.page import confirming
+from quotaapi.console.page.models.fitting import lacking
 from quotaapi.console.page.models.form_fields import Form, name_suffix, terms, terms_form
 from quotaapi.console.page.readers import listings
 from quotaapi.console.page.views import start
@@ -42,34 +45,53 @@ async def ask(visit: Visit) -> Screen:
     applied = await visit.items("appliedquotas", visit.namespace)
     if (quota := next((each for each in applied if quota_name_of(each) == name), None)) is None:
         raise ConsoleError(f"The quota {name} does not apply in {visit.namespace}.", 404)
-    suffix = form.setdefault("suffix", name_suffix())
+    form.setdefault("suffix", name_suffix())
+    effects = None
     if visit.posted:
         with visit.attempt():
-            asked = terms(form, "spec.")
-            if not form.get("spec.reason"):
-                raise ConsoleError.at("spec.reason", "This is required")
-            if not any(asked[term] for term in asked if term != "until"):
-                raise ConsoleError("Enter how much more you need.", 422)
-            if "until" in asked and parse_rfc3339(asked["until"]) <= visit.clock():
-                raise ConsoleError.at("spec.until", "This day has passed")
-            spec = {"quotaRef": quota["spec"]["quotaRef"], "reason": form.get("spec.reason", "")}
-            request = new_object(
-                "QuotaRequest", name=f"{_topic(asked)}-{suffix}", spec=spec | asked
-            )
-            await _send(visit, request)
-            raise web.HTTPSeeOther(f"/projects/{visit.namespace}?done=asked")
-    others = applied_limits(companions(quota, applied))
-    return Screen("ask", quota=quota, limits=applied_limits([quota]), others=others)
+            effects = await _send(visit, _request(visit, quota))
+    else:
+        form |= {
+            f"spec.{name}": text for name, text in terms_form(lacking(quota, visit.clock())).items()
+        }
+    return Screen(
+        "ask",
+        quota=quota,
+        limits=applied_limits([quota]),
+        budgets=applied_budgets([quota], visit.clock()),
+        others=applied_limits(companions(quota, applied)),
+        effects=effects,
+        confirmation=confirming.confirmation(visit),
+    )
 
 
-async def _send(visit: Visit, request: Object) -> None:
+def _request(visit: Visit, quota: Object) -> Object:
+    """Returns the QuotaRequest that the form describes. Raises ConsoleError."""
+    asked = terms(form := visit.form, "spec.")
+    if not form.get("spec.reason"):
+        raise ConsoleError.at("spec.reason", "This is required")
+    if not any(asked[term] for term in asked if term != "until"):
+        raise ConsoleError("Enter how much more you need.", 422)
+    if "until" in asked and parse_rfc3339(asked["until"]) <= visit.clock():
+        raise ConsoleError.at("spec.until", "This day has passed")
+    spec = {"quotaRef": quota["spec"]["quotaRef"], "reason": form["spec.reason"]}
+    return new_object("QuotaRequest", name=f"{_topic(asked)}-{form['suffix']}", spec=spec | asked)
+
+
+async def _send(visit: Visit, request: Object) -> list[str]:
+    """Stores the request and redirects, or returns the warnings that must be confirmed first."""
+    write = partial(visit.call, "POST", path_of("quotarequests", visit.namespace), request)
     try:
-        await visit.call("POST", path_of("quotarequests", visit.namespace), request)
+        effects = confirming.warnings(await write(query=confirming.DRY_RUN))
+        if not confirming.goes_ahead(visit, effects):
+            return effects
+        await write()
     except AlreadyExists as error:
         # The form carries the random end of the name, which the visitor has never seen.
         name = request["metadata"]["name"]
         advice = "To change it, withdraw it on the project's page and ask again."
         raise ConsoleError(f"This form was sent already, as {name}. {advice}", 409) from error
+    raise web.HTTPSeeOther(f"/projects/{visit.namespace}?done=asked")
 
 
 def _topic(asked: Object) -> str:

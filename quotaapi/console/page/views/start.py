@@ -7,6 +7,7 @@ from typing import Final
 
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
@@ -73,7 +74,10 @@ async def start(visit: Visit) -> Screen:
         trends=await charts.trends(visit, (card.source for card in cards.rows)),
         may_create=may_create,
         may_bind=await visit.may("create", "secretbindings"),
-        may_select=await visit.may("update", "quotas"),
+        may_price=await visit.may("patch", "meters", name=PODS)
+        and any(
+            it["metadata"]["name"] == PODS for it in await if_allowed(visit.items("meters")) or ()
+        ),
     )
 
 

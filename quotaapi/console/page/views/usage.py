@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.meter_status import ready_condition
 from apis.garden.v1beta1.metric_names import measured
 from apis.garden.v1beta1.quota import parent_of, selector_of
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of
@@ -13,15 +14,17 @@ from quotaapi.console import object_reader, reader
 from quotaapi.console.allowances import allowances, grants_of
 from quotaapi.console.charged import ChargedObject, nanos_by_metric
 from quotaapi.console.display import missing_quotas
+from quotaapi.console.division import read_trees
 from quotaapi.console.fullness import Fullness, in_use, of_project, of_quota
 from quotaapi.console.names import key_of
 from quotaapi.console.object_reader import ChargedObjects
 from quotaapi.console.page.models.columns import charged_columns, largest_by
 from quotaapi.console.page.models.object_columns import BINDING_COLUMNS
 from quotaapi.console.page.models.paging import excerpt
-from quotaapi.console.page.models.selections import selected, unknown_labels
+from quotaapi.console.page.models.selections import Namespaces, selected, unknown_labels
 from quotaapi.console.page.models.tables import Table, table
 from quotaapi.console.page.readers import charts, listings, pickers
+from quotaapi.console.page.views import quotas
 from quotaapi.console.page.visit import Screen, Visit
 
 
@@ -41,15 +44,16 @@ async def quota_detail(visit: Visit) -> Screen:
         quotas=[quota] if reportable else [],
         largest_by=largest_by(visit.query, "objects"),
     )
-    namespaces, labels = (
-        await pickers.namespaces(visit) if selects else None,
-        selector_of(quota) or {},
-    )
+    namespaces = await pickers.namespaces(visit) if selects else None
     return Screen(
         "quota",
-        # A child's own selector may match namespaces that its ancestors leave out.
-        selected=None if namespaces is None or parent_of(quota) else selected(labels, namespaces),
-        unknown_labels=list(unknown_labels(labels, namespaces)) if namespaces else [],
+        selected=_selected(quota, namespaces, usages),
+        unknown_labels=list(unknown_labels(selector_of(quota) or {}, namespaces))
+        if namespaces
+        else [],
+        meters=await quotas.meters_of(visit, quota) if selects else None,
+        trees=[await quotas.shown(visit, it) for it in await read_trees(visit, [quota])],
+        may_divide=await quotas.may_divide(visit, quota),
         quota=of_quota(quota, usages, now),
         history=await charts.of_quota(visit, quota),
         projects=None if usages is None else shown,
@@ -108,6 +112,18 @@ async def project_detail(visit: Visit, namespace: str = "") -> Screen:
         may_review=await visit.may("create", "quotareviews", namespace),
         may_sponsor=await visit.may("create", "quotas", namespace),
     )
+
+
+def _selected(
+    quota: Object, namespaces: Namespaces | None, usages: Sequence[Object] | None
+) -> list[str] | None:
+    """Returns the namespaces that a quota selects, or None if they are not known."""
+    # A child's own selector may match namespaces that its ancestors leave out.
+    if namespaces is not None and not parent_of(quota):
+        return selected(selector_of(quota) or {}, namespaces)
+    # Until the quota is ready, its AppliedQuotas may be those of an earlier selector.
+    is_ready = ready_condition(quota.get("status")).get("status") == "True"
+    return sorted(map(own_namespace, usages)) if is_ready and usages is not None else None
 
 
 def _table(

@@ -1,0 +1,86 @@
+"""Converts between the prices of a Meter and the rows of their form.
+
+A row has the texts of its fields, which are named as in `spec.prices`.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from apis.garden.v1beta1.amounts import parsed_nanos
+from apis.garden.v1beta1.meter import PODS, VOLUME_CLAIMS
+from apis.meta.unstructured import dict_at
+from apis.meta.values import Object
+from quotaapi.console.calls import ConsoleError
+from quotaapi.console.names import canonical
+
+PriceRow = Mapping[str, str]
+
+_FIELD: Final = re.compile(r"spec\.prices\[(\d{1,3})\]\.(metric|perHour|per|nodeLabels|remove)")
+_AMOUNTS: Final = {"perHour": "Enter a price such as 0.04", "per": "Enter an amount such as 1Gi"}
+_USUAL: Final[Mapping[str, Sequence[PriceRow]]] = {
+    PODS: (
+        {"metric": "requests.cpu"},
+        {"metric": "requests.memory", "per": "1Gi"},
+        {"metric": "requests.nvidia.com/gpu"},
+    ),
+    VOLUME_CLAIMS: ({"metric": "requests.storage", "per": "1Gi"},),
+}
+
+
+def stored_rows(meter: Object) -> Sequence[PriceRow]:
+    """Returns the rows of a Meter's prices. If it has none, these are its usual metrics without a price."""
+    return [
+        {name: str(value) for name, value in price.items()} | {"nodeLabels": labels_text(price)}
+        for price in meter["spec"].get("prices", ())
+    ] or _USUAL.get(meter["metadata"]["name"], ())
+
+
+def labels_text(price: Object) -> str:
+    return ", ".join(f"{key}={value}" for key, value in dict_at(price, "nodeLabels").items())
+
+
+def posted_rows(form: Mapping[str, str]) -> list[PriceRow]:
+    """Returns the rows that are kept, in the order in which they are stored. Those without a price come last.
+
+    The first price that matches applies, so a row with labels moves before its metric's row for all other nodes.
+    """
+    found: dict[int, dict[str, str]] = {}
+    for name, text in form.items():
+        if text and (field := _FIELD.fullmatch(name)):
+            found.setdefault(int(field[1]), {})[field[2]] = text
+    rows = [row for _, row in sorted(found.items()) if "remove" not in row]
+    metrics = [canonical(row.get("metric", "")) for row in rows]
+
+    def place(row: PriceRow) -> tuple[bool, int, bool]:
+        first = metrics.index(canonical(row.get("metric", "")))
+        return "perHour" not in row, first, "nodeLabels" not in row
+
+    return sorted(rows, key=place)
+
+
+def price_form(rows: Sequence[PriceRow]) -> dict[str, str]:
+    return {
+        f"spec.prices[{index}].{name}": text
+        for index, row in enumerate(rows)
+        for name, text in row.items()
+    }
+
+
+def prices_of(rows: Sequence[PriceRow]) -> list[Object]:
+    """Returns `spec.prices` for the `posted_rows`, with the same indexes. Raises ConsoleError."""
+    return [_price(row, f"spec.prices[{at}]") for at, row in enumerate(rows) if "perHour" in row]
+
+
+def _price(row: PriceRow, path: str) -> Object:
+    for name, advice in _AMOUNTS.items():
+        if name in row and parsed_nanos(row[name]) is None:
+            raise ConsoleError.at(f"{path}.{name}", advice)
+    if "nodeLabels" not in row:
+        return dict(row)
+    pairs = [each.partition("=") for each in row["nodeLabels"].split(",")]
+    labels = {key.strip(): value.strip() for key, equals, value in pairs if equals}
+    if len(labels) < len(pairs):
+        advice = "Write labels as key=value, with commas between them, and each key once"
+        raise ConsoleError.at(f"{path}.nodeLabels", advice)
+    return {**row, "nodeLabels": labels}
