@@ -1,6 +1,7 @@
-"""Compares this checkout with a kube-apiserver, or with another checkout, and prints Markdown tables.
+"""Compares this checkout with a kube-apiserver and with another checkout, and prints Markdown tables.
 
-Needs Linux, wrk and etcd. kube-apiserver is taken from the directory KUBE_BIN, or installed with micromamba.
+Needs Linux, wrk and etcd, and for the meter, helm. QUOTAAPI_ETCD chooses the etcd. Kubernetes is taken from the
+directory KUBE_BIN, or installed with micromamba.
 """
 
 import argparse
@@ -10,13 +11,16 @@ import resource
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
-from hack.bench import servers, workloads
+from hack.bench import existing_pods, servers, workloads
 from hack.bench.claims import ClaimComparison, ClaimScale
+from hack.bench.cluster import Installation
 from hack.bench.comparison import Comparison, Scale
 from hack.bench.meter import MeterComparison, MeterScale
+from hack.bench.report import Table
 from hack.bench.servers import BenchError
 
 _ROOT = Path(__file__).resolve().parents[2]
@@ -32,27 +36,34 @@ def main() -> None:
 
     print(_environment(options), end="\n\n", flush=True)
     with ExitStack() as running:
-        start = _of_meter if options.meter else _of_claims if options.claims else _of_servers
-        for table in start(options, running).tables():
+        for table in _tables(options, running):
             print(table.markdown(), flush=True)
+
+
+def _tables(options: argparse.Namespace, running: ExitStack) -> Iterator[Table]:
+    if options.existing:
+        return existing_pods.tables(_ROOT, options.existing, options.replicas)
+    start = _of_meter if options.meter else _of_claims if options.claims else _of_servers
+    return start(options, running).tables()
 
 
 def _of_servers(options: argparse.Namespace, running: ExitStack) -> Comparison:
     scale = Scale(
-        shoots=options.shoots or (20_000 if options.against else 5_000),
+        shoots=options.shoots,
         watchers=options.watchers,
         lists=options.lists,
         connections=options.connections,
         rounds=options.rounds,
         seconds=options.seconds,
     )
-    if options.against:
-        name, other = "this checkout", servers.quotaapi("other checkout", options.against)
-    else:
-        name, other = "quotaapi", servers.kube_apiserver()
     workload = workloads.BUDGETED_SHOOTS if options.budget else workloads.SHOOTS
-    first = running.enter_context(servers.quotaapi(name, _ROOT, workload=workload))
-    return Comparison([first, running.enter_context(other)], scale)
+    wanted = [servers.quotaapi("quotaapi", _ROOT, workload=workload), servers.kube_apiserver()]
+    if options.against:
+        wanted.append(servers.quotaapi("other checkout", options.against))
+    started = list(map(running.enter_context, wanted))
+    if options.aggregated:
+        started.append(Installation(_ROOT, options.replicas, running).as_server("in a cluster"))
+    return Comparison(started, scale)
 
 
 def _of_claims(options: argparse.Namespace, running: ExitStack) -> ClaimComparison:
@@ -68,10 +79,9 @@ def _of_claims(options: argparse.Namespace, running: ExitStack) -> ClaimComparis
 
 
 def _of_meter(options: argparse.Namespace, running: ExitStack) -> MeterComparison:
-    if options.against:
-        raise BenchError("--meter cannot be combined with --against")
-    scale = MeterScale(options.meter, options.rounds, options.seconds)
-    return MeterComparison(_ROOT, scale, running)
+    checkouts = {"meter": _ROOT} | ({"other checkout": options.against} if options.against else {})
+    scale = MeterScale(options.meter, options.replicas, options.rounds, options.seconds)
+    return MeterComparison(checkouts, scale, running)
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -81,7 +91,8 @@ def _parser() -> argparse.ArgumentParser:
     variant(
         "--budget", action="store_true", help="give the quota of this checkout's shoots a budget"
     )
-    add("--shoots", type=int, help="shoots to read (default 5000; 20000 with --against)")
+    add("--aggregated", action="store_true", help="also measure shoots through the aggregator")
+    add("--shoots", type=int, default=5000, help="shoots to read; 0: only creates (default 5000)")
     add("--watchers", type=int, default=1000, help="concurrent watches (default %(default)s)")
     add("--lists", type=int, default=100, help="lists that nobody reads (default %(default)s)")
     add(
@@ -109,10 +120,18 @@ def _parser() -> argparse.ArgumentParser:
         "--meter",
         type=int,
         nargs="?",
-        const=30_000,
+        const=400,
         metavar="N",
-        help="measure pods under the meter instead, and its memory with N of them (default %(const)s)",
+        help="measure pods instead: creates, and the whole life of N of them (default %(const)s)",
     )
+    variant(
+        "--existing",
+        type=int,
+        nargs="+",
+        metavar="N",
+        help="measure a meter that starts beside N running pods instead: time and memory",
+    )
+    add("--replicas", type=int, default=1, help="servers and meters in a cluster (default 1)")
     add("--rounds", type=int, default=3, help="turns of each server (default %(default)s)")
     add("--seconds", type=int, default=3, help="length of a turn (default %(default)s)")
     return parser
@@ -123,7 +142,7 @@ def _environment(options: argparse.Namespace) -> str:
     versions = [_describe(_ROOT)]
     if options.against:
         versions.append(f"other checkout: {_describe(options.against)}")
-    elif not options.claims:
+    if not options.claims:
         versions.append(_first_line(str(servers.kube_apiserver_binary()), "--version"))
     versions.append(_first_line(servers.etcd_binary(), "--version").replace(" Version:", ""))
     cores = len(os.sched_getaffinity(0))

@@ -2,13 +2,13 @@
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 
 import aiohttp
 
-from hack.bench.servers import TOKEN, BenchError, Server
+from hack.bench.servers import TOKEN, BenchError, Etcd, Server
 from hack.bench.workloads import Object, Workload, Write
 
 STORED = "stored-"
@@ -56,23 +56,37 @@ async def seconds_until_ready(server: Server, write: Write) -> float:
 
 
 async def fill(
-    server: Server,
-    count: int,
-    collections: Sequence[str],
-    build: Callable[[str], Object],
-    connections: int = _FILL_CONNECTIONS,
+    server: Server, count: int, collections: Sequence[str], build: Callable[[str], Object]
 ) -> None:
     """Creates exactly `count` objects, in equal parts in one collection after the other."""
+    writes = (
+        Write(collections[number * len(collections) // count], build(f"{STORED}{number}"))
+        for number in range(count)
+    )
+    await send(server, writes)
 
-    async def create(session: aiohttp.ClientSession, numbers: Iterator[int]) -> None:
-        for number in numbers:
-            path = collections[number * len(collections) // count]
-            await _request(session, "POST", path, build(f"{STORED}{number}"))
 
-    numbers = iter(range(count))
+async def send(
+    server: Server, writes: Iterable[Write], connections: int = _FILL_CONNECTIONS
+) -> None:
+    """Sends each write once. With one connection, they keep their order."""
+
+    async def work(session: aiohttp.ClientSession, remaining: Iterator[Write]) -> None:
+        for write in remaining:
+            await _request(session, write.method, write.path, write.body)
+
+    remaining = iter(writes)
     async with _session(server) as session, asyncio.TaskGroup() as tasks:
         for _ in range(connections):
-            tasks.create_task(create(session, numbers))
+            tasks.create_task(work(session, remaining))
+
+
+async def request(
+    server: Server | Etcd, method: str, path: str, body: Object | None = None
+) -> Object:
+    """Returns the body of the response. Raises BenchError unless it is a success."""
+    async with _session(server) as session:
+        return await _request(session, method, path, body)
 
 
 async def list_ms(server: Server) -> float:
@@ -127,6 +141,11 @@ async def usage(server: Server, workload: Workload) -> tuple[int, int]:
     return current
 
 
+async def used(server: Server, workload: Workload) -> int:
+    """Returns how many objects the quota counts."""
+    return _used(await request(server, "GET", workload.quota), workload)
+
+
 async def count_objects(server: Server, workload: Workload) -> int:
     """Returns how many objects exist."""
     async with _session(server) as session:
@@ -139,8 +158,12 @@ async def _count_objects(session: aiohttp.ClientSession, workload: Workload) -> 
 
 
 async def _read_usage(session: aiohttp.ClientSession, workload: Workload) -> tuple[int, int]:
-    used = (await _request(session, "GET", workload.quota))["status"]["used"][workload.metric]
-    return int(used.translate(str.maketrans(_SUFFIXES))), await _count_objects(session, workload)
+    quota = await _request(session, "GET", workload.quota)
+    return _used(quota, workload), await _count_objects(session, workload)
+
+
+def _used(quota: Object, workload: Workload) -> int:
+    return int(quota["status"]["used"][workload.metric].translate(str.maketrans(_SUFFIXES)))
 
 
 @asynccontextmanager
@@ -187,7 +210,7 @@ async def _responses(
         yield [task.result() for task in started]
 
 
-def _session(server: Server) -> aiohttp.ClientSession:
+def _session(server: Server | Etcd) -> aiohttp.ClientSession:
     return aiohttp.ClientSession(
         server.url,
         connector=aiohttp.TCPConnector(ssl=False, limit=0),

@@ -1,4 +1,4 @@
-"""The measurements of one run. Two servers take turns, so that both see the machine in the same state."""
+"""The measurements of one run. The servers take turns, so that all see the machine in the same state."""
 
 import asyncio
 from collections import Counter
@@ -27,7 +27,7 @@ class Scale:
 
 
 class Comparison:
-    """Measures two servers that have no objects yet."""
+    """Measures servers that have no objects yet."""
 
     def __init__(self, servers: Sequence[Server], scale: Scale) -> None:
         self._servers = servers
@@ -37,15 +37,24 @@ class Comparison:
     def tables(self) -> Iterator[Table]:
         """Runs all measurements, and yields each table as soon as it is complete."""
         for server in self._servers:
-            say(f"{server.name}: creating {self._scale.shoots:,} shoots")
             asyncio.run(clients.prepare(server))
-            shoots = server.shoots
-            asyncio.run(clients.fill(server, self._scale.shoots, [shoots.collection], shoots.build))
+        if self._scale.shoots:
+            self._fill()
+            yield self._reads()
+            yield self._memory()
         # Creates come last, because they leave the servers with different numbers of objects.
-        yield self._reads()
-        yield self._memory()
         yield self._creates()
         yield self._exactness()
+        for server in self._servers:
+            if server.is_quotaapi:
+                say(f"{server.name}: verifying every revision")
+                server.verify()
+
+    def _fill(self) -> None:
+        for server in self._servers:
+            say(f"{server.name}: creating {self._scale.shoots:,} shoots")
+            shoots = server.shoots
+            asyncio.run(clients.fill(server, self._scale.shoots, [shoots.collection], shoots.build))
 
     def _reads(self) -> Table:
         scale, table = self._scale, self._table("reads")
@@ -97,6 +106,7 @@ class Comparison:
                     asyncio.run(clients.usage(server, workload))
                     self._failed_creates[server.name, workload.name] += load.failed
                     row = f"{workload.name}, {clients_text}"
+                    say(f"{server.name}: {load.per_second:.0f} creates/s")
                     table.add(f"{row}: creates/s", server.name, load.per_second)
                     table.add(f"{row}: median latency, ms", server.name, load.median_ms)
         return table
@@ -113,13 +123,10 @@ class Comparison:
                 table.add(f"{workload.name} whose create failed", server.name, failed)
                 if server.is_quotaapi and used != existing:
                     raise BenchError(f"{server.name} counts {used} of {existing} {workload.name}")
-            if server.is_quotaapi:
-                say(f"{server.name}: verifying every revision")
-                server.verify()
         return table
 
     def _turns(self, what: str) -> Iterator[Server]:
-        """Yields each server once per round. The order alternates, so that neither always goes first."""
+        """Yields each server once per round. The order alternates, so that none always goes first."""
         for number in range(self._scale.rounds):
             say(f"{what}: round {number + 1} of {self._scale.rounds}")
             yield from reversed(self._servers) if number % 2 else self._servers

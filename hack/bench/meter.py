@@ -1,129 +1,183 @@
 """The measurements of `--meter`: pods under the meter, under a webhook that does nothing, and under a ResourceQuota."""
 
 import asyncio
-import time
-from collections.abc import Iterator, Mapping
+import uuid
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Self
 
-from hack.bench import clients, servers, workloads, wrk
+from hack.bench import clients, pods, servers, wrk
+from hack.bench.cluster import Cluster, Installation, wait
 from hack.bench.report import Table, say
-from hack.bench.servers import BenchError, Process, Server
-from hack.bench.workloads import CORE_PODS, METERED_PODS, POD_CLAIMS, POD_METER, Workload
+from hack.bench.servers import BenchError
+from hack.bench.workloads import Workload
 
 _CONNECTIONS = 20
-_SETTLE_SECONDS = 1
-"""After a load, the meter's controller looks at the last pods within this time."""
-
-_QUIET_SECONDS = 60
 
 
 @dataclass(frozen=True, slots=True)
 class MeterScale:
     """The size of the loads. The options of the command line explain the fields."""
 
-    pods: int
+    lives: int
+    replicas: int
     rounds: int
     seconds: int
 
 
 @dataclass(frozen=True, slots=True)
 class _Contender:
-    """Pods under one kind of admission. `helpers` are the processes that take part besides the cluster's own."""
+    """Pods under one kind of admission."""
 
     name: str
-    cluster: Server
+    cluster: Cluster
     pods: Workload
-    helpers: Mapping[str, Process]
 
-    def cpu_seconds(self) -> dict[str, float]:
-        processes = {"kube-apiserver": self.cluster, "its etcd": self.cluster.etcd, **self.helpers}
-        seconds = {name: process.cpu_seconds() for name, process in processes.items()}
-        return seconds | {"all": sum(seconds.values())}
+    def existing(self, workload: Workload) -> int:
+        return asyncio.run(clients.count_objects(self.cluster.api, workload))
+
+    def wait_used(self, count: int) -> None:
+        """Waits until the quota, if there is one, counts that many pods."""
+        if self.pods.quota:
+            wait(
+                f"the quota counts {count} pods",
+                lambda: asyncio.run(clients.used(self.cluster.api, self.pods)) == count,
+            )
+
+    def lives(self, count: int) -> Iterator[str]:
+        """Takes new pods through their life, and yields each stage when the cluster has dealt with it.
+
+        All pods are in the same stage, so that the meter cannot skip a state of any.
+        """
+        prefix = uuid.uuid4().hex[:6]
+        for stage, write in pods.life(self.pods.collection, self.pods.build).items():
+            writes = (write(f"{prefix}-{number}") for number in range(count))
+            asyncio.run(clients.send(self.cluster.api, writes, _CONNECTIONS))
+            if stage == "finish":
+                self.wait_used(0)
+            if stage == "delete" and self.pods is pods.UNDER_METER:
+                wait("the claims are gone", lambda: not self.existing(pods.CLAIMS))
+            self.cluster.wait_quiet()
+            yield stage
+
+    def warmed_up(self) -> Self:
+        """Lets the processes open their connections and fill their caches."""
+        list(self.lives(_CONNECTIONS))
+        return self
+
+
+def prepare_metering(cluster: Installation) -> None:
+    """Creates a namespace for pods, their quota, and the meter's right to read them."""
+    asyncio.run(clients.prepare(cluster.api, pods.UNDER_METER))
+    asyncio.run(clients.seconds_until_ready(cluster.api, *pods.CLAIMS.setup))
 
 
 class MeterComparison:
-    """Starts its processes on `running`.
+    """Starts its processes on `running`: a cluster for each checkout, and one for the other two contenders."""
 
-    The meter has a cluster to itself, or its watch would also slow down the other contenders.
-    """
-
-    def __init__(self, checkout: Path, scale: MeterScale, running: ExitStack) -> None:
+    def __init__(
+        self, checkouts: Mapping[str, Path], scale: MeterScale, running: ExitStack
+    ) -> None:
         self._scale = scale
-        start = running.enter_context
-        self._server = server = start(servers.quotaapi("quotaapi", checkout))
-        self._cluster = cluster = start(servers.kube_apiserver([METERED_PODS]))
-        self._meter = start(servers.meter(checkout, cluster, server))
-        other = start(servers.kube_apiserver([CORE_PODS]))
-        webhook, client_config = start(servers.idle_webhook(other))
-        idle_pods = workloads.pods_under_webhook(client_config)
-        asyncio.run(clients.prepare(cluster))
-        asyncio.run(clients.prepare(other, idle_pods))
-        for write in (*POD_CLAIMS.setup, POD_METER):
-            asyncio.run(clients.seconds_until_ready(server, write))
-        helpers = {"webhook": self._meter, "quotaapi": server, "quotaapi's etcd": server.etcd}
-        self._contenders = [
-            _Contender("meter", cluster, METERED_PODS, helpers),
-            _Contender("idle webhook", other, idle_pods, {"webhook": webhook}),
-            _Contender("ResourceQuota", other, CORE_PODS, {}),
-        ]
+        self._running = running
+        self._failed: list[str] = []
+        say("starting the clusters")
+        with ThreadPoolExecutor() as threads:
+            metered = threads.map(self._metered, checkouts, checkouts.values())
+            peers = self._peers()
+            self._metered_ones = list(metered)
+        self._contenders = [*self._metered_ones, *peers]
 
     def tables(self) -> Iterator[Table]:
-        """Runs all measurements. Raises BenchError if a metered create fails or the meter miscounts."""
-        ours, *others = names = [each.name for each in self._contenders]
-        rates = [Table(f"{_CONNECTIONS} connections", [ours, other]) for other in others]
-        cpu = Table("CPU time for each pod, µs", names, ratios=False)
+        """Runs all measurements. If a contender fails, the others go on, and BenchError is raised at the end."""
+        # Lives come first, because creates leave the clusters with different numbers of pods.
+        life = self._table("CPU time for a pod's life, ms")
+        self._turns(self._contenders, self._lives, life)
+        yield life
+        creates = self._table(f"pod creates, {_CONNECTIONS} connections")
         for number in range(self._scale.rounds):
-            say(f"creates: round {number + 1} of {self._scale.rounds}")
-            for each in reversed(self._contenders) if number % 2 else self._contenders:
-                load = self._turn(each, cpu)
-                for table in rates:
-                    table.add("pod creates/s", each.name, load.per_second)
-                    table.add("median latency, ms", each.name, load.median_ms)
-        yield from (*rates, cpu)
-        yield self._memory()
+            self._turns(self._contenders[:: -1 if number % 2 else 1], self._creates, creates)
+        yield creates
+        counted = self._table("after the load", ratios=False)
+        self._turns(self._metered_ones, self._count, counted)
+        yield counted
+        if self._failed:
+            raise BenchError(f"failed: {', '.join(self._failed)}")
 
-    def _turn(self, contender: _Contender, cpu: Table) -> wrk.Load:
-        cluster, pods = contender.cluster, contender.pods
-        existing, before = (
-            asyncio.run(clients.count_objects(cluster, pods)),
-            contender.cpu_seconds(),
-        )
-        load = wrk.create(cluster, pods, connections=_CONNECTIONS, seconds=self._scale.seconds)
-        if load.failed and pods is not CORE_PODS:  # A ResourceQuota causes conflicts.
-            raise BenchError(f"{contender.name}: {load.failed} creates failed")
-        time.sleep(_SETTLE_SECONDS)
-        after, created = (
-            contender.cpu_seconds(),
-            asyncio.run(clients.count_objects(cluster, pods)) - existing,
-        )
-        for name, seconds in after.items():
-            cpu.add(name, contender.name, (seconds - before[name]) / created * 1e6)
-        return load
+    def _metered(self, name: str, checkout: Path) -> _Contender:
+        cluster = Installation(checkout, self._scale.replicas, self._running)
+        prepare_metering(cluster)
+        cluster.start_meters()
+        asyncio.run(clients.seconds_until_ready(cluster.api, pods.METER))
+        return _Contender(name, cluster, pods.UNDER_METER).warmed_up()
 
-    def _memory(self) -> Table:
-        cluster, meter = self._cluster, self._meter
-        missing = self._scale.pods - asyncio.run(clients.count_objects(cluster, METERED_PODS))
-        say(f"creating {max(missing, 0):,} more pods")
-        asyncio.run(
-            clients.fill(
-                cluster, missing, [METERED_PODS.collection], METERED_PODS.build, _CONNECTIONS
-            )
-        )
-        table = Table("after the load", [meter.name], ratios=False)
-        table.add("pods that exist, and that the quota counts", meter.name, self._counted())
-        table.add("RSS, MB", meter.name, meter.resident_mb())
-        table.add("peak RSS, MB", meter.name, meter.peak_resident_mb())
-        return table
+    def _peers(self) -> list[_Contender]:
+        cluster = Cluster(self._running)
+        cluster.start_controllers()
+        webhook, client_config = self._running.enter_context(servers.idle_webhook(cluster.api))
+        cluster.parts["meter or webhook"] = [webhook]
+        idle = pods.under_webhook(client_config)
+        asyncio.run(clients.prepare(cluster.api, idle, pods.UNDER_RESOURCE_QUOTA))
+        return [
+            _Contender("idle webhook", cluster, idle).warmed_up(),
+            _Contender("ResourceQuota", cluster, pods.UNDER_RESOURCE_QUOTA).warmed_up(),
+        ]
 
-    def _counted(self) -> int:
-        """Returns the number of pods, as soon as the holds of abandoned creates have ended."""
-        deadline = time.monotonic() + _QUIET_SECONDS
-        while True:
-            used, _ = asyncio.run(clients.usage(self._server, POD_CLAIMS))
-            existing = asyncio.run(clients.count_objects(self._cluster, METERED_PODS))
-            if used == existing:
-                return existing
-            if used < existing or time.monotonic() > deadline:
-                raise BenchError(f"the quota counts {used} of {existing} pods")
+    def _turns(
+        self, contenders: list[_Contender], turn: Callable[[_Contender, Table], None], table: Table
+    ) -> None:
+        for each in contenders:
+            try:
+                if each.name not in self._failed:
+                    turn(each, table)
+            except* (BenchError, TimeoutError) as errors:
+                say(f"{each.name} has failed, and is left out: {errors.exceptions[0]!r}")
+                self._failed.append(each.name)
+
+    def _lives(self, contender: _Contender, table: Table) -> None:
+        count = self._scale.lives
+        contender.cluster.wait_quiet()
+        first = last = contender.cluster.cpu_seconds()
+        for stage in contender.lives(count):
+            before, last = last, contender.cluster.cpu_seconds()
+            table.add(stage, contender.name, _ms_each(before, last, count)["all"])
+        spent = _ms_each(first, last, count)
+        say(f"{contender.name}: {spent['all']:.1f} ms for a pod's life")
+        for part, ms in spent.items():
+            table.add(f"whole life: {part}", contender.name, ms)
+
+    def _creates(self, contender: _Contender, table: Table) -> None:
+        cluster, workload = contender.cluster, contender.pods
+        existing, before = contender.existing(workload), cluster.cpu_seconds()
+        load = wrk.create(
+            cluster.api, workload, connections=_CONNECTIONS, seconds=self._scale.seconds
+        )
+        say(f"{contender.name}: {load.per_second:.0f} creates/s, {load.failed} failed")
+        cluster.wait_quiet()
+        table.add("creates/s", contender.name, load.per_second)
+        table.add("median latency, ms", contender.name, load.median_ms)
+        table.add("creates that failed", contender.name, load.failed)
+        after = cluster.cpu_seconds()
+        for part, ms in _ms_each(before, after, contender.existing(workload) - existing).items():
+            table.add(f"CPU time for each, µs: {part}", contender.name, ms * 1e3)
+
+    def _count(self, contender: _Contender, table: Table) -> None:
+        """Fails unless the quota is exact once the holds of abandoned creates have ended."""
+        existing = contender.existing(contender.pods)
+        contender.wait_used(existing)
+        table.add("pods that exist, and that the quota counts", contender.name, existing)
+
+    def _table(self, title: str, *, ratios: bool = True) -> Table:
+        contenders = self._contenders if ratios else self._metered_ones
+        return Table(title, [each.name for each in contenders], ratios=ratios)
+
+
+def _ms_each(
+    before: Mapping[str, float], after: Mapping[str, float], count: int
+) -> dict[str, float]:
+    """Returns the CPU time for one of `count` pods, of all parts together and of each."""
+    spent = {part: (after[part] - before[part]) / count * 1e3 for part in after}
+    return {"all": sum(spent.values()), **spent}

@@ -1,4 +1,4 @@
-"""Markdown tables that compare two servers or loads, and messages about progress."""
+"""Markdown tables that compare servers or loads, and messages about progress."""
 
 import sys
 from collections import defaultdict
@@ -7,9 +7,10 @@ from statistics import median
 
 
 class Table:
-    """Collects the values of two servers, one for each round, and shows their medians.
+    """Collects the values of several servers, one for each round, and shows their medians.
 
-    The ratio is the median of the rounds' ratios, since a machine's speed changes less within a round than during a run.
+    A ratio divides the first server's value by another's. It is the median of the rounds' ratios, since a machine's
+    speed changes less within a round than during a run.
     """
 
     def __init__(self, title: str, servers: Sequence[str], *, ratios: bool = True) -> None:
@@ -22,12 +23,14 @@ class Table:
         self._rows[row][server].append(value)
 
     def markdown(self) -> str:
-        head = [self._title, *self._servers, *(["ratio"] if self._ratios else [])]
+        others = self._servers[1:] if self._ratios else []
+        head = [self._title, *self._servers, *(f"ratio to {other}" for other in others)]
         lines = [head, ["---", *["---:"] * (len(head) - 1)]]
         for row, values in self._rows.items():
             columns = [values[server] for server in self._servers]
             cells = [_number(median(column)) if column else "" for column in columns]
-            lines.append([row, *cells, *([_ratio(*columns)] if self._ratios else [])])
+            ratios = [_ratio(columns[0], values[other]) for other in others]
+            lines.append([row, *cells, *ratios])
         return "".join(f"| {' | '.join(line)} |\n" for line in lines)
 
 

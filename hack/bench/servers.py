@@ -4,7 +4,6 @@ import json  # noqa: TID251 -- the benchmarks import nothing of the product
 import os
 import re
 import shutil
-import socket
 import ssl
 import subprocess
 import sys
@@ -17,15 +16,15 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from cryptography.hazmat.primitives import serialization
-from cryptography.hazmat.primitives.asymmetric import ec
-
 from hack.bench.workloads import CUSTOM_SHOOTS, SHOOTS, Object, Workload
+from tests.frontproxy.pki import Authority
+from tests.harness.ports import reserved_port
 
 TOKEN = "bench-token"  # noqa: S105 -- for temporary servers on loopback
 KUBERNETES_VERSION = "1.34.3"
 _START_SECONDS = 120
 _VERIFY_SECONDS = 600
+_AS_IN_THE_IMAGE = {"MALLOC_MMAP_THRESHOLD_": "262144", "MALLOC_TRIM_THRESHOLD_": "8388608"}
 
 
 class BenchError(Exception):
@@ -56,12 +55,20 @@ class Process:
 
 
 @dataclass(frozen=True, slots=True)
+class Etcd(Process):
+    """A running etcd. `directory` is temporary, and has room for the files of its clients."""
+
+    url: str
+    directory: Path
+
+
+@dataclass(frozen=True, slots=True)
 class Server(Process):
     """A running API server. `directory` has its certificates."""
 
     url: str
     directory: Path
-    etcd: Process
+    etcd: Etcd
     workloads: Sequence[Workload]
     verify_command: Sequence[str] = ()
     """The command that checks the ledgers. It is empty for kube-apiserver."""
@@ -94,11 +101,11 @@ def quotaapi(
 ) -> Iterator[Server]:
     """Runs a stand-alone quotaapi from a checkout that has a .venv. It knows the labels of `namespaces`."""
     program = str(checkout / ".venv/bin/quotaapi")
-    with _workspace() as (directory, flags, etcd_url, etcd):
-        port = _free_port()
+    with etcd() as store:
+        directory, port = store.directory, reserved_port()
         url = f"https://127.0.0.1:{port}"
         command = [
-            *(program, "serve", "--stand-alone", *flags),
+            *(program, "serve", "--stand-alone", *_shared_flags(store)),
             *(f"--secure-port={port}", f"--data-dir={directory / 'server'}"),
         ]
         if namespaces:
@@ -106,71 +113,52 @@ def quotaapi(
             manifests.mkdir()
             (manifests / "namespaces.yaml").write_text("\n---\n".join(map(json.dumps, namespaces)))
             command.append(f"--admission-manifests-dir={manifests}")
-        with _process(command, directory / "server.log", f"{url}/readyz") as pid:
-            verify = (program, "verify", "--growth", f"--etcd-servers={etcd_url}")
-            yield Server(name, pid, url, directory / "server", etcd, [workload], verify)
+        with process(command, directory / "server.log", f"{url}/readyz") as pid:
+            verify = verify_command(program, store)
+            yield Server(name, pid, url, directory / "server", store, [workload], verify)
+
+
+def verify_command(program: str, store: Etcd) -> Sequence[str]:
+    return (program, "verify", "--growth", f"--etcd-servers={store.url}")
 
 
 @contextmanager
 def kube_apiserver(workloads: Sequence[Workload] = (CUSTOM_SHOOTS,)) -> Iterator[Server]:
     """Runs a kube-apiserver with its default admission plugins and no controllers."""
-    with _workspace() as (directory, flags, _, etcd):
-        port, key = _free_port(), directory / "service-accounts.key"
-        url = f"https://127.0.0.1:{port}"
-        key.write_bytes(
-            ec.generate_private_key(ec.SECP256R1()).private_bytes(
-                serialization.Encoding.PEM,
-                serialization.PrivateFormat.TraditionalOpenSSL,
-                serialization.NoEncryption(),
-            )
-        )
+    with etcd() as store:
+        directory, port = store.directory, reserved_port()
+        url, proxies = f"https://127.0.0.1:{port}", Authority(directory, "proxies")
+        proxy = proxies.client("front-proxy-client")
+        signer = proxies.client("service-accounts")
         command = [
-            *(str(kube_apiserver_binary()), *flags),
+            *(str(kube_apiserver_binary()), *_shared_flags(store)),
             *(f"--secure-port={port}", f"--cert-dir={directory / 'server'}"),
             *("--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none"),
             *("--authorization-mode=RBAC", "--service-cluster-ip-range=10.0.0.0/24"),
             "--service-account-issuer=https://kubernetes.default.svc",
-            *(f"--service-account-key-file={key}", f"--service-account-signing-key-file={key}"),
+            f"--service-account-key-file={signer.cert}",
+            f"--service-account-signing-key-file={signer.key}",
+            *(f"--proxy-client-cert-file={proxy.cert}", f"--proxy-client-key-file={proxy.key}"),
+            f"--requestheader-client-ca-file={proxies.path}",
+            "--requestheader-allowed-names=front-proxy-client",
+            "--requestheader-username-headers=X-Remote-User",
+            "--requestheader-group-headers=X-Remote-Group",
+            "--requestheader-extra-headers-prefix=X-Remote-Extra-",
         ]
-        with _process(command, directory / "server.log", f"{url}/readyz") as pid:
-            yield Server("kube-apiserver", pid, url, directory / "server", etcd, workloads)
-
-
-@contextmanager
-def meter(checkout: Path, cluster: Server, server: Server) -> Iterator[Process]:
-    """Runs a meter. Its hold is short, since the pods that wrk abandons would delay the final count."""
-    address = f"127.0.0.1:{_free_port()}"
-    command = [
-        *(str(checkout / ".venv/bin/quotaapi"), "meter", f"--listen={address}", "--hold=10s"),
-        *(f"--kubeconfig={_kubeconfig(cluster)}", f"--quota-kubeconfig={_kubeconfig(server)}"),
-    ]
-    with _process(command, cluster.directory / "meter.log", f"https://{address}/readyz") as pid:
-        yield Process("meter", pid)
+        with process(command, directory / "server.log", f"{url}/readyz") as pid:
+            yield Server("kube-apiserver", pid, url, directory / "server", store, workloads)
 
 
 @contextmanager
 def idle_webhook(cluster: Server) -> Iterator[tuple[Process, Object]]:
     """Runs a webhook that admits everything, with kube-apiserver's certificate. Yields it and its `clientConfig`."""
-    port, certificate = _free_port(), cluster.directory / "apiserver.crt"
+    port, certificate = reserved_port(), cluster.directory / "apiserver.crt"
     script, url = Path(__file__).with_name("idle_webhook.py"), f"https://127.0.0.1:{port}"
     files = map(str, (certificate, certificate.with_suffix(".key")))
     command = [sys.executable, str(script), str(port), *files]
-    with _process(command, cluster.directory / "webhook.log", url) as pid:
+    with process(command, cluster.directory / "webhook.log", url) as pid:
         bundle = b64encode(certificate.read_bytes()).decode()
         yield Process("webhook", pid), {"url": url, "caBundle": bundle}
-
-
-def _kubeconfig(server: Server) -> Path:
-    cluster = {"server": server.url, "insecure-skip-tls-verify": True}
-    config = {
-        "clusters": [{"name": "bench", "cluster": cluster}],
-        "users": [{"name": "bench", "user": {"token": TOKEN}}],
-        "contexts": [{"name": "bench", "context": {"cluster": "bench", "user": "bench"}}],
-        "current-context": "bench",
-    }
-    path = server.directory / "bench.kubeconfig"
-    path.write_text(json.dumps(config))
-    return path
 
 
 def kube_apiserver_binary() -> Path:
@@ -193,43 +181,61 @@ def kube_apiserver_binary() -> Path:
 
 
 def etcd_binary() -> str:
-    """Returns the system's etcd if there is one, and otherwise the one on the PATH."""
-    found = shutil.which("etcd", path="/usr/local/bin:/usr/bin") or shutil.which("etcd")
+    """Returns the etcd that QUOTAAPI_ETCD names, or else the system's, or else the one on the PATH."""
+    found = (
+        os.environ.get("QUOTAAPI_ETCD")
+        or shutil.which("etcd", path="/usr/local/bin:/usr/bin")
+        or shutil.which("etcd")
+    )
     if found is None:
         raise BenchError("etcd is not installed (Debian: apt-get install etcd-server)")
     return found
 
 
 @contextmanager
-def _workspace() -> Iterator[tuple[Path, list[str], str, Process]]:
-    """Runs an etcd. Yields a temporary directory, the flags that both servers share, etcd's URL and etcd."""
+def etcd() -> Iterator[Etcd]:
+    """Runs an etcd in a temporary directory."""
     with tempfile.TemporaryDirectory(prefix="quotaapi-bench-") as name:
         directory = Path(name)
-        tokens = directory / "tokens.csv"
-        tokens.touch(0o600)
-        tokens.write_text(f'{TOKEN},bench,bench,"system:masters"\n')
-        url, peer = (f"http://127.0.0.1:{_free_port()}" for _ in range(2))
+        url, peer = (f"http://127.0.0.1:{reserved_port()}" for _ in range(2))
         command = [
             *(etcd_binary(), f"--data-dir={directory / 'etcd'}", "--log-level=warn"),
             *(f"--listen-client-urls={url}", f"--advertise-client-urls={url}"),
             *(f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"),
             f"--initial-cluster=default={peer}",
         ]
-        flags = ["--bind-address=127.0.0.1", f"--etcd-servers={url}", f"--token-auth-file={tokens}"]
-        with _process(command, directory / "etcd.log", f"{url}/health") as pid:
-            yield directory, flags, url, Process("etcd", pid)
+        with process(command, directory / "etcd.log", f"{url}/health") as pid:
+            yield Etcd("etcd", pid, url, directory)
+
+
+def _shared_flags(store: Etcd) -> list[str]:
+    """Returns the flags that kube-apiserver and a stand-alone quotaapi have in common."""
+    tokens = store.directory / "tokens.csv"
+    tokens.touch(0o600)
+    tokens.write_text(f'{TOKEN},bench,bench,"system:masters"\n')
+    return [
+        "--bind-address=127.0.0.1",
+        f"--etcd-servers={store.url}",
+        f"--token-auth-file={tokens}",
+    ]
 
 
 @contextmanager
-def _process(command: Sequence[str], log: Path, health_url: str) -> Iterator[int]:
+def process(command: Sequence[str], log: Path, health_url: str) -> Iterator[int]:
     """Runs a program. Yields its process id as soon as `health_url` answers with success."""
     with (
         log.open("wb") as output,
-        subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as child,
+        subprocess.Popen(
+            command,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            env=os.environ | _AS_IN_THE_IMAGE,
+        ) as child,
     ):
         try:
             deadline = time.monotonic() + _START_SECONDS
-            while not _is_healthy(health_url):
+            while not is_healthy(health_url):
                 if child.poll() is not None or time.monotonic() > deadline:
                     raise BenchError(f"{command[0]} did not start:\n{log.read_text()[-4000:]}")
                 time.sleep(0.2)
@@ -238,7 +244,7 @@ def _process(command: Sequence[str], log: Path, health_url: str) -> Iterator[int
             child.kill()
 
 
-def _is_healthy(url: str) -> bool:
+def is_healthy(url: str) -> bool:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     opener = urllib.request.build_opener(
@@ -250,8 +256,3 @@ def _is_healthy(url: str) -> bool:
             return True
     except OSError:
         return False
-
-
-def _free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return int(listener.getsockname()[1])

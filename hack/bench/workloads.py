@@ -11,14 +11,14 @@ from typing import Any
 Object = dict[str, Any]
 
 _GROUP = "garden.sapcloud.io"
-_API_VERSION = f"{_GROUP}/v1beta1"
-_NAMESPACE = "garden-bench"
-_GARDEN = f"/apis/{_API_VERSION}/namespaces/{_NAMESPACE}"
+API_VERSION = f"{_GROUP}/v1beta1"
+NAMESPACE = "garden-bench"
+_GARDEN = f"/apis/{API_VERSION}/namespaces/{NAMESPACE}"
 
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """A request that prepares a workload."""
+    """A request that changes something."""
 
     path: str
     body: Object
@@ -41,7 +41,7 @@ class Workload:
     """The key of that count in the quota's `status.used`."""
 
 
-def _object(kind: str, name: str, *, api_version: str = _API_VERSION, **fields: object) -> Object:
+def manifest(kind: str, name: str, *, api_version: str = API_VERSION, **fields: object) -> Object:
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, **fields}
 
 
@@ -73,7 +73,7 @@ def _shoot(name: str) -> Object:
             "autoUpdate": {"kubernetesVersion": True},
         },
     }
-    shoot = _object("Shoot", name, spec=spec)
+    shoot = manifest("Shoot", name, spec=spec)
     shoot["metadata"]["labels"] = {"team": "bench", "purpose": "evaluation"}
     return shoot
 
@@ -93,20 +93,20 @@ SHOOTS = Workload(
     build=_shoot,
     setup=(
         Write(
-            f"/apis/{_API_VERSION}/cloudprofiles",
-            _object("CloudProfile", "aws", spec={"aws": {"constraints": _CONSTRAINTS}}),
+            f"/apis/{API_VERSION}/cloudprofiles",
+            manifest("CloudProfile", "aws", spec={"aws": {"constraints": _CONSTRAINTS}}),
         ),
         Write(
             f"{_GARDEN}/quotas",
-            _object("Quota", "total", spec={"scope": "secret", "metrics": _PLENTY}),
+            manifest("Quota", "total", spec={"scope": "secret", "metrics": _PLENTY}),
         ),
         Write(
             f"{_GARDEN}/crosssecretbindings",
-            _object(
+            manifest(
                 "CrossSecretBinding",
                 "account",
-                secretRef={"namespace": _NAMESPACE, "name": "account"},
-                quotas=[{"namespace": _NAMESPACE, "name": "total"}],
+                secretRef={"namespace": NAMESPACE, "name": "account"},
+                quotas=[{"namespace": NAMESPACE, "name": "total"}],
             ),
         ),
     ),
@@ -119,13 +119,22 @@ BUDGETED_SHOOTS = replace(
     SHOOTS, setup=(*SHOOTS.setup, Write(f"{SHOOTS.quota}?fieldValidation=Strict", _BUDGET, "PATCH"))
 )
 
-ALL_CLAIMS = f"/apis/{_API_VERSION}/quotaclaims"
+_ACCOUNT = (
+    Write("/api/v1/namespaces", manifest("Namespace", NAMESPACE, api_version="v1")),
+    Write(
+        f"/api/v1/namespaces/{NAMESPACE}/secrets", manifest("Secret", "account", api_version="v1")
+    ),
+)
+AGGREGATED_SHOOTS = replace(SHOOTS, setup=(*_ACCOUNT, *SHOOTS.setup))
+"""The same shoots for a server in a cluster, where their namespace and secret must exist."""
+
+ALL_CLAIMS = f"/apis/{API_VERSION}/quotaclaims"
 _CLAIMED = {"requests.cpu": "250m", "requests.memory": "512Mi", "pods": "1"}
 
 
 def claims_in(name: str) -> str:
     """Returns the path of a namespace's claims."""
-    return f"/apis/{_API_VERSION}/namespaces/{name}/quotaclaims"
+    return f"/apis/{API_VERSION}/namespaces/{name}/quotaclaims"
 
 
 def namespace(name: str, labels: Mapping[str, str]) -> Object:
@@ -147,15 +156,15 @@ def claims(name: str, labels: Mapping[str, str]) -> Workload:
     return Workload(
         name="claims",
         collection=claims_in(name),
-        build=lambda claim: _object("QuotaClaim", claim, spec={"metrics": _CLAIMED}),
-        setup=(Write(f"{_GARDEN}/quotas", _object("Quota", name, spec=spec)),),
+        build=lambda claim: manifest("QuotaClaim", claim, spec={"metrics": _CLAIMED}),
+        setup=(Write(f"{_GARDEN}/quotas", manifest("Quota", name, spec=spec)),),
         quota=f"{_GARDEN}/quotas/{name}",
         metric="quotaclaims",
     )
 
 
 _SCHEMA = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
-_DEFINITION = _object(
+_DEFINITION = manifest(
     "CustomResourceDefinition",
     f"shoots.{_GROUP}",
     api_version="apiextensions.k8s.io/v1",
@@ -174,8 +183,8 @@ _DEFINITION = _object(
     },
 )
 _COUNT = f"count/shoots.{_GROUP}"
-_RESOURCE_QUOTAS = f"/api/v1/namespaces/{_NAMESPACE}/resourcequotas"
-_RESOURCE_QUOTA = _object(
+_RESOURCE_QUOTAS = f"/api/v1/namespaces/{NAMESPACE}/resourcequotas"
+_RESOURCE_QUOTA = manifest(
     "ResourceQuota",
     "total",
     api_version="v1",
@@ -189,7 +198,7 @@ CUSTOM_SHOOTS = Workload(
     build=_shoot,
     setup=(
         Write("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", _DEFINITION),
-        Write("/api/v1/namespaces", _object("Namespace", _NAMESPACE, api_version="v1")),
+        Write("/api/v1/namespaces", manifest("Namespace", NAMESPACE, api_version="v1")),
         Write(_RESOURCE_QUOTAS, _RESOURCE_QUOTA),
         # A quota admits nothing before it has a status, and no kube-controller-manager runs to write one.
         Write(f"{_RESOURCE_QUOTAS}/total/status", _RESOURCE_QUOTA, "PUT"),
@@ -198,63 +207,3 @@ CUSTOM_SHOOTS = Workload(
     metric=_COUNT,
 )
 """The same shoots for kube-apiserver: a custom resource whose objects a ResourceQuota counts."""
-
-
-def _pod(name: str) -> Object:
-    container = {
-        "name": "main",
-        "image": "example.org/web:1.0",
-        "ports": [{"containerPort": 8080}],
-        "resources": {"requests": {"cpu": "250m", "memory": "512Mi"}},
-    }
-    return _object("Pod", name, api_version="v1", spec={"containers": [container]})
-
-
-def _pods(name: str, *setup: Write, quota: str = "") -> Workload:
-    """Returns pods in a new namespace. No controller runs to create its service account."""
-    path = f"/api/v1/namespaces/{name}"
-    own = (
-        Write("/api/v1/namespaces", namespace(name, {})),
-        Write(f"{path}/serviceaccounts", _object("ServiceAccount", "default", api_version="v1")),
-    )
-    return Workload("pods", f"{path}/pods", _pod, (*own, *setup), quota, "pods")
-
-
-def _only(name: str) -> dict[str, str]:
-    return {"kubernetes.io/metadata.name": name}
-
-
-_POD_LIMITS = {"requests.cpu": "1G", "requests.memory": "1Ei", "pods": "1G"}
-_POD_QUOTAS = "/api/v1/namespaces/core/resourcequotas"
-_POD_QUOTA = _RESOURCE_QUOTA | {
-    "spec": {"hard": _POD_LIMITS},
-    "status": {"hard": _POD_LIMITS, "used": dict.fromkeys(_POD_LIMITS, "0")},
-}
-
-CORE_PODS = _pods(
-    "core",
-    Write(_POD_QUOTAS, _POD_QUOTA),
-    Write(f"{_POD_QUOTAS}/total/status", _POD_QUOTA, "PUT"),
-    quota=f"{_POD_QUOTAS}/total",
-)
-METERED_PODS = _pods("metered")
-_METER_SPEC = {"version": "v1", "namespaceSelector": {"matchLabels": _only("metered")}}
-POD_METER = Write(f"/apis/{_API_VERSION}/meters", _object("Meter", "pods", spec=_METER_SPEC))
-POD_CLAIMS = replace(claims("metered", _only("metered")), metric="pods")
-"""The claims that the meter keeps for METERED_PODS."""
-
-
-def pods_under_webhook(client_config: Object) -> Workload:
-    """Returns pods that only a validating webhook checks."""
-    rule = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"]}
-    webhook = {
-        "name": "idle.example.org",
-        "clientConfig": client_config,
-        "rules": [rule | {"resources": ["pods"]}],
-        "namespaceSelector": {"matchLabels": _only("idle")},
-        "admissionReviewVersions": ["v1"],
-        "sideEffects": "None",
-    }
-    version, kind = "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration"
-    configuration = _object(kind, "idle", api_version=version, webhooks=[webhook])
-    return _pods("idle", Write(f"/apis/{version}/validatingwebhookconfigurations", configuration))

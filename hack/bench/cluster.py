@@ -1,0 +1,189 @@
+"""Clusters as users run them: quotaapi behind the aggregator, and server and meter with their shipped rights.
+
+Registration, chart and programs come from the checkout that is measured. Processes stand in for pods.
+"""
+
+import asyncio
+import json  # noqa: TID251 -- the benchmarks import nothing of the product
+import subprocess
+import time
+from base64 import b64decode
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import replace
+from pathlib import Path
+
+from hack.bench import clients, servers
+from hack.bench.servers import TOKEN, BenchError, Process, Server
+from hack.bench.workloads import AGGREGATED_SHOOTS, API_VERSION, Object
+from tests.harness.balancer import Balancer
+from tests.harness.ports import reserved_port
+
+_CONTROLLERS = "clusterrole-aggregation,garbagecollector,resourcequota"
+"""The last two watch all pods and all claims, which is a part of what these cost."""
+
+_HOLD = "5s"
+"""Shorter than the default, since a Meter is not Ready before a hold has passed."""
+
+_WAIT_SECONDS = 60
+_POLL_SECONDS = 0.25
+_QUIET_SECONDS = 0.75
+"""Longer than the meter's controller waits after an event."""
+
+_QUIET_CORES = 0.15
+
+
+class Cluster:
+    """Starts a kube-apiserver on `running`. `parts` has all processes of the cluster, by their role."""
+
+    def __init__(self, running: ExitStack) -> None:
+        self._running = running
+        self.api = running.enter_context(servers.kube_apiserver(()))
+        self.parts: dict[str, list[Process]] = defaultdict(list)
+        self.parts["kube-apiserver and its etcd"] = [self.api, self.api.etcd]
+        self._admin = self._kubeconfig("admin", TOKEN)
+
+    def start_controllers(self) -> None:
+        port = reserved_port()
+        command = [
+            str(servers.kube_apiserver_binary().with_name("kube-controller-manager")),
+            *(self._admin, f"--controllers={_CONTROLLERS}", "--leader-elect=false"),
+            *("--bind-address=127.0.0.1", f"--secure-port={port}"),
+        ]
+        self._start("kube-controller-manager", command, f"https://127.0.0.1:{port}/healthz")
+
+    def request(self, method: str, path: str, body: Object | None = None) -> Object:
+        return asyncio.run(clients.request(self.api, method, path, body))
+
+    def cpu_seconds(self) -> dict[str, float]:
+        """Returns the CPU time of each part so far."""
+        return {role: sum(map(Process.cpu_seconds, each)) for role, each in self.parts.items()}
+
+    def wait_quiet(self, seconds: float = _WAIT_SECONDS) -> None:
+        """Returns when all parts together are nearly idle, so that they have done what a load left for them."""
+
+        def is_quiet() -> bool:
+            before = sum(self.cpu_seconds().values())
+            time.sleep(_QUIET_SECONDS)
+            return sum(self.cpu_seconds().values()) - before < _QUIET_CORES * _QUIET_SECONDS
+
+        wait("the cluster is idle", is_quiet, seconds)
+
+    def _start(self, role: str, command: Sequence[str], health_url: str) -> Process:
+        log = self.api.directory / f"{role}-{len(self.parts[role])}.log"
+        started = Process(
+            role, self._running.enter_context(servers.process(command, log, health_url))
+        )
+        self.parts[role].append(started)
+        return started
+
+    def _kubeconfig(self, user: str, token: str) -> str:
+        """Writes a kubeconfig, and returns the flag that names it."""
+        cluster = {"server": self.api.url, "insecure-skip-tls-verify": True}
+        config = {
+            "clusters": [{"name": "bench", "cluster": cluster}],
+            "users": [{"name": user, "user": {"token": token}}],
+            "contexts": [{"name": "bench", "context": {"cluster": "bench", "user": user}}],
+            "current-context": "bench",
+        }
+        path = self.api.directory / f"{user}.kubeconfig"
+        path.write_text(json.dumps(config))
+        return f"--kubeconfig={path}"
+
+
+class Installation(Cluster):
+    """Starts a cluster with the chart of a checkout, its servers and their etcd. The meters start later."""
+
+    def __init__(self, checkout: Path, replicas: int, running: ExitStack) -> None:
+        super().__init__(running)
+        self._program, self._replicas = str(checkout / ".venv/bin/quotaapi"), replicas
+        self.etcd = running.enter_context(servers.etcd())
+        self.parts["server's etcd"] = [self.etcd]
+        ports, front = self._service()
+        _run(self._program, "register", self._admin, "--external-name=localhost", f"--port={front}")
+        secret = self.request("GET", "/api/v1/namespaces/quotaapi/secrets/quotaapi-serving")
+        for name in ("tls.crt", "tls.key"):
+            (self.etcd.directory / name).write_bytes(b64decode(secret["data"][name]))
+        for port in ports:
+            self.start_server(port)
+        wait(
+            "the group is served", lambda: servers.is_healthy(f"{self.api.url}/apis/{API_VERSION}")
+        )
+        self._apply_chart(checkout / "hack/helm-chart")
+        # Only now, since the controllers look for new kinds just twice a minute.
+        self.start_controllers()
+        self._meter_ports, self._meter_front = self._service()
+
+    def as_server(self, name: str) -> Server:
+        """Returns the first server, as clients reach it through the aggregator."""
+        return replace(
+            self.api,
+            name=name,
+            pid=self.parts["server"][0].pid,
+            workloads=[AGGREGATED_SHOOTS],
+            verify_command=servers.verify_command(self._program, self.etcd),
+        )
+
+    def start_server(self, port: int) -> Process:
+        files = self.etcd.directory
+        command = [
+            *(self._program, "serve", self._account("quotaapi"), f"--etcd-servers={self.etcd.url}"),
+            *("--bind-address=127.0.0.1", f"--secure-port={port}", f"--data-dir={files}/{port}"),
+            *(f"--tls-cert-file={files}/tls.crt", f"--tls-private-key-file={files}/tls.key"),
+        ]
+        return self._start("server", command, f"https://127.0.0.1:{port}/readyz")
+
+    def start_meters(self) -> None:
+        for port in self._meter_ports:
+            self.start_meter(port)
+
+    def start_meter(self, port: int) -> Process:
+        command = [
+            *(self._program, "meter", self._account("quotaapi-meter"), f"--hold={_HOLD}"),
+            *(f"--listen=127.0.0.1:{port}", f"--url=https://127.0.0.1:{self._meter_front}"),
+            *("--namespace=quotaapi", "--owner=quotaapi:meter-installation"),
+        ]
+        return self._start("meter or webhook", command, f"https://127.0.0.1:{port}/readyz")
+
+    def _apply_chart(self, chart: Path) -> None:
+        """Applies the chart for its roles and flow control. No controller turns its Deployments into pods."""
+        values = "--set=etcd.servers={https://unused:2379},meter.enabled=true"
+        objects = _run("helm", "template", "quotaapi", str(chart), "--namespace=quotaapi", values)
+        kubectl = str(servers.kube_apiserver_binary().with_name("kubectl"))
+        cache = f"--cache-dir={self.api.directory}"
+        _run(kubectl, self._admin, cache, "create", "--validate=false", "-f-", stdin=objects)
+
+    def _account(self, name: str) -> str:
+        path = f"/api/v1/namespaces/quotaapi/serviceaccounts/{name}/token"
+        return self._kubeconfig(name, self.request("POST", path, {})["status"]["token"])
+
+    def _service(self) -> tuple[list[int], int]:
+        """Returns a port for each replica, and one that leads to all of them."""
+        ports = [reserved_port() for _ in range(self._replicas)]
+        if len(ports) == 1:
+            return ports, ports[0]
+        balancer = self._running.enter_context(closing(Balancer()))
+        balancer.backends = ports
+        return ports, balancer.port
+
+
+def wait(what: str, holds: Callable[[], bool], seconds: float = _WAIT_SECONDS) -> None:
+    """Polls a condition. Raises BenchError if it does not come about in time."""
+    deadline = time.monotonic() + seconds
+    while not holds():
+        if time.monotonic() > deadline:
+            raise BenchError(f"waited {seconds:g} s in vain until {what}")
+        time.sleep(_POLL_SECONDS)
+
+
+def _run(*command: str, stdin: str = "") -> str:
+    try:
+        done = subprocess.run(
+            command, input=stdin, capture_output=True, text=True, timeout=_WAIT_SECONDS, check=False
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise BenchError(f"{command[0]}: {error}") from error
+    if done.returncode:
+        raise BenchError(f"{command[0]} failed:\n{done.stderr}")
+    return done.stdout
