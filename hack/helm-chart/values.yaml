@@ -22,6 +22,10 @@ etcd:
   members: 0
   # StorageClass of its volumes, which should be SSDs. Empty: the cluster's default. Cannot be changed later.
   storageClass: ""
+  # Size in GiB at which its database is [full](operations.md#etcd-is-full). A member's memory is limited to the same size.
+  quotaGiB: 2
+  # Size of each volume in GiB: at least four times `quotaGiB`, so that a restore fits. Cannot be changed later.
+  volumeGiB: 8
   # URLs of [your own etcd](#your-own-etcd), with ports. Either this or `etcd.members` is required.
   servers: []
   # Secret with `ca.crt`, `tls.crt` and `tls.key`, the client certificate for your own etcd.

@@ -162,6 +162,15 @@ def test_the_servers_get_the_currency() -> None:
     assert "--currency=EUR" in server["spec"]["template"]["spec"]["containers"][0]["args"]
 
 
+def test_etcd_gets_the_given_quota_and_volume() -> None:
+    spec = rendered({"etcd": {"members": 1, "quotaGiB": 8, "volumeGiB": 40}})[ETCD]["spec"]
+
+    (container,) = spec["template"]["spec"]["containers"]
+    assert {"name": "ETCD_QUOTA_BACKEND_BYTES", "value": str(8 << 30)} in container["env"]
+    assert container["resources"]["limits"] == {"memory": "8Gi"}
+    assert spec["volumeClaimTemplates"][0]["spec"]["resources"]["requests"] == {"storage": "40Gi"}
+
+
 def test_servers_and_verification_use_the_given_etcd() -> None:
     objects = rendered({**OWN_ETCD, "extraArgs": ["--v=3"]})
     server = objects["Deployment", "quotaapi"]["spec"]["template"]["spec"]
@@ -193,6 +202,7 @@ def test_servers_and_verification_use_the_given_etcd() -> None:
         ({"etcd": {"servers": ["https://u:secret@a:2379"]}}, "etcd.servers.0.* not match pattern"),
         ({}, "set etcd.members to 3"),
         ({"etcd": {"members": 2}}, "etcd.members"),
+        ({"etcd": {"members": 1, "quotaGiB": 3}}, "at least four times"),
         ({"etcd": {"servers": ["https://a:2379"], "members": 1}}, "not both"),
         ({**TRIAL, "extraArgs": ["--etcd-prefix=/other"]}, "extraArgs.0"),
         ({**TRIAL, "ui": {"url": "http://quota.example.com"}}, "ui.url"),

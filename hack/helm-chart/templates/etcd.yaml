@@ -1,5 +1,9 @@
 {{- if .Values.etcd.members }}
 {{- $members := int .Values.etcd.members }}
+{{- /* A restore holds the old data, the snapshot and the new data. The rest is for the write-ahead log. */}}
+{{- if lt (int .Values.etcd.volumeGiB) (mul 4 .Values.etcd.quotaGiB) }}
+{{- fail "etcd.volumeGiB must be at least four times etcd.quotaGiB, or a restore might not fit (docs/etcd.md)" }}
+{{- end }}
 {{- $cluster := list }}
 {{- range until $members }}
 {{- $cluster = append $cluster (printf "quotaapi-etcd-%d=https://quotaapi-etcd-%d-peer.%s.svc:2380" . . $.Release.Namespace) }}
@@ -89,6 +93,7 @@ spec:
             fieldRef:
               fieldPath: metadata.name
         - {name: ETCD_DATA_DIR, value: /etcd/data}
+        - {name: ETCD_QUOTA_BACKEND_BYTES, value: {{ mul .Values.etcd.quotaGiB 1073741824 | quote }}}
         - {name: ETCD_INITIAL_CLUSTER, value: {{ join "," $cluster | quote }}}
         - {name: ETCD_LISTEN_CLIENT_URLS, value: "https://0.0.0.0:2379"}
         - {name: ETCD_LISTEN_PEER_URLS, value: "https://0.0.0.0:2380"}
@@ -141,7 +146,8 @@ spec:
             cpu: 100m
             memory: 256Mi
           limits:
-            memory: 2Gi
+            # etcd maps its whole database.
+            memory: {{ int .Values.etcd.quotaGiB }}Gi
         {{- include "quotaapi.container" . | nindent 8 }}
         volumeMounts:
         # A cluster of three must never start on the volume that a cluster of one has left.
@@ -168,8 +174,7 @@ spec:
       {{- end }}
       resources:
         requests:
-          # A restore needs three times etcd's quota of 2 GiB.
-          storage: 8Gi
+          storage: {{ int .Values.etcd.volumeGiB }}Gi
 ---
 {{ include "quotaapi.disruptionBudget" (dict "name" "quotaapi-etcd" "namespace" .Release.Namespace) }}
 {{- if .Values.networkPolicy }}
