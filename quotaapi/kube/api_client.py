@@ -9,7 +9,7 @@ import asyncio
 import copy
 import logging
 import ssl
-from collections.abc import AsyncGenerator, Callable, Iterator, Mapping
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from email.utils import unquote
 from pathlib import Path
@@ -53,6 +53,7 @@ class _KubeRequest:
     query: Mapping[str, str]
     body: object = None
     max_bytes: int | None = None
+    on_line: Callable[[Any], None] | None = None
     unanswered: int = 0
     """Attempts that may have reached the server, and have no response."""
 
@@ -134,15 +135,19 @@ class KubeClient:
         content_type: str = "application/json",
         timeout_seconds: float = TIMEOUT_SECONDS,
         max_bytes: int | None = None,
+        on_line: Callable[[Any], None] | None = None,
     ) -> KubeResponse:
         """Sends a request and returns its successful response. Raises KubeError.
 
-        A response of more than `max_bytes` is abandoned, and counts as lost.
+        A response of more than `max_bytes` is abandoned, and counts as lost. With `on_line`, a successful response
+        has no body: each of its lines of JSON is passed on when it arrives.
         """
         headers = {"Accept": accept, "Content-Type": content_type}
         if max_bytes is not None:
             headers["Accept-Encoding"] = "identity"  # A few compressed bytes can be megabytes.
-        request = _KubeRequest(method, path, headers, timeout_seconds, query or {}, body, max_bytes)
+        request = _KubeRequest(
+            method, path, headers, timeout_seconds, query or {}, body, max_bytes, on_line
+        )
         try:
             async with asyncio.timeout(timeout_seconds):
                 response = await self._request_twice(request)
@@ -206,9 +211,11 @@ class KubeClient:
             request.unanswered -= 1
             raise
         try:
-            lines = response.headers.getall("Warning", ())
-            warnings = tuple(unquote(line.split(" ", 2)[-1]) for line in lines)  # 299 - "text"
-            data = await self._read(response, request.max_bytes)
+            warnings, data = warning_texts(response.headers.getall("Warning", ())), b""
+            if request.on_line and response.status == 200:
+                await _read_lines(response, request.on_line)
+            else:
+                data = await self._read(response, request.max_bytes)
             request.unanswered -= 1
             repeated, date = request.unanswered > 0, response.headers.get("Date", "")
             return KubeResponse(response.status, _body(data), warnings, repeated, date, len(data))
@@ -257,6 +264,22 @@ class KubeClient:
             old, self._client = self._client, fresh
             await _close(old)
             return True
+
+
+def warning_texts(headers: Iterable[str]) -> tuple[str, ...]:
+    """Returns the texts of Warning headers, which have the form `299 - "text"`."""
+    return tuple(unquote(header.split(" ", 2)[-1]) for header in headers)
+
+
+async def _read_lines(response: aiohttp.ClientResponse, on_line: Callable[[Any], None]) -> None:
+    lines = _Lines()
+    try:
+        async for chunk in response.content.iter_any():
+            for line in lines.completed_by(chunk):
+                on_line(_body(line))
+    except (aiohttp.ClientError, OSError) as error:
+        # The request is not repeated, since the caller may have acted on a part of its response.
+        raise KubeUnavailable(describe(error), response_lost=True) from error
 
 
 async def _close(client: ApiClient) -> None:

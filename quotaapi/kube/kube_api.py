@@ -12,6 +12,10 @@ from apis.meta.values import Object
 
 METADATA_ONLY: Final = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1"
 
+BATCH: Final = "batch"
+"""The subresource that takes several requests as one. Only this project's server has it."""
+MAX_BATCH_ITEMS: Final = 100
+
 RETRY_SECONDS: Final = 1
 UNAVAILABLE: Final = "kube-apiserver, which has to decide this, is unavailable"
 """Clients do not get the cause, which may contain host names. The log and /readyz have it."""

@@ -16,12 +16,12 @@ from apis.group import GARDEN_V1BETA1
 from apis.meta.types.selectors import escape_field_value
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
-from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
+from quotaapi.kube.api_client import MERGE_PATCH
 from quotaapi.kube.errors import Conflict, Forbidden, NotFound, NotServed, Refused
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.kube_api import KubeResponse
-from quotaapi.kube.objects import find
 from quotaapi.meter.attribution import Attribution
+from quotaapi.meter.batches import Batcher
 from quotaapi.meter.claim_format import (
     PENDING_WRITES,
     Claim,
@@ -56,7 +56,7 @@ class ClaimStore:
 
     def __init__(
         self,
-        server: KubeClient,
+        server: Batcher,
         settings: MeterSettings,
         resource: ApiResource,
         shoot: Object | None,
@@ -84,8 +84,10 @@ class ClaimStore:
         return key if key_of(claim) == (self.namespace_of(key), self._name(key)) else None
 
     async def get(self, key: Key) -> Claim | None:
-        found = await find(self._server, self._path(key))
-        return None if found is None else parse_claim(found)
+        try:
+            return parse_claim((await self._server.request("GET", self._path(key))).body)
+        except NotFound:
+            return None
 
     async def save(
         self,

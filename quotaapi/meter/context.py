@@ -12,7 +12,8 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
 from quotaapi.kube.listing import list_all
-from quotaapi.meter.keys import METERS, ApiResource
+from quotaapi.meter.batches import Batcher
+from quotaapi.meter.keys import CLAIMS, METERS, ApiResource
 from quotaapi.meter.live_reads import read
 from quotaapi.meter.settings import MeterSettings
 
@@ -23,6 +24,9 @@ _NAMESPACES: Final = ApiResource("", "v1", "namespaces")
 
 _POLL_SECONDS: Final = 2
 """AppliedQuotas cannot be watched."""
+
+_CONTROLLER_REQUESTS: Final = 64
+"""The controllers of two replicas leave room for reviews in a server's limit of writes in flight."""
 
 Labels = Mapping[str, str]
 
@@ -81,6 +85,8 @@ class MeterContext:
         self.limited: frozenset[str] = frozenset()
         self._limits_changed = limits_changed
         namespace, name = settings.shoot or ("", "")
+        self.review_batcher = Batcher(server, CLAIMS.path(namespace))
+        self.controller_batcher = Batcher(server, CLAIMS.path(namespace), _CONTROLLER_REQUESTS)
         # The meter of a Shoot may have rights in its project only, and the quotas are elsewhere.
         self._quota_path = (_APPLIED_QUOTAS if settings.shoot else _QUOTAS).path(namespace)
         self._quotas = Informer(

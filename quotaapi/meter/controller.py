@@ -19,7 +19,11 @@ from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.live_reads import Reading, discover, read
 
-WORKERS: Final = 8
+WORKERS: Final = 64
+"""Workers mostly wait for a batch, and a batch is at most as large as their number."""
+
+_LIVE_READS: Final = 16
+"""The most workers that read from the cluster or the server at once. These reads are not batched."""
 
 SETTLE_SECONDS: Final = 0.5
 """The wait after an event. An object and its claim arrive by two watches, and mostly agree by then."""
@@ -55,6 +59,7 @@ class ClaimController:
             expected=(KubeError,),
             workers=2,
         )
+        self._reading = asyncio.Semaphore(_LIVE_READS)
         self._holds: dict[Key, rule.Holds] = {}
         self._retries: dict[Key, Backoff] = {}
         """The back-off of each key that was synced, but whose cached claim and object still disagree."""
@@ -136,7 +141,8 @@ class ClaimController:
         inventory, store = self._inventory, self._inventory.store
         claim = await store.get(key) if key in self._retries else inventory.claims.values.get(key)
         holds, landed = self._follow(key, claim), inventory.landed(key, claim)
-        obj, now_seconds = await self._read(key, holds)
+        async with self._reading:
+            obj, now_seconds = await self._read(key, holds)
         over = landed | holds.passed
         before = claim.holding if claim else rule.NOTHING
         found = None if obj is None else await inventory.evaluator.current(obj, now_seconds)
@@ -145,7 +151,8 @@ class ClaimController:
         is_selected = inventory.is_selected(key)
         after = inventory.settle(claim, found, over, self._context.limited, is_selected=is_selected)
         if claim and obj is not None and (not after.charged or after.is_below(before)):
-            after = await self._confirmed(key, obj, now_seconds, claim, over)
+            async with self._reading:
+                after = await self._confirmed(key, obj, now_seconds, claim, over)
 
         if not after.charged:
             if claim is None or claim.is_released:

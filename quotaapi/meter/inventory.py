@@ -64,7 +64,8 @@ class Inventory:
         self._departed: OrderedDict[str, float] = OrderedDict()
         """The uids of deleted objects, each with the monotonic time until which it is kept."""
 
-        self.store = ClaimStore(context.server, settings, self.resource, self.shoot)
+        self.store = ClaimStore(context.controller_batcher, settings, self.resource, self.shoot)
+        self.review_store = ClaimStore(context.review_batcher, settings, self.resource, self.shoot)
         self.labels: list[str] = spec.get("labels", [])
         pricer = Pricer(meter, self.shoot)
         self.evaluator = Evaluator(context, pricer, self.labels, self._reference_changed)

@@ -124,6 +124,8 @@ class MeterService:
     async def run(self) -> None:
         """Runs until cancelled. It outlasts any outage of cluster and server."""
         async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._context.review_batcher.run())
+            tasks.create_task(self._context.controller_batcher.run())
             informers = (self._meters, *self._context.informers)
             for informer in informers:
                 tasks.create_task(informer.run())

@@ -265,10 +265,12 @@ async def _record(
     while True:
         try:
             if is_outdated:
-                claim = await inventory.store.get(key)
+                claim = await inventory.review_store.get(key)
             before = claim.holding if claim else rule.NOTHING
             after = rule.admit(before, write, within_limits=within_limits)
-            return await inventory.store.save(key, claim, after, attribution, dry_run=dry_run)
+            return await inventory.review_store.save(
+                key, claim, after, attribution, dry_run=dry_run
+            )
         except Outdated:
             is_outdated = True
         except TooManyRequests:

@@ -118,8 +118,9 @@ spec:
     resourceRules:
     - verbs: ["*"]
       apiGroups: ["garden.sapcloud.io"]
-      resources: ["quotaclaims", "quotaclaims/status"]
+      resources: ["quotaclaims", "quotaclaims/status", "quotaclaims/batch"]
       namespaces: ["*"]
+      clusterScope: true
 {{- if .Values.networkPolicy }}
 ---
 apiVersion: networking.k8s.io/v1

@@ -96,7 +96,8 @@ def _begin(exchange: Exchange, user: UserInfo, audit: Audit) -> AuditContext | N
     if recording.level is Level.NONE:
         return None
     request, info = exchange.request, exchange.info
-    fields: Object = {"requestURI": request.raw_path, "verb": info.verb}
+    uri = f"{info.path}?{info.query}".removesuffix("?") if exchange.item else request.raw_path
+    fields: Object = {"requestURI": uri, "verb": info.verb}
     if addresses := source_ips(request.headers, request.remote):
         fields["sourceIPs"] = addresses
     if agent := request.headers.get("User-Agent"):

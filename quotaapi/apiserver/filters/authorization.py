@@ -48,7 +48,7 @@ def with_authorization(
         started, result = time.monotonic(), "error"
         try:
             if MASTERS not in exchange.user.groups:
-                info = _narrowed(info)
+                info = replace(info, name="") if exchange.item else _narrowed(info)
                 decision = await authorizer.authorize(exchange.user, info)
             result = "allowed" if decision.allowed else "denied"
         finally:

@@ -16,6 +16,7 @@ from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.filters.audit import Audit, with_audit, with_failed_authentication_audit
 from quotaapi.apiserver.filters.authentication import with_authentication
 from quotaapi.apiserver.filters.authorization import with_authorization
+from quotaapi.apiserver.filters.batches import with_batches
 from quotaapi.apiserver.filters.http_logging import with_http_logging
 from quotaapi.apiserver.filters.long_responses import with_long_responses
 from quotaapi.apiserver.filters.max_in_flight import InFlightLimit, with_max_in_flight_limit
@@ -60,7 +61,9 @@ def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
     """
     handler, served = endpoints, filters.group.group_version
     resources = {resource.plural: resource for resource in filters.group.resources}
-    # Innermost, so that writing a long response counts towards the request's time and in-flight limits.
+    # The items of a batch pass the filters again, from behind authentication.
+    handler = with_batches(handler, lambda item: serve_item(item))
+    # Far inside, so that writing a long response counts towards the request's time and in-flight limits.
     handler = with_long_responses(handler)
     # After authorization: a refusal needs no timer.
     handler = with_timeout(handler, filters.request_timeout_seconds)
@@ -71,6 +74,7 @@ def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
     # After authentication, since the policy names users. Before everything that refuses requests.
     if filters.audit is not None:
         handler = with_audit(handler, filters.audit)
+    serve_item = _with_outer_filters(handler, filters)
     handler = with_authentication(
         handler, filters.authenticators, filters.identify, filters.on_authenticated
     )
@@ -78,15 +82,7 @@ def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
         handler = with_failed_authentication_audit(handler, filters.audit)
     # Before authentication, since probes have no credentials, and before the limit: a busy server is alive.
     handler = _with_healthz(handler, filters.health)
-    # Around all filters that can fail.
-    handler = with_panic_recovery(handler)
-    # Outermost, so that errors are counted and logged with the status that the client gets.
-    handler = with_request_metrics(handler, filters.request_metrics)
-    if filters.spans is not None:
-        handler = with_tracing(handler, filters.spans, filters.identify)
-    handler = with_http_logging(
-        handler, time.monotonic, every=filters.log_requests, writes=filters.log_writes
-    )
+    handler = _with_outer_filters(handler, filters)
 
     def handle(request: web.BaseRequest) -> Awaitable[web.StreamResponse]:
         audit_id = _audit_id_of_proxy(request) or filters.new_id()
@@ -94,6 +90,18 @@ def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
         return handler(Exchange(request, info, audit_id, filters.clock, filters.offload))
 
     return handle
+
+
+def _with_outer_filters(handler: Handler, filters: Filters) -> Handler:
+    # Around all filters that can fail.
+    handler = with_panic_recovery(handler)
+    # Outermost, so that errors are counted and logged with the status that the client gets.
+    handler = with_request_metrics(handler, filters.request_metrics)
+    if filters.spans is not None:
+        handler = with_tracing(handler, filters.spans, filters.identify)
+    return with_http_logging(
+        handler, time.monotonic, every=filters.log_requests, writes=filters.log_writes
+    )
 
 
 def _audit_id_of_proxy(request: web.BaseRequest) -> str:

@@ -26,8 +26,8 @@ def with_long_responses(inner: Handler, max_unsent_bytes: int = MAX_UNSENT_BYTES
         nonlocal unsent
         response = await inner(exchange)
         body = response.body if isinstance(response, web.Response) else None
-        is_head = exchange.request.method == "HEAD"
-        if is_head or not isinstance(body, bytes) or len(body) <= streaming.PIECE_BYTES:
+        is_written_later = exchange.item or exchange.request.method == "HEAD"
+        if is_written_later or not isinstance(body, bytes) or len(body) <= streaming.PIECE_BYTES:
             return response
         if not exchange.info.mutating and unsent and unsent + len(body) > max_unsent_bytes:
             raise errors.too_many_requests("Too many large answers, please try again later.")

@@ -37,7 +37,7 @@ def _failure(exchange: Exchange, error: StatusError) -> web.StreamResponse:
     If another response has begun, aborts the connection instead, which also frees the data that waits for a slow
     client.
     """
-    if exchange.request.writer.output_size > 0:
+    if exchange.request.writer.output_size > 0 and not exchange.item:
         if (transport := exchange.request.transport) is not None:
             transport.abort()
         raise ConnectionError(f"after the response had begun: {error}")

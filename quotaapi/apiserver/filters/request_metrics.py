@@ -16,6 +16,7 @@ from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
 from quotaapi.apiserver.observability.event_loop import RecentMaximum
+from quotaapi.kube.kube_api import BATCH
 
 _VERBS: Final = {
     "get": "GET",
@@ -144,6 +145,7 @@ class RequestMetrics:
             resource.plural: {
                 "",
                 "status",
+                BATCH,
                 *(s.name for s in group.subresources_of(resource)),
             }
             for resource in group.resources

@@ -21,6 +21,7 @@ from apis.garden.v1beta1.register import (
 from apis.group import GROUP
 from apis.meta.resource import Resource, Writers
 from apis.meta.values import Object
+from quotaapi.kube.kube_api import BATCH
 
 _RBAC = "rbac.authorization.k8s.io"
 _READ = ("get", "list", "watch")
@@ -147,6 +148,7 @@ def _meter_rules() -> Sequence[Object]:
         _rule((APPLIED_QUOTA.plural,), ("get", "list")),
         _rule((claims,), (*_READ, "create", "update", "patch", "delete")),
         _rule((f"{claims}/status",), _REPORT),
+        _rule((f"{claims}/{BATCH}",), ("create",)),
     )
 
 

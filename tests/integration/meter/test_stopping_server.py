@@ -1,5 +1,6 @@
 """The webhook's writes of claims, while the server behind kube-apiserver stops."""
 
+import asyncio
 import time
 from collections.abc import AsyncIterator
 from typing import Any
@@ -30,10 +31,10 @@ class Stopping:
         fault = self.faults.pop(0) if self.faults else ""
         if fault == "away":
             raise error_of(KubeResponse(503, {"message": "service unavailable"}))
-        response = await self._client.request(*what, **how)
         if fault == "lost":
+            await self._client.request(*what, on_line=lambda _line: None)
             raise KubeUnavailable("connection reset", response_lost=True)
-        return response
+        return await self._client.request(*what, **how)
 
 
 @pytest.fixture
@@ -51,9 +52,12 @@ async def review(metered, client: Any, namespace: str) -> Object:
     pod = a_pod("web", namespace)
     pod["metadata"]["uid"] = "1"
     request = {"operation": "CREATE", "resource": {"version": "v1", "resource": "pods"}}
-    return await Webhook(context, {"pods": Inventory(meter, context)}).respond(
-        request | {"object": pod}
-    )
+    webhook = Webhook(context, {"pods": Inventory(meter, context)})
+    async with asyncio.TaskGroup() as tasks:
+        sending = tasks.create_task(context.review_batcher.run())
+        response = await webhook.respond(request | {"object": pod})
+        sending.cancel()
+    return response
 
 
 @pytest.mark.parametrize("faults", ["away away away", "lost", "lost away away"])

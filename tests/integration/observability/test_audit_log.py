@@ -12,7 +12,7 @@ from apis.meta.encoding.codec import decode_json
 from tests.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot
 from tests.documented import example
 from tests.harness.api import Api, Object
-from tests.harness.server import ServerProcess
+from tests.harness.server import GROUP_PATH, ServerProcess
 
 GUIDE = "docs/security.md"
 PREFIX = "quota.garden.sapcloud.io/"
@@ -114,7 +114,8 @@ async def test_the_writes_of_a_claim_name_its_quotas_and_its_charge(tmp_path) ->
             await api.create(a_claim("second", {seats: "2"}, binding=None))
             await api.patch(*claim, "claim/status", {"status": {"observed": {seats: "5"}}})
             await api.patch(*claim, "claim", {"spec": {"expirationTime": "2999-01-01T00:00:00Z"}})
-            await api.delete(*claim, "claim")
+            path = f"{GROUP_PATH}/namespaces/garden-dev/quotaclaims/claim"
+            await api.request("POST", "quotaclaims/-/batch", [{"method": "DELETE", "path": path}])
 
     claims = [
         (event["verb"], event["responseStatus"]["code"], noted(event))
@@ -128,6 +129,7 @@ async def test_the_writes_of_a_claim_name_its_quotas_and_its_charge(tmp_path) ->
         ("patch", 200, {"quotas": quotas, "charge": f"{seats}=3"}),
         ("patch", 200, {}),
         ("delete", 200, {"quotas": quotas, "charge": f"{seats}=-5,quotaclaims=-1"}),
+        ("create", 200, {}),  # the batch of that delete
     ]
 
 

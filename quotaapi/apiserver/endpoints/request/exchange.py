@@ -1,7 +1,7 @@
 """The state of one request, and reading its body."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -21,12 +21,21 @@ BODY_SECONDS = 30.0
 """How long a body may take to arrive. Less than the request timeout, so that the client gets a response."""
 
 
+@dataclass(frozen=True, slots=True)
+class BatchItem:
+    """The headers and the body of a request that has come in a batch (`filters.batches`)."""
+
+    headers: Mapping[str, str]
+    body: bytes
+
+
 @dataclass(slots=True)
 class Exchange:
     """A request, and the state that filters and handlers share about it.
 
     `user` is anonymous until authentication has run. `audit` is None if the request is not recorded. `warnings` are
-    for a streamed response, whose headers are sent before its handler gets it back.
+    for a streamed response, whose headers are sent before its handler gets it back. If `item` is set, `request` is
+    its batch, and the response must be returned whole instead of being written.
     """
 
     request: web.BaseRequest
@@ -37,9 +46,10 @@ class Exchange:
     user: UserInfo = ANONYMOUS
     audit: AuditContext | None = None
     warnings: tuple[str, ...] = ()
+    item: BatchItem | None = None
 
     def header(self, name: str) -> str:
-        return self.request.headers.get(name, "")
+        return (self.item or self.request).headers.get(name, "")
 
 
 Handler = Callable[[Exchange], Awaitable[web.StreamResponse]]
@@ -52,6 +62,8 @@ async def read_body(exchange: Exchange) -> bytes:
     Raises 413 as soon as it is too long, without reading the rest; 408 if it takes longer than BODY_SECONDS; and
     429 for a large one while too many are being received.
     """
+    if exchange.item:
+        return exchange.item.body
     request = exchange.request
     if (request.content_length or 0) > MAX_BODY_BYTES:
         raise _too_large()

@@ -164,7 +164,7 @@ async def record_response(
     exchange: Exchange, resource: Resource, record: Record, representation: Representation
 ) -> web.StreamResponse:
     """Returns the response to a GET. A large object is streamed from the record, without a copy for each client."""
-    if len(record.body) <= PIECE_BYTES or not _is_stored(exchange, representation):
+    if len(record.body) <= PIECE_BYTES or exchange.item or not _is_stored(exchange, representation):
         return await object_response(exchange, resource, record, representation)
 
     async def parts() -> AsyncIterator[Bytes]:

@@ -1,0 +1,122 @@
+"""Sends the meter's requests for claims in batches, since their way through kube-apiserver costs more than their work.
+
+A request that finds no batch in flight goes at once. What gathers meanwhile goes in the next batch, so batches grow with
+the load, and nothing waits for a timer. The server answers each item as soon as it has ended
+(`quotaapi.apiserver.filters.batches`), and a caller gets the response or the error of a single request.
+
+A slow item thus delays no other item of its batch, and the next batch by `PATIENCE_SECONDS` at most. Webhook and controller
+have a `Batcher` each, so that no review queues behind a backlog.
+
+If a response is lost, each caller without an answer gets KubeUnavailable. Its write may be stored or not, and sending it
+again is safe, since every write of a claim compares. A request whose caller has given up is not sent.
+"""
+
+import asyncio
+from collections import deque
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final, NoReturn
+from urllib.parse import urlencode
+
+from apis.meta.encoding import codec
+from apis.meta.unstructured import at, list_at
+from quotaapi.kube.api_client import TIMEOUT_SECONDS, KubeClient, warning_texts
+from quotaapi.kube.errors import KubeUnavailable, error_of
+from quotaapi.kube.kube_api import BATCH, MAX_BATCH_ITEMS, KubeResponse
+
+PATIENCE_SECONDS: Final = 0.1
+"""The longest time for which a batch in flight holds up the next."""
+
+_FULL_CHARACTERS: Final = 128 * 1024
+"""A batch takes no further item once its bodies are this long. Escaped, they stay well below the server's 3 MiB."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Item:
+    request: Mapping[str, str]
+    outcome: "asyncio.Future[KubeResponse | Exception]"
+
+    def end(self, outcome: KubeResponse | Exception) -> None:
+        if not self.outcome.done():
+            self.outcome.set_result(outcome)
+
+
+class Batcher:
+    """A client for the objects of one collection. It sends only while `run` runs.
+
+    At most `limit` requests are queued or in flight. Further callers wait for their turn, within their deadline.
+    """
+
+    def __init__(self, client: KubeClient, collection: str, limit: int = MAX_BATCH_ITEMS) -> None:
+        self._client, self._path = client, f"{collection}/-/{BATCH}"
+        self._room = asyncio.Semaphore(limit)
+        self._queue: deque[_Item] = deque()
+        self._has_items = asyncio.Event()
+
+    async def request(
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        *,
+        query: Mapping[str, str] | None = None,
+        content_type: str = "application/json",
+    ) -> KubeResponse:
+        """Returns the successful response to a request, like `KubeClient.request`. Raises KubeError."""
+        request = {
+            "method": method,
+            "path": f"{path}?{urlencode(query)}" if query else path,
+            "contentType": content_type,
+            "body": "" if body is None else codec.encode(body).decode(),
+        }
+        item = _Item(request, asyncio.get_running_loop().create_future())
+        try:
+            async with asyncio.timeout(TIMEOUT_SECONDS), self._room:
+                self._queue.append(item)
+                self._has_items.set()
+                outcome = await item.outcome
+        except TimeoutError:
+            message = f"no response within {TIMEOUT_SECONDS:g} s"
+            raise KubeUnavailable(message, response_lost=True) from None
+        if isinstance(outcome, Exception):
+            raise outcome
+        if not 200 <= outcome.status < 300:
+            raise error_of(outcome)
+        return outcome
+
+    async def run(self) -> NoReturn:
+        async with asyncio.TaskGroup() as tasks:
+            while True:
+                await self._has_items.wait()
+                if batch := self._take():
+                    sending = tasks.create_task(self._send(batch))
+                    await asyncio.wait([sending], timeout=PATIENCE_SECONDS)
+
+    def _take(self) -> list[_Item]:
+        batch, size = list[_Item](), 0
+        while self._queue and size < _FULL_CHARACTERS:
+            item = self._queue.popleft()
+            if not item.outcome.cancelled():
+                batch.append(item)
+                size += len(item.request["body"])
+        if not self._queue:
+            self._has_items.clear()
+        return batch
+
+    async def _send(self, batch: Sequence[_Item]) -> None:
+        requests, on_line = [item.request for item in batch], partial(_answer, batch)
+        failure: Exception = KubeUnavailable("the response is incomplete", response_lost=True)
+        try:
+            await self._client.request("POST", self._path, requests, on_line=on_line)
+        except Exception as error:  # noqa: BLE001 -- The callers raise it. Here it would end the meter.
+            failure = error
+        for item in batch:
+            item.end(failure)
+
+
+def _answer(batch: Sequence[_Item], line: Any) -> None:
+    index, code = at(line, "index"), at(line, "code")
+    if index in range(len(batch)) and isinstance(code, int):
+        warnings = warning_texts(list_at(line, "warnings"))
+        batch[index].end(KubeResponse(code, at(line, "body"), warnings))

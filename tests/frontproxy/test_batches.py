@@ -1,0 +1,151 @@
+"""The items of a batch are authorized, admitted, logged and answered like single requests."""
+
+from collections.abc import AsyncIterator, Callable
+from contextlib import AbstractAsyncContextManager
+from typing import Any
+
+import aiohttp
+import pytest
+
+from apis.meta.encoding.codec import decode_leniently, encode
+from tests.builders import a_claim
+from tests.frontproxy.cluster import ACCESS_REVIEWS
+from tests.harness.server import GROUP_PATH
+from tests.waiting import until
+
+pytestmark = pytest.mark.integration
+
+Post = Callable[..., AbstractAsyncContextManager[aiohttp.ClientResponse]]
+
+
+@pytest.fixture
+async def post(server, authorities) -> AsyncIterator[Post]:
+    """Posts items to the batch of a namespace, or of all namespaces."""
+    async with aiohttp.ClientSession(server.url) as session:
+
+        def post(items: object, namespace: str = "", group: str = "dev", **options: Any) -> Any:
+            tls = server.tls(authorities.users.client("meter", group))
+            return session.post(f"{claims(namespace)}/-/batch", json=items, ssl=tls, **options)
+
+        yield post
+
+
+def claims(namespace: str) -> str:
+    return f"{GROUP_PATH}{f'/namespaces/{namespace}' if namespace else ''}/quotaclaims"
+
+
+def item(method: str, path: str, body: object = None) -> dict[str, str]:
+    kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
+    text = encode(body).decode() if body else ""
+    return {"method": method, "path": path, "contentType": kind, "body": text}
+
+
+def create(namespace: str, name: str, query: str = "", **fields: object) -> dict[str, str]:
+    claim = a_claim(name, namespace=namespace, binding=None)
+    claim["metadata"] |= fields
+    return item("POST", claims(namespace) + query, claim)
+
+
+async def answers(post: Post, *items: object, **options: Any) -> list[Any]:
+    async with post(items, **options) as response:
+        assert response.status == 200, await response.text()
+        lines = map(decode_leniently, (await response.read()).splitlines())
+    return sorted(lines, key=lambda line: line["index"])
+
+
+async def codes(post: Post, *items: object) -> list[int]:
+    return [line["code"] for line in await answers(post, *items)]
+
+
+async def test_each_item_has_its_own_answer_and_its_own_line_in_the_log(
+    server, post, namespace
+) -> None:
+    path, long = claims(namespace), {"long": "x" * 200_000}
+    assert await codes(post, create(namespace, "old", annotations=long)) == [201]
+
+    found = await answers(
+        post,
+        create(namespace, "new", "?pretty=true", unknown=1),
+        create(namespace, "dry", "?dryRun=All"),
+        create(namespace, "old"),
+        create(namespace, "Invalid"),
+        item("PATCH", f"{path}/old", {"metadata": {"resourceVersion": "1"}}),
+        item("GET", f"{path}/old"),
+        item("GET", f"{claims('')}/old"),
+        headers={"Audit-Id": namespace},
+    )
+
+    assert [line["code"] for line in found] == [201, 201, 409, 422, 409, 200, 404]
+    assert any("metadata.unknown" in warning for warning in found[0]["warnings"])
+    assert found[5]["body"]["metadata"]["annotations"]["long"] == long["long"]
+    assert await codes(post, item("GET", f"{path}/new"), item("GET", f"{path}/dry")) == [200, 404]
+    await until(lambda: all(f"{namespace}-{index}" in server.log() for index in range(5)))
+
+
+async def test_one_decision_serves_a_verb_in_a_namespace(cluster, post, namespace) -> None:
+    patches = [item("PATCH", f"{claims(namespace)}/claim-{n}", {"spec": {}}) for n in range(20)]
+
+    assert await codes(post, *patches) == [404] * 20
+
+    asked = [
+        each["resourceAttributes"] for each in cluster.reviewed if "resourceAttributes" in each
+    ]
+    assert [each.get("name") for each in asked if each["verb"] == "patch"] == [None]
+    assert cluster.asked[ACCESS_REVIEWS] <= 2
+
+
+async def test_a_batch_allows_nothing_that_its_user_may_not_do(cluster, post, namespace) -> None:
+    rights = {("create", "batch", None), ("create", None, namespace), ("patch", None, namespace)}
+    fields = ("verb", "subresource", "namespace")
+    cluster.may = lambda spec: tuple(map(spec["resourceAttributes"].get, fields)) in rights
+    path = f"{claims(namespace)}/own"
+    assert await codes(post, create(namespace, "own")) == [201]
+
+    found = await codes(
+        post,
+        item("PATCH", path, {"metadata": {"labels": {"a": "b"}}}),
+        item("PATCH", f"{path}/status", {"status": {}}),
+        item("DELETE", path),
+        item("GET", path),
+        create("garden", "foreign"),
+    )
+
+    assert found == [200, 403, 403, 403, 403]
+    for options in ({"namespace": namespace}, {"headers": {"Impersonate-User": "root"}}):
+        async with post([create(namespace, "other")], **options) as response:
+            assert response.status == 403
+
+
+async def test_a_batch_with_an_item_that_does_not_belong_does_nothing(post, namespace) -> None:
+    path = claims(namespace)
+    strangers = [
+        item("GET", path),
+        item("GET", f"{path}?watch=true"),
+        item("DELETE", path),
+        item("POST", f"{path}/-/batch", [create(namespace, "nested")]),
+        item("GET", f"{GROUP_PATH}/namespaces/{namespace}/quotas/quota"),
+        item("GET", "/metrics"),
+        create("garden", "elsewhere"),
+        7,
+    ]
+    good = create(namespace, "good")
+
+    for items in ([], {}, [good] * 101, *([good, each] for each in strangers)):
+        async with post(items, namespace) as response:
+            assert response.status == 400, items
+    async with post([good], namespace, params={"dryRun": "All"}) as response:
+        assert response.status == 400
+
+    assert await codes(post, item("GET", f"{path}/good")) == [404]
+
+
+async def test_an_item_is_answered_while_another_still_waits(cluster, post, namespace) -> None:
+    cluster.hold.set()  # The create waits to learn whether its namespace exists.
+    items = [create(f"not-{namespace}", "slow"), item("GET", f"{claims(namespace)}/quick")]
+
+    async with post(items, group="system:masters") as response:
+        first = decode_leniently(await response.content.readline())
+        cluster.hold.clear()
+        second = decode_leniently(await response.content.readline())
+
+    assert (first["index"], second["index"]) == (1, 0)
