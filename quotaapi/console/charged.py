@@ -65,6 +65,11 @@ class ChargedObject:
         return text_at(self.item, "objectRef", "cluster")
 
     @property
+    def workload(self) -> str:
+        """The controller of a metered object, such as `Deployment/web`, or ""."""
+        return text_at(self.item, "objectRef", "workload")
+
+    @property
     def not_running(self) -> str:
         """The state of a metered object that spends nothing, such as `Pending`. It is empty for all others."""
         state = text_at(self.item, "state")

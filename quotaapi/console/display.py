@@ -1,11 +1,13 @@
 """Formats times and texts for people, in a terminal or in a browser."""
 
 import unicodedata
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from datetime import UTC, date, datetime, time
 from typing import Final
 
+from apis.garden.v1beta1.amounts import PlainUnit, metric_title, readable
 from apis.garden.v1beta1.common import enforced_condition, quota_of
+from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotarequest import terms_text
 from apis.garden.v1beta1.secretbindings import quotas_of
 from apis.meta.types.times import parse_rfc3339
@@ -62,6 +64,16 @@ def time_words(moment: datetime) -> str:
 
 def is_end_of_day(moment: datetime) -> bool:
     return moment.astimezone(UTC).time() == END_OF_DAY
+
+
+def amounts_words(amounts: Mapping[str, str], currency: str = "") -> str:
+    """Formats amounts with people's words: `Cost: 1.50 EUR per hour, CPUs: 18, Memory: 72Gi`."""
+    unit = {COST: f" {PlainUnit.of(COST, currency=currency).name}"}
+    parts = (
+        f"{metric_title(name, amounts)}: {readable(name, text)}{unit.get(name, '')}"
+        for name, text in amounts.items()
+    )
+    return ", ".join(sorted(parts, key=str.casefold))
 
 
 def terms_words(terms: Object) -> str:

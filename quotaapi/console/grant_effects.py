@@ -6,8 +6,8 @@ The page and the plugin show the same sentences before a sponsor decides.
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from apis.garden.v1beta1.amounts import exact_text, in_one_unit, parsed_nanos, readable
-from apis.garden.v1beta1.budget import budget_metrics
+from apis.garden.v1beta1.amounts import exact_text, in_one_unit, metric_noun, parsed_nanos, readable
+from apis.garden.v1beta1.budget import budget_metrics, unit_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, format_of
 from apis.garden.v1beta1.quotarequest import is_granted
@@ -84,15 +84,18 @@ def companions(quota: Object, applied: Sequence[Object]) -> list[Object]:
     ]
 
 
-def more_text(terms: Object) -> str:
-    """Formats what is requested or granted as increases: "2 more gpu, 14 more days of lifetime"."""
+def more_text(terms: Object, currency: str = "") -> str:
+    """Formats what is requested or granted as increases: "2 more GPUs, 14 more days of lifetime"."""
     metrics, budget = dict_at(terms, "metrics"), dict_at(terms, "budget", "metrics")
     parts = [
-        f"{readable(name, metrics[name])} more {metric_word(name)}" for name in sorted(metrics)
+        f"{readable(name, metrics[name])} more {metric_noun(name, metrics)}"
+        for name in sorted(metrics)
     ]
     for name, amount in sorted(budget.items()):
-        unit = "" if name == COST else "hours of "
-        parts.append(f"{amount} more {unit}{metric_word(name)} budget")
+        if name == COST:
+            parts.append(f"{readable(COST, amount)}{unit_of(COST, currency)} more budget")
+        else:
+            parts.append(f"{amount} more {metric_noun(name, budget, 'hours')}")
     if days := terms.get("additionalLifetimeDays"):
         parts.append(f"{days} more {'day' if days == 1 else 'days'} of lifetime")
     return ", ".join(parts)

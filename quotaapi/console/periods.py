@@ -47,6 +47,17 @@ class DayRange:
         return around(self.first - timedelta(1)), around(self.last + timedelta(1))
 
 
+def presets(today: date) -> dict[str, DayRange]:
+    """Returns the periods that reports and charts offer, by their titles."""
+    month, quarter = DayRange.month(today), DayRange.quarter(today)
+    return {
+        "This month": month,
+        "Last month": month.neighbours()[0],
+        "This quarter": quarter,
+        "Last quarter": quarter.neighbours()[0],
+    }
+
+
 def period_of(given: Mapping[str, str | None], today: date) -> DayRange:
     """Returns the period that `month`, `quarter`, or `from` and `to` name; by default, the present month.
 

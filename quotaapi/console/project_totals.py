@@ -7,8 +7,9 @@ covers all bindings. A quota with a selector is a choice by itself, so a child i
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from apis.garden.v1beta1.amounts import metric_noun
 from apis.garden.v1beta1.quota import SCOPES, Scope
 from apis.meta.unstructured import list_at
 from apis.meta.values import Object
@@ -25,6 +26,7 @@ class ProjectTotal:
     `spent_is_exact` also considers that quotas may have counted different days: one is new, or no longer applies.
     `charged` leaves out what pods request inside the project's clusters, since their machines are charged already.
     `fullest` has the per cent and the name of the limit or budget that is nearest to its end. The name says if it is shared.
+    `rate` is what it spends now. The quotas in `covering` count each of its objects at most once, and as many as possible.
     """
 
     name: str
@@ -34,6 +36,8 @@ class ProjectTotal:
     exact: bool = True
     fullest: tuple[int, str] = (0, "")
     spent_is_exact: bool = True
+    rate: Mapping[str, int] = field(default_factory=dict)
+    covering: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,8 +58,10 @@ class _Share:
     def percents(self) -> Iterator[tuple[int, str]]:
         applied = applied_in(self.report | {"projects": [self.entry]})
         shared = "" if self.report["scope"] == Scope.PROJECT else ", shared"
-        yield from ((it.percent, it.name + shared) for it in applied_limits(applied))
-        yield from ((it.percent, f"{it.name} budget{shared}") for it in applied_budgets(applied))
+        for limit in applied_limits(applied):
+            yield limit.percent, metric_noun(limit.name) + shared
+        for budget in applied_budgets(applied):
+            yield budget.percent, metric_noun(budget.name, before="budget") + shared
 
     def overlaps(self, other: "_Share") -> bool:
         if self.bindings and other.bindings:
@@ -95,7 +101,20 @@ def _total(name: str, by_quota: Mapping[str, _Share]) -> ProjectTotal:
         exact,
         max((it for each in shares for it in each.percents()), default=(0, "")),
         exact and (all_agree or (all_apply and any(_has_all(each, spent) for each in sums))),
+        _largest([*bound, *whole], "rate"),
+        [
+            reported_quota(it.report)
+            for it in max((*bound, *whole), key=_reach)
+            if it.entry["charged"]
+        ],
     )
+
+
+def _reach(choice: Sequence[_Share]) -> tuple[bool, int, int]:
+    """Ranks a choice by how much of the project it counts. Among equals, quotas of many projects take fewer reads."""
+    applying = [each for each in choice if "applied" in each.entry]
+    projects = max((len(each.report["projects"]) for each in applying), default=0)
+    return any(each.selects for each in applying), len(_bindings(applying)), projects
 
 
 def _has_all(part: Counter[str], spent: Counter[str]) -> bool:
@@ -113,11 +132,13 @@ def _disjoint_choices(shares: Sequence[_Share]) -> Iterator[list[_Share]]:
         yield chosen
 
 
-def _largest(choices: Iterable[Sequence[_Share]], field: str) -> Counter[str]:
+def _largest(choices: Iterable[Sequence[_Share]], key: str) -> Counter[str]:
     """Returns the largest sum of any choice, for each metric."""
     largest = Counter[str]()
     for choice in choices:
-        largest |= sum((Counter(nanos_by_metric(it.entry[field])) for it in choice), Counter[str]())
+        largest |= sum(
+            (Counter(nanos_by_metric(it.entry.get(key, {}))) for it in choice), Counter[str]()
+        )
     return largest
 
 

@@ -108,7 +108,11 @@ async def member_paths(asker: Asker, project: str) -> dict[QuotaKey, str] | None
 
 
 async def report_paths(asker: Asker, project: str = "") -> tuple[str, ...]:
-    """Returns one report for each quota that applies to a project.
+    return tuple((await paths_by_quota(asker, project)).values())
+
+
+async def paths_by_quota(asker: Asker, project: str = "") -> dict[QuotaKey, str]:
+    """Returns the path of one report for each quota that applies to a project.
 
     Without a project, that is the person's own, and their own quotas are added.
     """
@@ -116,7 +120,7 @@ async def report_paths(asker: Asker, project: str = "") -> tuple[str, ...]:
     if paths is None or not project:
         own = {key_of(it): usage_path(*key_of(it)) for it in await own_quotas(asker)}
         paths = (paths or {}) | own
-    return tuple(paths.values())
+    return paths
 
 
 async def currency(asker: Asker, project: str = "", quotas: Sequence[Object] | None = None) -> str:

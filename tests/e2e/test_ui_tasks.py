@@ -142,7 +142,7 @@ def test_a_sponsor_finds_who_uses_most_gpus(sponsor) -> None:
     first = [(row["Project"], row["GPUs"]) for row in sponsor.table()[:3]]
     assert first == [("genomics", "5"), ("robotics", "4"), ("climate", "2")]
     # The fullest limit of each is the account's total, which must not pass for the project's own usage.
-    assert "68% gpu, shared" in " ".join(sponsor.text("main tbody tr").split())
+    assert "68% GPUs, shared" in " ".join(sponsor.text("main tbody tr").split())
 
 
 def test_a_sponsor_finds_what_expires_this_week(sponsor) -> None:
@@ -156,7 +156,7 @@ def test_a_sponsor_finds_what_expires_this_week(sponsor) -> None:
 def test_a_sponsor_sees_the_usage_of_last_week(sponsor, institute) -> None:
     sponsor.click("research/total")
     sponsor.click("Week", shows=("Week", "[aria-label=Range] [aria-current]"))
-    sponsor.click("gpu", shows=("gpu, average of each day", "figcaption"))
+    sponsor.click("GPUs", shows=("GPUs, average of each day", "figcaption"))
     sponsor.click("Show the numbers", shows=("All projects", "#history details"))
 
     _today, *past = sponsor.table("#history table")
@@ -176,11 +176,11 @@ def test_a_sponsor_learns_what_a_project_cost_last_month(sponsor, institute) -> 
     ends = (now.replace(day=1) - timedelta(days=1) for now in (institute.now, datetime.now(UTC)))
     days = {f"{end:%B}": end.day for end in ends}[name]
     sponsor.sees(f"Report for {name}")
-    assert sponsor.text(".tiles li").split() == ["cost", f"{2 * 2.5 * 24 * days:,.2f}"]
+    assert sponsor.text(".tiles li").split() == ["Cost", f"{2 * 2.5 * 24 * days:,.2f}"]
 
 
 def test_a_sponsor_grants_half_of_a_request(sponsor, cluster) -> None:
-    sponsor.sees("4 more gpu", "[aria-label='Requests to decide']")
+    sponsor.sees("4 more GPUs", "[aria-label='Requests to decide']")
     sponsor.click("climate/more-gpus")
     sponsor.sees("4 more: 8 to 12")
     sponsor.click("Grant half")
@@ -219,8 +219,8 @@ def test_a_member_sees_what_is_left(member) -> None:
     tiles = [member.text(f".tiles li:nth-child({number})").split() for number in (1, 2)]
 
     assert [" ".join(words) for words in tiles] == [
-        "cpu 14 left 6 of 20 used Set by research/course",
-        "gpu 1 left 0 of 1 used Set by research/course",
+        "CPUs 14 left 6 of 20 used Set by research/course",
+        "GPUs 1 left 0 of 1 used Set by research/course",
     ]
     member.sees("7 more days of lifetime on top of research/course")
     assert not any(map(member.offers, ("New quota", "End access")))

@@ -81,7 +81,7 @@ def first_on_the_page(site: Installation, user: str, path: str) -> str:
         " ".join("".join(row.itertext()).split())
         for row in Reader(site.url, user, path).page.iter("tr")
     )
-    return next(row for row in rows if "pod in" in row)
+    return next(row for row in rows if "pod of" in row)
 
 
 def first_in_the_plugin(site: Installation, user: str, arguments: str) -> str:

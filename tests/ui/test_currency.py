@@ -31,7 +31,7 @@ def test_clients_learn_the_currency_from_the_api(
 
         for path in ("/quotas/garden-trial/total", "/projects/blue"):
             text = Reader(site.url, SPONSOR, path).text()
-            assert "cost in EUR per hour" in text
+            assert "Cost in EUR per hour" in text
             assert "5,000.00 EUR" in text
             assert " EUR in all" in text
 

@@ -123,18 +123,18 @@ def test_a_member_reads_one_amount_one_lifetime_and_the_end_of_a_grant(site, hom
     text = member(site, project).text()
 
     assert re.findall(r"(\w+) (\d+) left .*?Set by \w+/(\w+)", text) == [
-        ("cpu", "16", "share"),
-        ("gpu", "1", "total"),
+        ("CPUs", "16", "share"),
+        ("GPUs", "1", "total"),
     ]
     assert re.findall(r"live (\d+) days", text) == ["14"]
-    assert re.search(rf"4 more cpu on top of {home}/share, ends in \d+ years \(2099-03-31\)", text)
+    assert re.search(rf"4 more CPUs on top of {home}/share, ends in \d+ years \(2099-03-31\)", text)
     assert "Ask the help desk" in text
 
 
 def test_a_team_with_only_claims_reads_nothing_about_clusters(site, team) -> None:
     text = member(site, team).text()
 
-    assert "pods 2 left" in text
+    assert "Pods 2 left" in text
     assert not re.search("cluster|binding|shoot|garden", text, re.IGNORECASE)
 
 
@@ -180,7 +180,7 @@ def test_a_team_asks_for_more_of_a_shared_quota_and_cannot_withdraw_the_grant(
     assert site.plugin(site.user(f"sponsor@{home}"), "approve", name, "-n", team, "--yes") == 0
 
     assert "2 more: 5 to 7 in total, for all namespaces" in capsys.readouterr().err
-    assert "pods 7 left" in member(site, team).text()
+    assert "Pods 7 left" in member(site, team).text()
     assert f"{team}/{name}" in Reader(site.url, site.user(SPONSOR), f"/quotas/{home}/all").text()
     user = site.user(f"edit@{team}")
     assert "Withdraw" not in Reader(site.url, user, f"/requests/{team}/{name}").text()
@@ -224,10 +224,10 @@ def test_a_spent_budget_leaves_nothing_whatever_the_limit_has_left(site, home, p
         f"namespaces/{home}/quotas/share",
         {"spec": {"budget": {"metrics": {"cpu": "1n"}, "period": "Once"}}},
     )
-    spent = f"The cpu budget of {home}/share is spent, and does not renew."
+    spent = f"The CPU budget of {home}/share is spent, and does not renew."
     asyncio.run(until(lambda: spent in member(site, project).text(), in_thread=True))
     page = member(site, project)
-    assert "cpu 0 left" in page.text()
+    assert "CPUs 0 left" in page.text()
 
     for link, fields in (("Would it fit?", {}), ("Check plain amounts", {"cpu": "1"})):
         page.press(link)

@@ -43,9 +43,12 @@ def test_a_table_of_the_page_begins_with_the_largest_pod(site, user: str, path: 
 
 
 def test_a_quota_names_its_largest_workloads(site) -> None:
-    text = Reader(site.url, SPONSOR, f"/quotas/{QUOTA}?objects-sort=-cpu").text()
+    page = Reader(site.url, SPONSOR, f"/quotas/{QUOTA}")
 
-    assert f"Largest workloads by this amount: {PROJECT}/{LARGEST_WORKLOAD}, " in text
+    page.press("Add it up by workload, label or creator")
+
+    first = [page.rows()[0][it] for it in ("Workload", "Project", "Objects", "CPUs")]
+    assert first == ["w0001 Deployment", PROJECT, "100", "200"]
 
 
 @pytest.mark.parametrize(

@@ -234,7 +234,7 @@ def test_the_life_of_a_request_by_keyboard(site, browser, home, project) -> None
     browser.press("Grant half")
     browser.sees("4 more: 20 to 24")
     browser.press("Take back")
-    browser.sees(f"This takes back what {project} was granted: 4 more cpu.")
+    browser.sees(f"This takes back what {project} was granted: 4 more CPUs.")
     browser.press("Confirm")
     browser.sees("Denied")
 

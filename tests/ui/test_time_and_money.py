@@ -81,10 +81,10 @@ def download(page: Reader, name: str, user: str = SPONSOR) -> str:
 def test_a_sponsor_sees_last_weeks_usage_in_three_clicks(site) -> None:
     page = Reader(site.url, SPONSOR)
 
-    for name in ("garden-trial/total", "Week", "cpu"):
+    for name in ("garden-trial/total", "Week", "CPUs"):
         page.press(name)
 
-    header, today, yesterday, *earlier = rows_of(page, "cpu, average of each day")
+    header, today, yesterday, *earlier = rows_of(page, "CPUs, average of each day")
     assert header == "Day red blue All projects"
     assert (today, yesterday) == ("Sun 10 Dec, so far 8 4 12", "Sat 9 Dec 8 4 12")
     assert len(earlier) == 5
@@ -103,7 +103,7 @@ def test_a_sponsor_learns_what_a_project_cost_last_month_in_two_clicks(site) -> 
 
     assert "Report for November 2090" in page.text()
     red, blue, *_, total = page.rows()
-    assert [(row["Project"], row["cost"]) for row in (red, blue, total)] == [
+    assert [(row["Project"], row["Cost"]) for row in (red, blue, total)] == [
         ("red", "1,440.00"),
         ("blue", "720.00"),
         ("Total", "2,160.00"),
@@ -114,12 +114,33 @@ def test_a_sponsor_learns_what_a_project_cost_last_month_in_two_clicks(site) -> 
 def test_a_report_covers_a_quarter_or_any_days(site) -> None:
     page = Reader(site.url, SPONSOR, f"{TOTAL}/report")
 
-    page.press("Whole quarter, 2090-Q4")
+    page.press("This quarter")
     assert "Total 2,844.00" in page.text()
     page.fill({"First day": "2090-11-30", "Last day": "2090-12-01"})
     page.press("Show these days")
     assert "Report for 2090-11-30 to 2090-12-01" in page.text()
     assert "Total 144.00" in page.text()
+
+
+def test_a_chart_covers_last_month_or_any_days(site) -> None:
+    page = Reader(site.url, SPONSOR, TOTAL)
+
+    page.press("Last month")
+    _, last, *earlier = rows_of(page, "Cost of each day · 2,160.00 in all")
+    assert (last, len(earlier)) == ("Thu 30 Nov 48.00 24.00 72.00", 29)
+    assert download(page, "Export CSV of the history").count("2090-11-") == 2 * 30
+
+    page.press("CPUs")
+    page.fill({"First day": "2090-12-09", "Last day": "2091-01-31"})
+    page.press("Show these days")
+    assert rows_of(page, "CPUs")[1:] == ["Sun 10 Dec, so far 8 4 12", "Sat 9 Dec 8 4 12"]
+
+
+def test_the_start_page_has_the_spending_of_the_month_and_counts_nothing_twice(site) -> None:
+    text = Reader(site.url, SPONSOR).text()
+
+    assert f"Spent so far {3 * 228}.00 Forecast {3 * 24 * 31:,} " in text
+    assert "Cost this month red 456.00 blue 228.00" in text
 
 
 def test_the_report_has_the_csv_of_the_plugin(site, capsys) -> None:
@@ -133,13 +154,13 @@ def test_the_report_has_the_csv_of_the_plugin(site, capsys) -> None:
 def test_a_member_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -> None:
     page = Reader(site.url, MEMBER, "/projects/blue")
 
-    assert "cost budget 172.00 left" in page.text()
+    assert "Cost budget 172.00 left" in page.text()
     assert "Runs out on 17 Dec, renews on 1 Jan Set by garden-trial/share" in page.text()
     assert "Cost in November: 720.00 · in December so far: 228.00" in page.text()
     assert rows_of(page, "Cost of each day")[:3:2] == ["Day blue", "Sat 9 Dec 24.00"]
     page.press("November")
     assert (
-        "under garden-trial/share, garden-trial/total. Nothing is counted twice. cost 720.00"
+        "under garden-trial/share, garden-trial/total. Nothing is counted twice. Cost 720.00"
         in page.text()
     )
     assert '"red"' not in download(page, "Export CSV", MEMBER)
@@ -149,7 +170,7 @@ def test_a_member_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -
 def test_an_overdrawn_budget_shows_on_the_project(site) -> None:
     text = Reader(site.url, SPONSOR, "/projects/red").text()
 
-    assert "cost budget 56.00 overdrawn" in text
+    assert "Cost budget 56.00 overdrawn" in text
     assert "Overdrawn by 56.00, renews on 1 Jan" in text
 
 
@@ -185,7 +206,7 @@ def test_of_very_many_projects_the_page_reads_little_and_says_what_it_leaves_out
     )
 
     assert (sparklines["garden-trial/total"], sparklines["garden-crowd/crowd"]) == (True, False)
-    assert rows_of(month, "cpu")[2].endswith(f" {CROWD / 10:g}")
+    assert rows_of(month, "CPUs")[2].endswith(f" {CROWD / 10:g}")
     assert f"{CROWD - 6} smaller projects are left out" in year.text("history")
     assert download(year, "Export CSV of the history").count("2090-11-15") == CROWD
 
@@ -196,7 +217,7 @@ def test_a_sponsor_without_rights_in_a_project_sees_its_history_and_cost(site) -
     for name in ("Report", "blue", "November"):
         page.press(name)
 
-    assert "cost 720.00" in page.text()
+    assert "Cost 720.00" in page.text()
     assert "1,440.00" not in page.text()
 
 
@@ -240,7 +261,7 @@ def test_the_form_keeps_a_budget_and_extends_it(site, own) -> None:
     assert "spec.budget.metrics[pods]: has no limit" in page.text()
     page.press("Save anyway")
 
-    assert "cost budget 0.00 of 1,099.50" in page.text()
+    assert "Cost budget 0.00 of 1,099.50" in page.text()
     assert budget_of(site, own) == {
         "metrics": {"cost": "1099.5", "gpus": "9", "memory": "100Gi", "pods": "5"},
         "period": "Month",

@@ -45,6 +45,7 @@ VIEWS = {
     "prices": (SPONSOR, "/meters/pods/prices"),
     "claims": ("view@ci", "/projects/ci"),
     "projects": (SPONSOR, "/projects"),
+    "usage": (SPONSOR, "/usage?by=creator"),
     "inventory": (SPONSOR, "/inventory"),
     "cluster": (MEMBER, CLUSTER),
     "extend": (SPONSOR, f"{CLUSTER}/extend"),
@@ -193,7 +194,7 @@ def test_members_are_offered_what_they_may_do_and_see_no_other_project(site) -> 
 
     assert set(viewer) == {
         *("/", "/namespace", "/projects", "/inventory", "/requests", "/search"),
-        *("/report", f"{PROJECT}/report"),
+        *("/report", f"{PROJECT}/report", "/usage", "/usage?project=garden-blue"),
         *(PROJECT, VIEWS["fit-amounts"][1], REQUEST, GRANT, CLUSTER, "/clusters/garden-blue/demo"),
     }
     assert set(member) - set(viewer) == {
@@ -353,7 +354,7 @@ def test_a_request_for_budget_is_shown_and_granted_in_part(site) -> None:
         site.have(a_request(name="hours", namespace="garden-red", quota="share", budget=budget))
         undo.callback(site.api, "DELETE", path)
         page = fetch("GET", url, SPONSOR).text
-        assert "1M more hours of cpu budget" in page
+        assert "1M more CPU hours" in page
 
         less = {"decision": "Grant", "budget.metrics[cpu]": "5", "budget.metrics[gpu]": ""}
         fetch("POST", url, SPONSOR, data=form_of(page) | less, headers={"Origin": site.url})

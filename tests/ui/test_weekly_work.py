@@ -96,8 +96,8 @@ def test_the_start_page_has_all_that_needs_attention(site, user) -> None:
 
     for text in (
         "Requests to decide 1 vision/more",
-        "vision lab/share · gpu: 2 of 2 Used up",
-        "web lab/share · cpu: 90 of 100 90%",
+        "vision lab/share · GPUs: 2 of 2 Used up",
+        "web lab/share · CPUs: 90 of 100 90%",
         "Expires this week 1 preview",
         "uses the account lab/account without counting against lab/total",
     ):
@@ -329,7 +329,7 @@ def test_tables_search_and_extend_work_by_keyboard_among_hostile_names(site, bro
             browser.run("return [...document.querySelectorAll('bdi')].map(e => e.textContent)")
         )
 
-    browser.open(f"{site.url}/inventory?project={own}", SPONSOR)
+    browser.open(f"{site.url}/inventory?project={own}&objects-sort=name", SPONSOR)
     browser.press("CPUs", navigates=False)
     browser.sees("CPUs", "[aria-sort=descending]")
     first = shown()

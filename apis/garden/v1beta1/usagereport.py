@@ -138,6 +138,7 @@ _PROJECT = Struct(
     fields={
         "name": namespace_name("The name of the namespace."),
         "charged": _amounts("What it is charged now, of all metrics, limited or not."),
+        "rate": _amounts("What it spends now. Unlike `charged`, this leaves out pods that wait."),
         "applied": _field(APPLIED_QUOTA, "status"),
         "spent": _amounts(f"What it has spent from `from` to `to`, rounded down. {UNITS_DOC}"),
         HISTORY: ListOf(

@@ -10,7 +10,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
 from apis.garden.v1beta1.budget import unit_of
-from apis.garden.v1beta1.common import amounts_text, enforced_condition
+from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.meter_status import ready_condition
 from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.secretbindings import secret_of
@@ -18,7 +18,7 @@ from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, WriteUnconfirmed
-from quotaapi.console.display import relative_time, visible, why_not_enforced
+from quotaapi.console.display import amounts_words, relative_time, visible, why_not_enforced
 from quotaapi.console.faults import faults
 from quotaapi.console.grant_effects import more_text
 from quotaapi.console.limits import (
@@ -27,7 +27,7 @@ from quotaapi.console.limits import (
     first_to_run_out,
     is_requestable,
 )
-from quotaapi.console.names import full_name, metric_word, quota_name_of, worded
+from quotaapi.console.names import full_name, quota_name_of
 from quotaapi.console.page.home import find_home
 from quotaapi.console.page.models.fitting import machine_facts
 from quotaapi.console.page.models.form_fields import selector_text
@@ -112,7 +112,7 @@ _TEMPLATES: Final = Environment(
     lstrip_blocks=True,
 )
 _TEMPLATES.filters.update(
-    amounts=lambda amounts: amounts_text(worded(amounts)),
+    amounts=amounts_words,
     budgets=lambda quotas, now: first_to_run_out(applied_budgets(quotas, now)),
     budget_unit=unit_of,
     declared_budgets=declared_budgets,
@@ -122,6 +122,7 @@ _TEMPLATES.filters.update(
     money=PlainUnit.of(COST).text,
     node_labels=labels_text,
     noun=metric_noun,
+    plain_unit=PlainUnit.of,
     qualified=full_name,
     quota=quota_name_of,
     ready_condition=ready_condition,
@@ -135,7 +136,6 @@ _TEMPLATES.filters.update(
     why_not_enforced=why_not_enforced,
     enforced_condition=enforced_condition,
     enforcement=enforcement,
-    worded=metric_word,
 )
 _TEMPLATES.tests.update(
     metric=lambda name: canonical_metric(name) is not None, requestable=is_requestable

@@ -16,7 +16,7 @@ from admission.quota.applied_quotas import AppliedQuotas, applied_spec
 from admission.quota.charge_targets import usage_name
 from admission.quota.dependencies import Dependencies
 from admission.quota.spending import Span, millis_of
-from admission.quota.usage import without_adjustments
+from admission.quota.usage import decode, encode, rate_of, without_adjustments
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import QuotaView
 from apis.garden.storage_keys import (
@@ -191,10 +191,15 @@ class UsageReporter:
         ledger = users.ledgers[name].record if name in users.ledgers else None
         for record in filter(None, (*users.links.get(name, ()), ledger)):
             applied.add(record)
-        item: Object = {"name": name, "charged": {}, "spent": usage_items.total_of(spans)}
+        item: Object = {"name": name, "charged": {}, "rate": {}}
+        item["spent"] = usage_items.total_of(spans)
         for obj in applied.objects({users.record.key: users.record}):
             item["applied"] = obj["status"]
-            item["charged"] = without_adjustments(ledger.header.charge or {}) if ledger else {}
+            charge = (ledger.header.charge or {}) if ledger else {}
+            item |= {
+                "charged": without_adjustments(charge),
+                "rate": encode(rate_of(decode(charge))),
+            }
         if HISTORY in query.include:
             item[HISTORY] = usage_items.history_of(spans)
         return item

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
+from apis.garden.v1beta1.amounts import metric_title
 from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.secretbindings import quotas_of, secret_of
@@ -14,7 +15,7 @@ from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.display import unenforced
 from quotaapi.console.limits import applied_budgets, applied_limits
-from quotaapi.console.names import full_name, metric_word
+from quotaapi.console.names import full_name
 
 WEEK: Final = timedelta(weeks=1)
 
@@ -84,7 +85,7 @@ def not_ready(quotas: Iterable[Object], meters: Iterable[Object]) -> Iterator[tu
             if (condition := ready_condition(cluster)).get("status") != "True":
                 yield (
                     "Meter",
-                    f"{name} in {cluster['name']}",
+                    f"{name} in {cluster['name']}" if len(clusters_of(meter)) > 1 else name,
                     condition.get("message") or "No report yet.",
                 )
 
@@ -94,11 +95,11 @@ def _near_end(quota: Object, now: datetime) -> Iterator[RunningOut]:
     if limits := [it for it in applied_limits([quota]) if it.level != "ok"]:
         limit = max(limits, key=lambda it: (it.level == "over", it.percent))
         badge = _LIMIT_BADGES.get(limit.level, f"{limit.percent}%")
-        text = f"{metric_word(limit.name)}: {limit.used} of {limit.hard}{limit.unit}"
+        text = f"{metric_title(limit.name, quota['status']['hard'])}: {limit.used} of {limit.hard}{limit.unit}"
         yield RunningOut(limit.quota_name, limit.project, text, limit.level, badge, limit.percent)
     for it in applied_budgets([quota], now):
         text, end = (
-            f"{metric_word(it.name)} budget: {it.spent} of {it.hard}{it.unit}",
+            f"{metric_title(it.name, before='budget')}: {it.spent} of {it.hard}{it.unit}",
             it.use.runs_out,
         )
         if it.use.is_exhausted:

@@ -6,12 +6,12 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from typing import Final, TypeVar
 
-from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.amounts import PlainUnit, metric_title
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, counts_as, measured
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.charged import CLUSTER, ChargedObject
-from quotaapi.console.names import metric_word
+from quotaapi.console.object_reader import ChargedObjects
 from quotaapi.console.page.models.tables import Cell, TableColumn, amount_cell
 from quotaapi.console.project_totals import ProjectTotal
 
@@ -43,18 +43,24 @@ _MEASURES: Final = (
     _Measure("memory", "Memory"),
     _Measure(COST, "Cost"),
 )
+_BINDING: Final = TableColumn[ChargedObject](
+    "binding", "Binding", lambda row: Cell(row.binding), shown=False
+)
 
 
 def charged_columns(
     rows: Sequence[ChargedObject], currency: str = "", *, project: bool = True
 ) -> list[TableColumn[ChargedObject]]:
-    """Returns the columns for these objects, without those that would be empty."""
-    amounts = _amount_columns(rows, lambda row: row.amounts, currency)
+    """Returns the columns for these objects. A metered object's cluster is named only if there are several."""
+    amounts = amount_columns(rows, lambda row: row.amounts, currency)
     shown = {column.key for column in amounts if column.shown}
     typed = any(row.type != CLUSTER for row in rows)
+    several = len({row.in_cluster for row in rows if not row.shoot} - {""}) > 1
 
     def name(row: ChargedObject) -> Cell:
-        about = [f"{row.type} in {row.place}" if row.place else row.type] if typed else []
+        place = row.place if several or row.shoot else row.place.removeprefix(row.in_cluster)
+        kind = f"{row.type} of {row.workload}" if row.workload else row.type
+        about = [f"{kind} in {place.lstrip('/')}" if place else kind] if typed else []
         about += [f"{row.not_running.lower()}, spends nothing"] if row.not_running else []
         about += ["being deleted"] if row.terminating else []
         if row.type != CLUSTER and not any(_is_shown(it, shown) for it in row.amounts):
@@ -65,14 +71,26 @@ def charged_columns(
         TableColumn("name", "Name", name),
         TableColumn("type", "Type", lambda row: Cell(row.type), shown=False),
         TableColumn("project", "Project", lambda row: project_cell(row.project), shown=project),
-        TableColumn(
-            "owner", "Owner", lambda it: Cell(it.owner), shown=any(it.owner for it in rows)
-        ),
+        TableColumn("owner", "Owner", lambda row: Cell(row.owner)),
         TableColumn("place", "In", lambda row: Cell(row.place), shown=False),
-        TableColumn("binding", "Binding", lambda row: Cell(row.binding), shown=False),
+        *([_BINDING] if not rows or any(row.binding for row in rows) else ()),
         *amounts,
         TableColumn("expires", "Expires", lambda row: Cell(row.expires), "expiry"),
     ]
+
+
+def first_order(found: ChargedObjects) -> str:
+    """Returns the order in which a table of objects begins: clusters by their expiry, and others by their size."""
+    if all(row.type == CLUSTER or row.expires for row in found.objects):
+        return "expires"
+    # Of objects that were cut off, only the largest by `largest_by` are sure to be there.
+    return f"-{_GPUS.key if found.cut else main_measure(row.amounts for row in found.objects)}"
+
+
+def main_measure(amounts: Iterable[Mapping[str, int]]) -> str:
+    """Returns the metric that best tells which is the largest: `cost` or `gpu` if any has that, and otherwise `cpu`."""
+    metrics = {metric for each in amounts for metric, nanos in each.items() if nanos}
+    return next((it for it in (COST, _GPUS.key) if any(counts_as(m, it) for m in metrics)), "cpu")
 
 
 def largest_by(query: Mapping[str, str], key: str) -> str:
@@ -100,7 +118,7 @@ def project_columns(
     gpu_hours = amount("gpu", lambda row: _GPUS.of(row.spent))
     numbers = [
         TableColumn("clusters", "Clusters", clusters, "number"),
-        *_amount_columns(rows, lambda row: row.charged, currency),
+        *amount_columns(rows, lambda row: row.charged, currency),
         TableColumn("spent", "Spent", cost, "number", f"{currency} this month".strip()),
         TableColumn("gpu-hours", "GPU hours", gpu_hours, "number", "this month"),
     ]
@@ -115,14 +133,14 @@ def project_columns(
     ]
 
 
-def _amount_columns(
+def amount_columns(
     rows: Sequence[T], amounts: Callable[[T], Mapping[str, int]], currency: str
 ) -> list[TableColumn[T]]:
     """Returns columns for the usual measures, and then for the most common other metrics. Only the first are shown."""
     metrics = Counter(metric for row in rows for metric in _own_metrics(amounts(row)))
     usual = [measure for measure in _MEASURES if any(map(measure.covers, metrics))]
     others = [
-        _Measure(metric, metric_word(metric))
+        _Measure(metric, metric_title(metric, metrics))
         for metric, _ in metrics.most_common(_MAX_EXPORTED_METRICS)
         if not any(measure.covers(metric) for measure in usual)
     ]
@@ -152,7 +170,7 @@ def _is_shown(metric: str, keys: set[str]) -> bool:
 
 def _amount_text(metric: str, nanos: int) -> str:
     unit = _unit_of(metric, [nanos])
-    return f"{_short(metric)}: {unit.text(nanos)} {unit.name}".strip()
+    return f"{metric_title(metric)}: {unit.text(nanos)} {unit.name}".strip()
 
 
 def project_cell(name: str) -> Cell:
@@ -164,12 +182,7 @@ def _fullest(row: ProjectTotal) -> Cell:
     if not percent:
         return Cell()
     level = "full" if percent >= 100 else "near" if percent >= DEFAULT_WARN_AT_PERCENT else ""
-    return Cell(f"{percent}%", Decimal(percent), note=_short(metric), level=level)
-
-
-def _short(metric: str) -> str:
-    """Returns a metric's name without its domain."""
-    return metric_word(metric.rpartition("/")[2])
+    return Cell(f"{percent}%", Decimal(percent), note=metric, level=level)
 
 
 def _unit_of(metric: str, amounts: Iterable[int]) -> PlainUnit:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import Final
 
-from apis.garden.v1beta1.amounts import GIBI, PlainUnit
+from apis.garden.v1beta1.amounts import GIBI, PlainUnit, metric_title
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.metric_names import COST
@@ -18,21 +18,21 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
 from quotaapi.console.display import day_text
-from quotaapi.console.names import metric_word
 from quotaapi.console.page.models.drawing import Drawing, draw, sparkline
 from quotaapi.console.usage_reports import size_metrics
 
-RANGES: Final = {"week": 7, "month": 30, "quarter": 91, "year": 364}
-"""The days of each range, which ends today. A year is shown by week."""
+RANGES: Final = {"week": 7, "month": 30, "year": 364}
+"""The days of the ranges that end today."""
 MAX_SERIES: Final = 6
 """More colours are hard to tell apart. Further projects become one series."""
 
 _MOST_COLUMNS: Final = 100
+"""More days are shown by week."""
 _X_LABELS: Final = 5
 
 
 class History:
-    """The days of a report that ends today, so that its last day is incomplete."""
+    """The days of a report that ends today at the latest. If it is `ongoing`, its last day is incomplete."""
 
     def __init__(self, report: Object) -> None:
         self.projects: Mapping[str, Object] = {it["name"]: it for it in report["projects"]}
@@ -40,7 +40,10 @@ class History:
         self.sizes = size_metrics(report["projects"])
         self.today, self.currency = now.date(), currency_of(report)
         seconds_today = max(1, now.hour * 3600 + now.minute * 60 + now.second)
-        self.hours = [24.0] * (self.today - self.first).days + [seconds_today / 3600]
+        last = min(self.today, date.fromisoformat(report["to"]))
+        self.ongoing = last == self.today
+        self.hours = [24.0] * (last - self.first).days
+        self.hours.append(seconds_today / 3600 if self.ongoing else 24.0)
 
     def totals(self, metric: str) -> dict[str, float]:
         """Returns what each project has spent on all days, the most first. Those that spent nothing are left out."""
@@ -89,6 +92,7 @@ class Chart:
 
     The values are the average usage or, for `cost`, the money that was spent in the period. `total` is
     what all projects have spent in all periods. `currency` follows an amount of money, with its space.
+    `remark` is about the last period if that is incomplete: "so far", or "in part".
     """
 
     metric: str
@@ -100,6 +104,7 @@ class Chart:
     levels: Mapping[str, float]
     stacked: bool
     currency: str
+    remark: str
 
     @property
     def drawing(self) -> Drawing:
@@ -109,11 +114,12 @@ class Chart:
     def caption(self) -> str:
         period = "day" if self.step == 1 else "week"
         if self.metric == COST:
-            return f"Cost of each {period}, the last one so far · {self.total:,.2f}{self.currency} in all"
+            last = self.remark and f", the last one {self.remark}"
+            return f"Cost of each {period}{last} · {self.total:,.2f}{self.currency} in all"
         unit, hours = (" in GiB", "GiB hours") if self.is_size else ("", "hours")
         total = self.text(round(self.total) if self.total >= 10 else self.total)
         return (
-            f"{metric_word(self.metric)}{unit}, average of each {period} · {total} {hours} in all"
+            f"{metric_title(self.metric)}{unit}, average of each {period} · {total} {hours} in all"
         )
 
     @property
@@ -127,7 +133,7 @@ class Chart:
     def period(self, index: int) -> str:
         day = self.periods[index]
         text = f"{'Week from' if self.step > 1 else format(day, '%a')} {day_text(day, self.periods[-1])}"
-        return f"{text}, so far" if index == len(self.periods) - 1 else text
+        return f"{text}, {self.remark}" if self.remark and day == self.periods[-1] else text
 
     def x_labels(self) -> dict[int, str]:
         """Returns labels by the index of their period: so few that they fit on a phone."""
@@ -166,4 +172,5 @@ def chart(history: History, metric: str, levels: Iterable[ChartLine], *, shared:
     periods = [history.first + timedelta(at) for at in starts]
     total, stacked = sum(totals.values()) / unit, shared or len(series) == 1
     currency = unit_of(COST, history.currency)
-    return Chart(metric, unit > 1, total, step, periods, series, lines, stacked, currency)
+    remark = "so far" if history.ongoing else "in part" if len(history.hours) % step else ""
+    return Chart(metric, unit > 1, total, step, periods, series, lines, stacked, currency, remark)

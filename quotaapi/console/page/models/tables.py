@@ -92,7 +92,11 @@ def table(
     """Returns the table that the query asks for. The first column names the row.
 
     `order` applies unless the query has a valid one. Equal rows keep their order, and empty cells come last.
+    A column that is empty in all rows is only exported.
     """
+    columns = [
+        replace(it, shown=it.shown and any(it.cell(row).text for row in rows)) for it in columns
+    ]
     by_order = {sign + column.key: column for column in columns for sign in ("", "-")}
     if (asked := query.get(f"{key}-sort", "")) in by_order:
         order = asked

@@ -1,14 +1,15 @@
 """Reads the history for the charts and sparklines of the pages that show usage.
 
-The query chooses the chart: `metric`, `range` and, for a project, `under`, which names one of its quotas.
-With `export=history`, the answer is the chart's days as CSV.
+The query chooses the chart: `metric`; the days, as a `range` that ends today or as for a report; and, for a project,
+`under`, which names one of its quotas. With `export=history`, the answer is the chart's days as CSV.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import date
+from datetime import date, timedelta
 from typing import Final
 
+from admission.quota.history import KEPT_DAYS
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import Period, budget_metrics
@@ -31,7 +32,7 @@ from quotaapi.console.page.models.history import (
     chart,
 )
 from quotaapi.console.page.visit import Visit, download
-from quotaapi.console.periods import DayRange
+from quotaapi.console.periods import DayRange, period_of, presets
 from quotaapi.console.reads import ReportsRead
 from quotaapi.console.usage_reports import daily_spending, size_metrics, usage_path
 
@@ -57,12 +58,16 @@ class HistoryPanel:
     """
 
     chart: Chart
-    range: str
+    days: DayRange
     metrics: Sequence[str]
     quota: str
     recent: Mapping[str, History]
     left_out: int = 0
     costs: Mapping[date, int] = field(default_factory=dict)
+
+    @property
+    def presets(self) -> dict[str, DayRange]:
+        return presets(self.recent[self.quota].today)
 
     def trend(self, quota: str, project: str = "", *, shared: bool = True) -> Trend:
         return _trend(self.recent.get(quota), project, shared=shared)
@@ -82,7 +87,9 @@ async def of_quota(visit: Visit, quota: Object) -> HistoryPanel | None:
     levels = _levels(metric, spec, status["hard"], budgets or budget_metrics(spec), whose)
     shown = chart(history, metric, levels, shared=shared)
     name = "/".join(key)
-    return HistoryPanel(shown, _range(visit), metrics, name, {name: recent}, left_out)
+    return HistoryPanel(
+        shown, _chosen_days(visit, recent.today), metrics, name, {name: recent}, left_out
+    )
 
 
 async def of_project(
@@ -120,7 +127,9 @@ async def of_project(
     history, _ = await _in_range(visit, paths[name], metric, recent[name], project)
     shown = chart(history, metric, levels(name), shared=True)
     costs = await _costs(visit, paths[name], project, history.today)
-    return HistoryPanel(shown, _range(visit), metrics, name, recent, costs=costs)
+    return HistoryPanel(
+        shown, _chosen_days(visit, history.today), metrics, name, recent, costs=costs
+    )
 
 
 async def trends(visit: Visit, quotas: Iterable[Object]) -> dict[str, Trend]:
@@ -150,8 +159,14 @@ async def _report(visit: Visit, path: str, parameters: Mapping[str, str]) -> Obj
     return next(iter((await visit.fetch(read)).items), None)
 
 
-def _range(visit: Visit) -> str:
-    return asked if (asked := visit.query.get("range", "")) in RANGES else "month"
+def _chosen_days(visit: Visit, today: date) -> DayRange:
+    """Returns the days of the chart, as far as they are kept and have begun. Raises ConsoleError."""
+    if any(map(visit.query.get, ("month", "quarter", "from", "to"))):
+        asked, oldest = period_of(visit.query, today), today - timedelta(KEPT_DAYS)
+        first, last = (max(oldest, min(day, today)) for day in (asked.first, asked.last))
+        return DayRange(first, last)
+    count = RANGES.get(visit.query.get("range", ""), RANGES["month"])
+    return DayRange(today - timedelta(count - 1), today)
 
 
 def _restricted(specs: Sequence[Object]) -> list[str]:
@@ -191,19 +206,20 @@ async def _in_range(
     visit: Visit, path: str, metric: str, recent: History, project: str = ""
 ) -> tuple[History, int]:
     """Returns the history of the chosen range, and the number of projects that were too many to read."""
-    days, count = RANGES[_range(visit)], len(recent.projects)
+    chosen, count = _chosen_days(visit, recent.today), len(recent.projects)
+    days = (chosen.last - chosen.first).days + 1
 
     async def read(only: str) -> Object:
-        parameters = {"days": str(days), "include": HISTORY, "metrics": metric, "project": only}
+        parameters = chosen.parameters | {"include": HISTORY, "metrics": metric, "project": only}
         if (report := await _report(visit, path, parameters)) is None:
             raise ConsoleError("The quota has just been deleted.", 404)
         return report
 
     if visit.exports("history"):
         raise await download("history.csv", _days(await read(project), metric))
-    if days == RANGES["month"]:
+    if chosen == DayRange(recent.first, recent.today):
         return recent, 0
-    if days < RANGES["month"] or count * days <= MAX_PROJECT_DAYS:
+    if days <= RANGES["month"] or count * days <= MAX_PROJECT_DAYS:
         return History(await read(project)), 0
     largest = list(dict.fromkeys((*recent.totals(metric), *recent.projects)))[:MAX_SERIES]
     reports = [await read(name) for name in largest]

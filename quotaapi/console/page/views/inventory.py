@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from decimal import Decimal
 from typing import TypeVar
 from urllib.parse import urlencode
@@ -15,7 +16,12 @@ from quotaapi.console import object_reader, reader
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.charged import CLUSTER, ChargedObject
 from quotaapi.console.page.models.attention import WEEK
-from quotaapi.console.page.models.columns import charged_columns, largest_by, project_columns
+from quotaapi.console.page.models.columns import (
+    charged_columns,
+    first_order,
+    largest_by,
+    project_columns,
+)
 from quotaapi.console.page.models.object_columns import REQUEST_COLUMNS
 from quotaapi.console.page.models.paging import matching
 from quotaapi.console.page.models.tables import Cell, Table, TableColumn, matching_rows, table
@@ -34,7 +40,8 @@ async def projects(visit: Visit) -> Screen:
     found = await object_reader.charged(
         visit, (object_reader.CLUSTERS, object_reader.PLAIN_CLAIMS), amounts=False
     )
-    quotas = await reader.own_quotas(visit) if await visit.may("create", "secretbindings") else []
+    may_bind = visit.has_profiles and await visit.may("create", "secretbindings")
+    quotas = await reader.own_quotas(visit) if may_bind else []
     return Screen(
         "projects",
         projects=await _projects(visit, found.objects),
@@ -69,9 +76,10 @@ async def charged(visit: Visit) -> Screen:
         and f"{found.cut_off} Sort by an amount to see the largest, or search for a whole name."
     )
     columns = charged_columns(rows, found.currency, project=not project)
+    order = first_order(replace(found, objects=rows))
     return Screen(
         "inventory",
-        objects=table("objects", columns, rows, visit.query, order="expires", cut_off=cut_off),
+        objects=table("objects", columns, rows, visit.query, order=order, cut_off=cut_off),
         project=project,
         types=sorted(types.items(), key=lambda it: (it[0] != CLUSTER, -it[1], it[0])),
         expiring=len(expiring),

@@ -3,17 +3,19 @@
 It has the rows of `kubectl quota report`, and its CSV is the same.
 """
 
-from datetime import date, timedelta
+from collections.abc import Iterable
+from datetime import timedelta
 
 from admission.quota.history import KEPT_DAYS
-from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.amounts import PlainUnit, metric_title
 from apis.garden.v1beta1.common import quota_of
 from quotaapi.console import reader
 from quotaapi.console.bill import bill_of
-from quotaapi.console.names import key_of, metric_word
+from quotaapi.console.names import key_of
 from quotaapi.console.page.models.tables import Cell, TableColumn, table
+from quotaapi.console.page.readers.consumers import server_day
 from quotaapi.console.page.visit import Screen, Visit, download
-from quotaapi.console.periods import DayRange, period_of
+from quotaapi.console.periods import period_of, presets
 from quotaapi.console.project_totals import ProjectTotal
 from quotaapi.console.reads import ReportsRead
 from quotaapi.console.usage_reports import usage_path
@@ -39,7 +41,7 @@ async def of_project(visit: Visit) -> Screen:
 
 
 async def _screen(visit: Visit, subject: str, paths: tuple[str, ...], project: str = "") -> Screen:
-    today = await _today(visit, paths)
+    today = await server_day(visit, paths)
     period, oldest = period_of(visit.query, today), today - timedelta(KEPT_DAYS)
     parameters = *period.parameters.items(), ("include", "projects"), ("project", project)
     reports = (await visit.fetch(ReportsRead(visit.visitor, paths, parameters, past=True))).items
@@ -47,7 +49,10 @@ async def _screen(visit: Visit, subject: str, paths: tuple[str, ...], project: s
     if visit.exports("report"):
         name = f"report-{period.name.replace(' ', '-')}{'-incomplete' if missing else ''}.csv"
         raise await download(name, bill.exported())
-    amounts, total = [_column(*each) for each in bill.main_units.items()], bill.total
+    amounts, total = (
+        [_column(*each, bill.main_units) for each in bill.main_units.items()],
+        bill.total,
+    )
     columns = [TableColumn[ProjectTotal]("project", "Project", _project_cell), *amounts]
     previous, following = period.neighbours()
     return Screen(
@@ -60,18 +65,11 @@ async def _screen(visit: Visit, subject: str, paths: tuple[str, ...], project: s
         totals=[(column, column.cell(total)) for column in amounts],
         previous=previous if period.kind and period.first > oldest else None,
         following=following if period.kind and following.first <= today else None,
-        quarter=DayRange.quarter(min(period.last, today)),
+        presets=presets(today),
         has_ended=period.last < today,
         kept_from=oldest if period.first < oldest else None,
         missing=missing,
     )
-
-
-async def _today(visit: Visit, paths: tuple[str, ...]) -> date:
-    """Returns the day on the server's clock, which decides when a month ends."""
-    least = ("include", "requests"), ("limit", "1")
-    found = (await visit.fetch(ReportsRead(visit.visitor, paths[:1], least, past=True))).items
-    return date.fromisoformat(found[0]["to"]) if found else visit.clock().date()
 
 
 def _project_cell(row: ProjectTotal) -> Cell:
@@ -83,7 +81,7 @@ def _project_cell(row: ProjectTotal) -> Cell:
     )
 
 
-def _column(metric: str, unit: PlainUnit) -> TableColumn[ProjectTotal]:
+def _column(metric: str, unit: PlainUnit, among: Iterable[str]) -> TableColumn[ProjectTotal]:
     """Returns a column of money, or of hours."""
 
     def cell(row: ProjectTotal) -> Cell:
@@ -91,4 +89,6 @@ def _column(metric: str, unit: PlainUnit) -> TableColumn[ProjectTotal]:
         number = unit.number(unit.rounded(nanos))
         return Cell(f"{number:,.2f}" if nanos else "", number)
 
-    return TableColumn(metric, metric_word(metric), cell, "number", unit.name_over_time)
+    if unit.is_money or unit.is_size:
+        return TableColumn(metric, metric_title(metric, among), cell, "number", unit.name_over_time)
+    return TableColumn(metric, metric_title(metric, among, "hours"), cell, "number")

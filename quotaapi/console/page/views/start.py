@@ -1,4 +1,4 @@
-"""The start page, which shows what needs attention, and the form that asks for the visitor's namespace."""
+"""The start page, which shows what is spent and used and what needs attention, and the form that asks for the visitor's namespace."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -8,7 +8,6 @@ from typing import Final
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.meter import PODS
-from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.meta.types.times import parse_rfc3339
@@ -23,9 +22,10 @@ from quotaapi.console.names import key_of
 from quotaapi.console.page.home import has_rights
 from quotaapi.console.page.models import attention
 from quotaapi.console.page.models.paging import excerpt
-from quotaapi.console.page.readers import charts, pickers
+from quotaapi.console.page.readers import charts, consumers, pickers
 from quotaapi.console.page.views import usage
 from quotaapi.console.page.visit import Screen, Visit
+from quotaapi.console.usage_reports import usage_path
 
 _MAX_TRIED: Final = 40
 """The most namespaces in which the visitor's rights are looked up. Each takes up to two requests."""
@@ -42,6 +42,11 @@ class Attention:
     cut_off: str
     missing_totals: Sequence[attention.MissingTotal] = ()
     not_ready: Sequence[tuple[str, str, str]] = ()
+
+    @property
+    def is_needed(self) -> bool:
+        lists = self.requests, self.shortages, self.expiring, self.ending, self.not_ready
+        return any((*lists, self.missing_totals))
 
 
 async def start(visit: Visit) -> Screen:
@@ -62,13 +67,14 @@ async def start(visit: Visit) -> Screen:
     projects = await reader.projects_of(visit, [it for it in quotas if not is_shared(it)])
     every = (of_quota(it, projects.get(key_of(it)), visit.clock()) for it in quotas)
     cards = excerpt(sorted(every, key=Fullness.urgency), visit.query, "quotas", lambda it: it.name)
-    of_money = [it for it in quotas if COST in limited_metrics(it["spec"])]
-    currency = await reader.currency(visit, quotas=of_money) if of_money else ""
-    ledgers = [as_whole(it, currency) for it in quotas if is_shared(it)]
+    usage_now = await consumers.read(visit, {key_of(it): usage_path(*key_of(it)) for it in quotas})
+    ledgers = [as_whole(it, usage_now.currency) for it in quotas if is_shared(it)]
     ledgers += (it for each in projects.values() for it in each)
     return Screen(
         "overview",
         namespace=namespace,
+        summary=await consumers.summary(visit, usage_now),
+        observing=not any(limited_metrics(it["spec"]) for it in quotas),
         attention=await _for_sponsor(visit, quotas, ledgers, everything=not namespace),
         quotas=cards,
         trends=await charts.trends(visit, (card.source for card in cards.rows)),
@@ -127,7 +133,9 @@ async def _for_member(visit: Visit, applied: Sequence[Object]) -> Screen:
         not_ready=not_ready,
     )
     project = await usage.project_detail(visit, visit.home)
-    return Screen("project_start", attention=found, **project.variables)
+    usage_now = await consumers.read(visit, await reader.member_paths(visit, visit.home) or {})
+    summary = await consumers.summary(visit, usage_now)
+    return Screen("project_start", attention=found, summary=summary, **project.variables)
 
 
 async def _expiring(

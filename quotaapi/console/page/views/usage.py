@@ -4,21 +4,19 @@ from collections.abc import Sequence
 
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.meter_status import ready_condition
-from apis.garden.v1beta1.metric_names import measured
 from apis.garden.v1beta1.quota import parent_of, selector_of
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of
-from apis.garden.v1beta1.usagereport import GROUPS, WORKLOAD
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import object_reader, reader
 from quotaapi.console.allowances import allowances, grants_of
-from quotaapi.console.charged import ChargedObject, nanos_by_metric
+from quotaapi.console.charged import ChargedObject
 from quotaapi.console.display import missing_quotas
 from quotaapi.console.division import read_trees
 from quotaapi.console.fullness import Fullness, in_use, of_project, of_quota
 from quotaapi.console.names import key_of
 from quotaapi.console.object_reader import ChargedObjects
-from quotaapi.console.page.models.columns import charged_columns, largest_by
+from quotaapi.console.page.models.columns import charged_columns, first_order, largest_by
 from quotaapi.console.page.models.object_columns import BINDING_COLUMNS
 from quotaapi.console.page.models.paging import excerpt
 from quotaapi.console.page.models.selections import Namespaces, selected, unknown_labels
@@ -59,7 +57,6 @@ async def quota_detail(visit: Visit) -> Screen:
         projects=None if usages is None else shown,
         project=project,
         objects=_table(visit, "objects", charged, project=not project) if reportable else None,
-        workloads=await _largest_workloads(visit, quota, project),
         bindings=None
         if bindings is None
         else table("bindings", BINDING_COLUMNS, bindings, visit.query, order="project"),
@@ -130,18 +127,9 @@ def _table(
     visit: Visit, key: str, found: ChargedObjects, *, project: bool = False
 ) -> Table[ChargedObject]:
     columns = charged_columns(found.objects, found.currency, project=project)
-    return table(key, columns, found.objects, visit.query, order="expires", cut_off=found.cut_off)
-
-
-async def _largest_workloads(visit: Visit, quota: Object, project: str) -> list[str]:
-    """Returns the three largest workloads, if the table of objects is sorted by the largest amounts."""
-    metric = largest_by(visit.query, "objects")
-    if visit.query.get("objects-sort") != f"-{metric}":
-        return []
-    asked = {"groupBy": WORKLOAD, "sortBy": metric, "limit": "4", "project": project}
-    reports = await reader.reports(visit, [key_of(quota)], **asked)
-    groups = (group for report in reports for group in report[GROUPS] if group["name"])
-    return [it["name"] for it in groups if measured(nanos_by_metric(it["charged"]), metric)][:3]
+    return table(
+        key, columns, found.objects, visit.query, order=first_order(found), cut_off=found.cut_off
+    )
 
 
 async def _endable_accounts(visit: Visit, bindings: Sequence[Object]) -> list[str]:

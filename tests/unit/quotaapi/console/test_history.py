@@ -26,7 +26,14 @@ def history(*cpus: int) -> History:
         }
         for used in cpus
     ]
-    return History({"from": "2026-12-18", "asOf": "2026-12-20T06:00:00Z", "projects": projects})
+    return History(
+        {
+            "from": "2026-12-18",
+            "to": "2026-12-20",
+            "asOf": "2026-12-20T06:00:00Z",
+            "projects": projects,
+        }
+    )
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,8 @@ class AllowsEverything:
     server = "https://k"
 
     async def request(self, *_arguments, **_options) -> KubeResponse:
-        return KubeResponse(200, {"status": {"allowed": True}})
+        empty_list = {"metadata": {"resourceVersion": "1"}, "items": []}
+        return KubeResponse(200, {"status": {"allowed": True}} | empty_list)
 
 
 async def test_a_template_that_fails_leaves_an_error_page_and_a_log_entry(caplog) -> None:
