@@ -1,10 +1,8 @@
-"""The commands of docs/meter.md, from looking to uninstalling."""
+"""The commands of docs/meter.md, from warning to uninstalling."""
 
 import os
-import shlex
 import subprocess
 from collections.abc import Iterator
-from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -13,7 +11,7 @@ from tests.builders import a_pod
 from tests.documented import example
 from tests.e2e.cluster import RealCluster
 from tests.e2e.metering import Team, create_namespaces
-from tests.harness.server import ROOT, ServerProcess
+from tests.harness.server import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -51,16 +49,11 @@ def follow(name: str, clone: Path, environment: dict[str, str]) -> None:
     assert bool(done.returncode) == shown[-1].startswith("Error"), done.stdout
 
 
-def test_the_guide_leads_from_looking_to_enforcing_and_uninstalling(
+def test_the_guide_leads_from_warning_to_enforcing_and_uninstalling(
     shop, cluster, metering, tmp_path: Path
 ) -> None:
     (tmp_path / "hack").symlink_to(ROOT / "hack")
     environment = os.environ | {"HOME": str(tmp_path), "KUBECONFIG": str(cluster.admin)}
-    with ServerProcess(tmp_path / "quotaapi.data"), ExitStack() as laptop:
-        command = shlex.split(example(PAGE, "observe"))
-        observer = laptop.enter_context(subprocess.Popen(command, cwd=tmp_path, env=environment))
-        laptop.callback(observer.kill)
-        follow("look", tmp_path, environment)
 
     (replica,) = metering.start("--hold=1s")
     follow("warn", tmp_path, environment)

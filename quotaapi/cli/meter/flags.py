@@ -21,7 +21,7 @@ from quotaapi.meter.settings import HOLD_SECONDS
 
 _ABOUT = (
     "Charge the objects of a cluster on quotas, as the Meters at the server say. The meter installs a webhook that "
-    "refuses what does not fit. To only look, begin with --observe. docs/meter.md explains the rest."
+    "refuses what does not fit. To only look, run `quotaapi observe`. docs/meter.md explains the rest."
 )
 
 
