@@ -42,7 +42,7 @@ def anchors(page: Path) -> set[str]:
 def sources() -> dict[Path, str]:
     """Returns the text of all code, scripts and manifests."""
     return {
-        path: path.read_text()
+        path: path.read_text(errors="replace")
         for package in PACKAGES
         for path in (ROOT / package).rglob("*")
         if path.suffix in ("", ".py", ".yaml", ".txt", ".html") and path.is_file()
