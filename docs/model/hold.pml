@@ -1,14 +1,19 @@
 /* The meter's hold: a claim in the server's etcd covers an object in the etcd of another cluster.
  *
  *   Request     one create or update of the object, and its call of the webhook: `admit` in quotaapi/meter/rule.py
- *   Controller  the replicas of the meter's controller: `settle` and `Holds` in the same module
- *   World       deletions, which pass no webhook; the watch; the end of holds; and a rival for the quota's room
+ *   Controller  the replicas of the meter's controller: `settle`, `end` and `Holds` in the same module
+ *   World       deletions and pods that finish, which pass no webhook; the watch; the end of holds; a rival for the
+ *               quota's room; and with RESTORE, one restore of either etcd
  *
  * There is one name, so a second create is a retry or a recreated `web-0`. Request n gives the object the
  * resourceVersion n + 1, and if it is a create, also the uid n + 1.
  *
  * There is no clock. The promise assumes that a write lands within its hold, so a hold can pass at any time after
  * its request has ended. LATE_WRITE drops that assumption.
+ *
+ * A replica may learn at any later time that an object has ended, and act on it without a read. That stands for
+ * a watch with any lag. A restore undoes ends, and the replica still believes in them until it lists again.
+ * The promise is then suspended, until all replicas have listed and one has compared the claim with the object.
  *
  * A comparison of the claim can never hold again once the claim was written, so that write ends every round that
  * has read it. This keeps revisions out of the state.
@@ -24,7 +29,8 @@
 #define CHECK 0   /* the number of the only property to check; 0 for all */
 #endif
 
-#define LIMIT 2   /* an object costs 1 or 2 */
+#define LIMIT 2   /* an object costs 1 or 2, and 1 when it has finished */
+#define FINISHED 8 /* added to the version of a pod that finishes */
 
 #define BIT(n) (1 << (n))
 #define MAX(a, b) ((a) > (b) -> (a) : (b))
@@ -38,20 +44,29 @@ Object object;
 /* the server: the claim, with the set of requests that it records, and what all other claims hold */
 byte charged;
 byte recorded;
+byte recorded_uid;
 byte rival;
 
 /* the requests */
 byte base[NW];    /* the version that an update replaces; 0 for a create */
 byte cost[NW];
+byte uid[NW];
 byte begun;       /* their number */
 byte ended;       /* the set of those that have landed, or never will */
 
 /* the meter */
 Object cache;
 byte over;        /* the set of requests whose hold has passed, or whose uid the watch has shown */
+byte deleted[NR]; /* the sets of uids that a replica's watch may show as deleted, */
+byte finished[NR]; /* and as finished */
+
+/* a restore */
+bit restored;
+bit suspended;    /* the claim need not cover the object */
+byte unlisted;    /* the set of replicas that have not listed since */
 
 /* A round of a controller. Whatever it has read of the claim is unchanged while it is open. */
-typedef Round { bit open; bit quiet; byte known_over; Object found };
+typedef Round { bit open; bit quiet; bit resumes; byte known_over; Object found };
 Round round[NR];
 
 hidden byte i;
@@ -67,11 +82,11 @@ bit used_is_what_exists_when_quiet = 1;
 
 inline check() {
 #if CHECKED(1)
-    used_is_never_below_what_exists = charged >= object.cost;
+    used_is_never_below_what_exists = suspended || charged >= object.cost;
     assert(used_is_never_below_what_exists);
 #endif
 #if CHECKED(2)
-    no_admitted_write_exceeds_the_limit = object.cost + rival <= LIMIT;
+    no_admitted_write_exceeds_the_limit = restored || object.cost + rival <= LIMIT;
     assert(no_admitted_write_exceeds_the_limit);
 #endif
     skip
@@ -80,8 +95,27 @@ inline check() {
 inline copy(from, to) { to.uid = from.uid; to.version = from.version; to.cost = from.cost }
 inline clear(it) { it.uid = 0; it.version = 0; it.cost = 0 }
 
+/* Clears what no step will read again, so that states that differ only in that are one. */
+inline forget() {
+    for (i : 0 .. NW - 1) {
+        if
+        :: ended & ~recorded & BIT(i) -> base[i] = 0; cost[i] = 0; uid[i] = 0; over = over & ~BIT(i)
+        :: else
+        fi
+    }
+}
+
 inline claim_was_written() {
-    d_step { for (i : 0 .. NR - 1) { round[i].open = 0 }; skip }
+    d_step {
+        for (i : 0 .. NR - 1) {
+#ifndef NO_COMPARE
+            round[i].quiet = 0; round[i].resumes = 0; round[i].known_over = 0; clear(round[i].found);
+#endif
+            round[i].open = 0
+        }
+        forget();
+        skip
+    }
 }
 
 /* Whether the webhook admits a write without recording it. */
@@ -98,8 +132,9 @@ proctype Request(byte me) {
         begun++;
         if :: cost[me] = 1 :: cost[me] = 2 fi;
         if
-        :: skip   /* a create, also of a name that exists: only etcd finds that out */
-        :: object.uid -> base[me] = object.version; old_cost = object.cost
+        :: uid[me] = me + 1   /* a create, also of a name that exists: only etcd finds that out */
+        :: object.uid && object.version < FINISHED ->   /* a finished pod has no price that could change */
+            uid[me] = object.uid; base[me] = object.version; old_cost = object.cost
         fi
     }
     atomic {   /* the webhook; the old object may be outdated by now */
@@ -120,13 +155,14 @@ proctype Request(byte me) {
         if
         :: skip   /* another webhook refuses, etcd's comparison fails, or the client gives up */
         :: object.version == base[me] ->
-            object.uid = (base[me] -> object.uid : me + 1);
+            object.uid = uid[me];
             object.version = me + 1;
             object.cost = cost[me];
             check()
         fi;
 done:
         ended = ended | BIT(me);
+        d_step { forget(); skip }
         old_cost = 0
     }
 }
@@ -152,6 +188,7 @@ inline read_claim() { R.open = 1 }
 
 inline read_object() {
     R.known_over = over;
+    R.resumes = suspended && !unlisted;
     R.quiet = ended == ALL && !(recorded & ~over);
 #ifdef TRUST_THE_WATCH
     copy(cache, R.found)
@@ -171,10 +208,48 @@ inline settle() {
     }
 }
 
+/* The set of uids that the claim names. */
+inline name_uids() {
+#ifdef NO_RECORDED_UID
+    uids = 0;
+#else
+    uids = (recorded_uid -> BIT(recorded_uid) : 0);
+#endif
+    for (i : 0 .. NW - 1) { uids = uids | (recorded & BIT(i) -> BIT(uid[i]) : 0) }
+#ifdef ONLY_RECORDED_UID
+    uids = (recorded_uid -> BIT(recorded_uid) : uids)
+#endif
+}
+
+#define IS_NAMED (!R.found.uid || uids & BIT(R.found.uid))
+#define IS_ONE_OF(set) (uids && !(uids & (uids - 1)) && uids & set)
+
+/* Ends an object without reading it. Because of the comparison, reading the claim and writing it are one step. */
+inline end_unread() {
+    name_uids();
+    if
+    :: IS_ONE_OF(deleted[me]) -> charged = 0; recorded = 0; recorded_uid = 0; claim_was_written()
+    :: IS_ONE_OF(finished[me]) ->
+        for (i : 1 .. NW) { recorded_uid = (uids & BIT(i) -> i : recorded_uid) }
+        charged = 1; recorded = 0; claim_was_written()
+    :: else
+    fi;
+    uids = 0;
+    check()
+}
+
 proctype Controller(byte me) {
-    byte kept, target;
+    byte kept, target, uids;
+    bit is_written;
 end:
     do
+    :: atomic { charged && (deleted[me] || finished[me]) -> end_unread() }
+    :: d_step {
+        unlisted & BIT(me) -> unlisted = unlisted & ~BIT(me);
+#ifndef ENDS_OUTLAST_A_LIST
+        deleted[me] = 0; finished[me] = 0
+#endif
+    }
 #ifdef OBJECT_FIRST
     :: d_step { read_object() }
         read_claim();
@@ -185,22 +260,25 @@ end:
         atomic {
             if
             :: IS_UNCHANGED ->
-                d_step { settle() }
+                d_step { settle(); name_uids(); skip }
                 if
-                :: target == charged   /* ended writes may stay in the claim */
-                :: target != charged || kept != recorded ->
+                :: target == charged && IS_NAMED   /* ended writes may stay in the claim */
+                :: target != charged || kept != recorded || !IS_NAMED ->
+                    recorded_uid = R.found.uid;
                     charged = target;
                     recorded = kept;
-                    claim_was_written()
+                    is_written = 1
                 fi;
+                suspended = suspended && !R.resumes;
                 check();
 #if CHECKED(3)
                 used_is_what_exists_when_quiet = !R.quiet || charged == object.cost;
-                assert(used_is_what_exists_when_quiet)
+                assert(used_is_what_exists_when_quiet);
 #endif
+                if :: is_written -> is_written = 0; claim_was_written() :: else fi
             :: else
             fi;
-            R.open = 0; R.quiet = 0; R.known_over = 0; clear(R.found); kept = 0; target = 0
+            R.open = 0; R.quiet = 0; R.resumes = 0; R.known_over = 0; clear(R.found); kept = 0; target = 0; uids = 0
         }
     od
 }
@@ -212,18 +290,42 @@ end:
 #endif
 #define HOLD_PASSES(n) :: d_step { MAY_PASS & ~over & BIT(n) -> over = over | BIT(n) }
 
+/* Either etcd goes back to an object with the uid n + 1, or to none. No request is under way. */
+inline restore(n) {
+    if
+    :: object.uid = n + 1; object.version = n + 1; object.cost = LIMIT
+    :: clear(object)
+    :: charged = LIMIT; recorded = 0; recorded_uid = n + 1; claim_was_written()
+    :: charged = 0; recorded = 0; recorded_uid = 0; claim_was_written()
+    fi;
+    restored = 1; suspended = 1; unlisted = BIT(NR) - 1;
+    d_step { for (i : 0 .. NR - 1) { round[i].quiet = 0 }; skip }
+}
+#define RESTORE_TO(n) :: atomic { !restored && begun > n && ended == BIT(begun) - 1 -> restore(n) }
+
 proctype World() {
 end:
     do
     :: d_step {
-        object.uid -> clear(object);
-        for (i : 0 .. NR - 1) { round[i].quiet = 0 }
+        object.uid ->
+        for (i : 0 .. NR - 1) { round[i].quiet = 0; deleted[i] = deleted[i] | BIT(object.uid) }
+        clear(object)
     }
-    :: d_step {   /* the watch catches up, and may skip versions as a relist does */
-        cache.version != object.version ->
-        copy(object, cache);
-        over = over | (cache.uid -> BIT(cache.uid - 1) : 0)
+#ifdef FINISH
+    :: d_step {
+        object.cost == 2 -> object.cost = 1; object.version = object.version + FINISHED;
+        for (i : 0 .. NR - 1) { round[i].quiet = 0; finished[i] = finished[i] | BIT(object.uid) }
+        skip
     }
+#endif
+#ifdef RESTORE
+    RESTORE_TO(0)
+    RESTORE_TO(1)
+#endif
+    :: d_step { object.uid && recorded & ~over & BIT(object.uid - 1) -> over = over | BIT(object.uid - 1) }
+#ifdef TRUST_THE_WATCH
+    :: d_step { cache.version != object.version -> copy(object, cache) }
+#endif
     :: d_step { !rival && charged < LIMIT -> rival = 1; check() }
     HOLD_PASSES(0)
     HOLD_PASSES(1)
