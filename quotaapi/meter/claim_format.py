@@ -70,11 +70,11 @@ def parse_claim(obj: Object) -> Claim:
                 hashlib.sha256(text.encode()).hexdigest(), None, maximum(asked, observed)
             ),
         )
+    running = decode(dict_at(obj, "status", "running"))
+    uid = text_at(obj, "spec", "objectRef", "uid")
     return Claim(
         metadata["resourceVersion"],
-        Holding(
-            asked, observed, writes, decode(dict_at(obj, "status", "running")), _parse_node(obj)
-        ),
+        Holding(asked, observed, writes, running, _parse_node(obj), uid),
         tuple(metadata.get("finalizers") or ()),
         "deletionTimestamp" in metadata,
         stored_attribution(obj),

@@ -107,7 +107,7 @@ class ClaimStore:
         if claim and claim.is_released and any(new not in before.writes for new in holding.writes):
             await self._refuse_unprotected(key, claim)
         version, warnings = claim.resource_version if claim else "", tuple[str, ...]()
-        is_same = (before.asked, before.writes) == (holding.asked, holding.writes)
+        is_same = _in_spec(before) == _in_spec(holding)
         if claim is None or not (
             is_same and claim.is_protected and claim.attribution == attribution
         ):
@@ -151,6 +151,8 @@ class ClaimStore:
     ) -> KubeResponse:
         spec = self._identity(key)
         spec["objectRef"] |= attribution.patch_from(claim.attribution if claim else Attribution())
+        if holding.uid != (claim.holding.uid if claim else ""):
+            spec["objectRef"]["uid"] = holding.uid or None
         annotation = writes_annotation(holding.writes)
         if claim is not None:
             metadata: Object = {
@@ -240,6 +242,11 @@ def _meaning(error: Refused, namespace: str) -> Outdated | ClaimRefused:
     why = refusal_message(shortages_of(error.causes), objections_of(error.causes), namespace)
     why = why or f"the quota server refuses its QuotaClaim: {error.message}"
     return ClaimRefused(why, error.causes if isinstance(error, Forbidden) else ())
+
+
+def _in_spec(holding: Holding) -> object:
+    """Returns the part that is stored in a claim's spec and metadata, and thus in one request."""
+    return holding.asked, holding.writes, holding.uid
 
 
 def _replacing(before: Usage, after: Usage) -> dict[str, str | None]:

@@ -99,8 +99,9 @@ class ClaimController:
         if not differs and wait_seconds > 0:
             self._retries.pop(key, None)
             return wait_seconds
-        await self._counted_sync(key)
-        # Also after a success: the key is unsettled until the watches agree.
+        if await self._counted_sync(key) in ("written", "released"):
+            return LONGEST_PAUSE_SECONDS  # The write's event brings the key back earlier.
+        # The key is unsettled until the watches agree.
         return self._retries[key].next()
 
     async def _counted_sync(self, key: Key) -> str:
@@ -137,9 +138,16 @@ class ClaimController:
         return holds
 
     async def _sync(self, key: Key) -> str:
-        """Reads the claim, then the object, and writes the claim if it is unchanged. The order matters."""
-        inventory, store = self._inventory, self._inventory.store
-        claim = await store.get(key) if key in self._retries else inventory.claims.values.get(key)
+        """Reads the claim, then the object, and writes the claim if it is unchanged. The order matters.
+
+        An object's start or end mostly needs neither read.
+        """
+        inventory = self._inventory
+        claim, after = inventory.claims.values.get(key), inventory.without_read(key)
+        if claim and after and after != claim.holding:
+            return await self._store(key, claim, after, claim.attribution)
+        if key in self._retries:
+            claim = await inventory.store.get(key)
         holds, landed = self._follow(key, claim), inventory.landed(key, claim)
         async with self._reading:
             obj, now_seconds = await self._read(key, holds)
@@ -153,14 +161,20 @@ class ClaimController:
         if claim and obj is not None and (not after.charged or after.is_below(before)):
             async with self._reading:
                 after = await self._confirmed(key, obj, now_seconds, claim, over)
+        attribution = found.attribution if found else claim.attribution if claim else Attribution()
+        return await self._store(key, claim, after, attribution)
 
+    async def _store(
+        self, key: Key, claim: Claim | None, after: rule.Holding, attribution: Attribution
+    ) -> str:
+        store = self._inventory.store
         if not after.charged:
             if claim is None or claim.is_released:
                 return "unchanged"
             await store.release(key, claim)
             return "released"
-        attribution = found.attribution if found else claim.attribution if claim else Attribution()
-        if claim and claim.is_protected and after is before and attribution == claim.attribution:
+        is_same = claim and after is claim.holding and attribution == claim.attribution
+        if claim and is_same and claim.is_protected:
             return "unchanged"
         await store.save(key, claim, after, attribution)
         return "written"
@@ -184,7 +198,7 @@ class ClaimController:
     async def _confirmed(
         self, key: Key, obj: Object, now_seconds: float, claim: Claim, over: set[str]
     ) -> rule.Holding:
-        """Returns what a claim should hold, from live reads alone. A claim is lowered only to such a result."""
+        """Returns what a claim should hold, from live reads alone. Except at its object's end, a claim is lowered only to that."""
         inventory, context = self._inventory, self._context
         present = await context.read_meter(inventory.name), await context.read_shoot()
         if present != (inventory.meter, inventory.shoot):

@@ -35,6 +35,7 @@ class PricedObject:
 
     If the object cannot be priced, `problem` says why, and `price` has only its count and its built-in amounts.
     `references` has the resourceVersion of each referenced object, or an empty string if that object was missing.
+    `is_final` is true if no write can change the price any more.
     """
 
     version: Version
@@ -43,6 +44,7 @@ class PricedObject:
     price: Price
     problem: str
     references: tuple[tuple[ObjectKey, str], ...]
+    is_final: bool
 
     def amounts(self, limited: Container[str]) -> Usage | str:
         """Returns the object's charge, or a text that says why it has no price.
@@ -147,7 +149,10 @@ class Evaluator:
             price, problem, used = Price({}), "the meter has failed; its log says why", frozenset()
         references = tuple((key, _version(lookup(key))) for key in sorted(used))
         attribution = attribution_of(obj, self._labels)
-        return PricedObject(version_of(obj), owner_of(obj), attribution, price, problem, references)
+        is_final = not problem and self._pricer.is_final(obj)
+        return PricedObject(
+            version_of(obj), owner_of(obj), attribution, price, problem, references, is_final
+        )
 
     def _informer(self, resource: ReferencedResource) -> Informer[_Referenced]:
         return Informer(

@@ -40,7 +40,7 @@ _GRANT: Final = (
 class Inventory:
     """Follows the objects and claims of one generation of a Meter, and knows which of them differ.
 
-    Its caches may lag, so it decides nothing. It calls `enqueue(key)` if a claim may need the controller, and the
+    Its caches may lag, so they suffice only for `without_read`. It calls `enqueue(key)` if a claim may need the controller, and the
     key is then *unsettled* until the controller calls `settled`. It calls `enqueue_backlog(namespace)` if `backlog`
     has grown.
     """
@@ -63,6 +63,8 @@ class Inventory:
         self._unsettled: defaultdict[str, set[Key]] = defaultdict(set)
         self._departed: OrderedDict[str, float] = OrderedDict()
         """The uids of deleted objects, each with the monotonic time until which it is kept."""
+        self._news: dict[Key, str] = {}
+        """For unsettled keys, the uid in the last event of the watch, until `without_read` has used it."""
 
         self.store = ClaimStore(context.controller_batcher, settings, self.resource, self.shoot)
         self.review_store = ClaimStore(context.review_batcher, settings, self.resource, self.shoot)
@@ -162,6 +164,26 @@ class Inventory:
         node = self.nodes.record(found, claim)
         return after if after.node == node else replace(after, node=node)
 
+    def without_read(self, key: Key) -> rule.Holding | None:
+        """Returns what the cached claim should hold after its object's start or end, or None if that needs a read.
+
+        Each event serves once. A restore of the cluster's etcd can undo an end, and until this replica has listed
+        again, it must not keep lowering a claim that another one raises.
+        """
+        uid = self._news.pop(key, "")
+        claim, found = self.claims.values.get(key), self.objects.values.get(key)
+        if not (uid and claim and self.objects.is_watching):
+            return None
+        if found is None:
+            return rule.end(claim.holding, uid, {})
+        if not (cost := self.cached_cost(key)) or self._is_stale(found):
+            return None
+        if found.is_final:
+            return rule.end(claim.holding, uid, cost)
+        running = self.running(found, claim, self.context.limited)
+        started = rule.start(claim.holding, uid, cost, running)
+        return started and replace(started, node=self.nodes.record(found, claim))
+
     def cached_cost(self, key: Key) -> Usage:
         found = self.objects.values.get(key)
         if found is None or not self.is_selected(key):
@@ -203,6 +225,7 @@ class Inventory:
             self.objects.values[key] = found
 
     def settled(self, key: Key) -> None:
+        self._news.pop(key, None)
         self._unsettled[key.namespace].discard(key)
         if not self._unsettled[key.namespace]:
             del self._unsettled[key.namespace]
@@ -275,6 +298,8 @@ class Inventory:
 
     def _object_changed(self, key: Key, before: PricedObject | None) -> None:
         found = self.objects.values.get(key)
+        if self._is_listed and (last := found or before):
+            self._news[key] = last.version.uid
         if (before and before.version.uid) != (found and found.version.uid):
             if before:
                 self._remember(before.version.uid)

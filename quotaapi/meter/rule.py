@@ -11,8 +11,14 @@ it replaces needs no record: it can land on that version alone, which the claim 
 
 **Only the controller lowers** (`settle`). It reads the claim, *then* reads the object from the cluster,
 and writes the claim only if that has not changed. A write that was admitted before the first read is in
-the claim; one that is admitted later fails the comparison. A cache only says when to look, so a
-replica whose watch lags lowers nothing wrongly, and replicas need no leader.
+the claim; one that is admitted later fails the comparison. So a replica whose watch lags lowers
+nothing wrongly, and replicas need no leader.
+
+**An end needs no read** (`end`). That an object was deleted, or a pod has finished, stays true however
+late the watch shows it. But claims go by name, and this one may stand for the next `web-0` by now. So a
+claim *names* every object that it may cover: the write that removes a record also stores the uid of the
+object that was found. If the claim names only the object that has ended, it covers nothing else, and a
+later admission fails the comparison.
 
 **A pending write ends** when it has landed or never will:
 
@@ -23,8 +29,8 @@ replica whose watch lags lowers nothing wrongly, and replicas need no leader.
 Versions are never ordered, only compared for equality, since they go back when etcd is restored.
 
 **A claim spends only what was seen to run.** No admitted write changes `running`. The controller sets it from
-the same read of the object, under the same comparison, so a lagging watch neither starts nor stops it. It is
-one more write when an object starts, of the status alone.
+the same read of the object, under the same comparison. Only the first start needs no read (`start`), and is
+one write, of the status alone. Whatever stops the spending stores the uid, so a lagging watch cannot restart it.
 
 **Ended writes may stay in the claim.** Removing the record of a create that landed would double the
 cost of every object and change no amount. It is recognised as ended whenever it matters.
@@ -91,6 +97,8 @@ class Holding:
     """The content of a claim: its `spec.metrics`, its `status.observed`, the writes that it records, and its `status.running`.
 
     Quotas can refuse growth of `asked`, but not of `observed`. `node` is its `status.node`, which the rule does not read.
+    `uid` is its `spec.objectRef.uid`: the object that the controller found when it last changed the charge or stopped
+    the spending. It is empty if there was none, or if only the webhook has set the charge.
     """
 
     asked: Usage
@@ -98,6 +106,13 @@ class Holding:
     writes: tuple[AdmittedWrite, ...]
     running: Usage = field(default_factory=dict)
     node: NodeRecord | None = None
+    uid: str = ""
+
+    @property
+    def uids(self) -> set[str]:
+        """The objects that the claim may cover. An empty string stands for those of merged writes."""
+        written = {write.base.uid if write.base else "" for write in self.writes}
+        return written | {self.uid} if self.uid else written
 
     @property
     def charged(self) -> Usage:
@@ -164,11 +179,33 @@ def settle(
     # A write that only this replica knows to have ended is removed, or other replicas would wait a whole hold.
     is_evident = len(writes) == len(pending(holding, found, ()))
     is_short = len(holding.writes) - len(writes) <= _ENDED_WRITES_KEPT
-    if target == holding.charged and is_evident and is_short:
-        return holding if running == holding.running else replace(holding, running=running)
+    uid = found.uid if found else ""
+    if target == holding.charged and is_evident and is_short and (not uid or uid in holding.uids):
+        if running == holding.running:
+            return holding
+        return replace(holding, running=running, uid=uid if holding.running else holding.uid)
     asked = {m: min(n, target[m]) for m, n in holding.asked.items() if m in target}
     is_right = maximum(asked, holding.observed) == target
-    return Holding(asked, holding.observed if is_right else target, writes, running)
+    return Holding(asked, holding.observed if is_right else target, writes, running, uid=uid)
+
+
+def end(holding: Holding, uid: str, price: Usage) -> Holding | None:
+    """Returns what the claim should hold if the object `uid` has ended, and will never cost more than `price`.
+
+    The end may have been seen at any time. The result is None if the claim may cover another object.
+    """
+    if holding.uids != {uid}:
+        return None
+    return settle(holding, Version(uid, ""), price, {}, {write.id for write in holding.writes})
+
+
+def start(holding: Holding, uid: str, price: Usage, running: Usage) -> Holding | None:
+    """Returns what the claim should hold if the object `uid` was seen to run, at any time.
+
+    The result is None unless the claim is as the webhook has left it, for this object and at this price.
+    """
+    is_untouched = not (holding.uid or holding.running) and holding.uids == {uid}
+    return replace(holding, running=running) if is_untouched and price == holding.charged else None
 
 
 @dataclass(slots=True)

@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from itertools import count
 from random import Random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -14,13 +15,20 @@ from quotaapi.meter.rule import NOTHING, AdmittedWrite, Holding, Holds, Version
 
 HOLD = 45.0
 DEADLINE = 34.0
+FINISHED = {"a": 1}
+"""The price of a pod that has finished. Every other price includes it."""
 
 amounts = st.dictionaries(st.sampled_from("ab"), st.integers(1, 4))
 versions = st.builds(Version, st.sampled_from("uv"), st.sampled_from(["1", "2"]))
 bases = st.none() | st.builds(Version, st.sampled_from("uv"), st.sampled_from(["", "1", "2"]))
 writes = st.builds(AdmittedWrite, st.sampled_from("0123456789"), bases, amounts)
 holdings = st.builds(
-    Holding, amounts, amounts, st.lists(writes, max_size=rule.MAX_WRITES).map(tuple), amounts
+    Holding,
+    amounts,
+    amounts,
+    st.lists(writes, max_size=rule.MAX_WRITES).map(tuple),
+    amounts,
+    uid=st.sampled_from(["", "u", "v"]),
 )
 
 
@@ -31,6 +39,11 @@ class Flight:
     base: Version
     price: Usage
     deadline: float
+
+
+def in_spec(after: Holding, before: Holding) -> Holding:
+    """Returns the claim between the two requests that store `after`."""
+    return replace(before, asked=after.asked, writes=after.writes, uid=after.uid)
 
 
 class World:
@@ -46,6 +59,10 @@ class World:
         """All that was running at any time since the claim was last written."""
         self.past: list[tuple[Version, Usage]] = []
         self.flights: list[Flight] = []
+        self.starts: list[tuple[str, Usage]] = []
+        self.ends: list[tuple[str, Usage]] = []
+        """What a watch may show at any later time, each with a uid and a price."""
+        self.finished: set[Version] = set()
         self.claim, self.claim_version = NOTHING, 0
 
     def store(self, claim: Holding) -> int:
@@ -59,6 +76,8 @@ class World:
         base, before = Version(next(self.numbers), ""), Usage()
         if self.past and self.random.random() < 0.6:
             base, before = self.random.choice(self.past[-2:])  # oldObject may be stale
+        if base in self.finished:
+            return
         if rule.excess(price, before):
             write = AdmittedWrite(next(self.numbers), base, price)
             self.store(rule.admit(self.claim, write, within_limits=self.random.random() < 0.8))
@@ -79,14 +98,40 @@ class World:
 
     def report(self) -> None:
         """The kubelet starts or stops the object, without a review."""
-        if self.version:
+        if self.version and self.version not in self.finished:
             self.version = Version(self.version.uid, next(self.numbers))
             self.past.append((self.version, self.price))
             self.run(self.random.choice([{}, self.price]))
+            if self.running:
+                self.starts.append((self.version.uid, self.price))
+
+    def finish(self) -> None:
+        if self.version:
+            self.version, self.price = Version(self.version.uid, next(self.numbers)), FINISHED
+            self.past.append((self.version, self.price))
+            self.finished.add(self.version)
+            self.ends.append((self.version.uid, self.price))
+            self.run({})
 
     def delete(self) -> None:
+        if self.version:
+            self.ends.append((self.version.uid, {}))
         self.version, self.price = None, {}
         self.run({})
+
+    def late_end(self) -> None:
+        """A replica acts on an end without a read. It may fail after its first request, which writes the spec."""
+        if self.ends and (after := rule.end(self.claim, *self.random.choice(self.ends[-3:]))):
+            self.has_run.append({})
+            self.store(self.random.choice([after, in_spec(after, self.claim)]))
+
+    def late_start(self) -> None:
+        if self.starts:
+            uid, price = self.random.choice(self.starts[-3:])
+            if after := rule.start(self.claim, uid, price, price):
+                assert after.charged == self.claim.charged
+                self.has_run.append(price)
+                self.store(after)
 
     def wait(self) -> None:
         self.now += self.random.choice([1, 12, 35])
@@ -107,7 +152,7 @@ class World:
             after = rule.settle(claim, version, price, running, landed | holds.passed)
             if after is not claim and claim_version == self.claim_version:
                 since = self.has_run
-                claim_version = self.store(replace(claim, asked=after.asked, writes=after.writes))
+                claim_version = self.store(in_spec(after, claim))
                 self.has_run = since  # Spec and status are two halves of one write.
                 yield
                 if claim_version == self.claim_version:
@@ -118,7 +163,8 @@ class World:
 def test_a_claim_always_covers_what_exists_and_equals_it_once_things_are_quiet(seed: int) -> None:
     world = World(Random(seed))
     replicas = [world.controller() for _ in range(2)]
-    steps = [world.admit, world.land, world.report, world.delete, world.wait]
+    steps = [world.admit, world.land, world.report, world.finish, world.delete, world.wait]
+    steps += world.late_start, world.late_end
     steps += (replica.__next__ for replica in replicas)
     weights = [world.random.randint(1, 6) for _ in steps]
 
@@ -167,6 +213,28 @@ def test_a_start_changes_only_the_status(price) -> None:
     after = rule.settle(claim, Version("u", "8"), price, price, {"1"})
 
     assert after == replace(claim, running=price)
+
+
+@pytest.mark.parametrize("price", [FINISHED, {}])
+def test_an_end_needs_no_read_unless_the_name_was_used_again(price: Usage) -> None:
+    first = rule.admit(NOTHING, AdmittedWrite("1", Version("u", ""), {"a": 2}))
+    both = rule.admit(first, AdmittedWrite("2", Version("v", ""), {"a": 1}))
+    second = rule.settle(both, Version("v", "9"), {"a": 1}, {}, {"1"})
+    stale_update = rule.admit(second, AdmittedWrite("3", Version("u", "7"), {"a": 3}))
+
+    assert rule.end(first, "u", price) == Holding(price, {}, (), uid="u")
+    assert [rule.end(claim, "u", price) for claim in (both, second, stale_update)] == [None] * 3
+
+
+def test_a_lagging_watch_does_not_restart_what_was_seen_to_stop() -> None:
+    price = {"a": 2}
+    created = rule.admit(NOTHING, AdmittedWrite("1", Version("u", ""), price))
+
+    started = rule.start(created, "u", price, price)
+    assert started == replace(created, running=price)
+    stopped = rule.settle(started, Version("u", "9"), price, {}, {"1"})
+
+    assert rule.start(stopped, "u", price, price) is None
 
 
 def test_endless_retries_of_a_small_write_do_not_keep_an_earlier_large_one() -> None:

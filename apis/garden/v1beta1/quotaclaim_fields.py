@@ -33,6 +33,10 @@ _OBJECT_REF = Struct(
         "resource": String(doc="The resource of the object, such as `pods`.", max_length=63),
         "namespace": String(doc="The namespace of the object, if it has one.", max_length=63),
         "name": String(doc="The name of the object.", max_length=253),
+        "uid": String(
+            doc="The uid of the object, as a meter last read it. It tells objects of one name apart.",
+            max_length=128,
+        ),
         "workload": String(
             doc="The controller of the object, such as `Deployment/web`. It only informs reports.",
             max_length=63 + 1 + 253,

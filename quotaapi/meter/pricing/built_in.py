@@ -35,11 +35,15 @@ def is_gated(pod: Object) -> bool:
     return bool((pod.get("spec") or {}).get("schedulingGates"))
 
 
+def has_finished(pod: Object) -> bool:
+    return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
+
+
 def pod_usage(pod: Object, now_seconds: float) -> Amounts:
     """Returns the amounts of a pod. It runs from the moment at which a kubelet sets `status.startTime`."""
     spec, status = pod.get("spec") or {}, pod.get("status") or {}
     end = _end_of_grace(pod["metadata"])
-    if status.get("phase") in ("Succeeded", "Failed") or (end is not None and now_seconds > end):
+    if has_finished(pod) or (end is not None and now_seconds > end):
         return Amounts({}, None)
     generation = pod["metadata"].get("generation", 0)
     charged = {"pods": NANOS, **pod_resources(spec, status, generation)}

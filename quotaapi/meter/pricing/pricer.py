@@ -89,6 +89,7 @@ class Pricer:
         self._shoot, self._cost_limit = shoot, cost_limit
         self.resources = frozenset(self._program.resources)
         self.prices = MeterPrices(meter["spec"])
+        self._is_built_in_pods = self._name == meters.PODS and not meter["spec"].get("charges")
         self._written = {self._count, *self._program.written_metrics, *self.prices.metrics}
 
     def price(self, obj: Object, now_seconds: float, lookup: Lookup) -> Price:
@@ -124,6 +125,10 @@ class Pricer:
         names = sorted(usage, key=lambda name: (self._is_dynamic(name), name not in limited, name))
         kept = {name: usage[name] for name in names[: MAX_NAMES - 1]}
         return self._price_of(obj, amounts._replace(charged=kept))
+
+    def is_final(self, obj: Object) -> bool:
+        """Reports whether no write can change the price any more: that of a finished pod, unless expressions add to it."""
+        return self._is_built_in_pods and built_in.has_finished(obj)
 
     def on_node(self, price: Price, labels: NodeLabels) -> Price:
         """Returns the price of a pod on a node with these labels."""

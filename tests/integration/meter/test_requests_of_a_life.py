@@ -1,0 +1,86 @@
+"""The requests that a meter sends for the whole life of a pod."""
+
+import asyncio
+from collections import Counter
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+from aiohttp import web
+from prometheus_client.parser import text_string_to_metric_families
+
+from tests.fakes.kube_apiserver import FakeKubeApiserver
+from tests.harness.metered_cluster import MeteredCluster
+from tests.harness.server import ServerProcess
+from tests.integration.meter.test_billing import STARTED, states
+from tests.waiting import until
+
+LIVES = 10
+"""A watch that is late makes the meter read, so it may take several pods until one has an undisturbed life."""
+
+
+class CountingCluster(FakeKubeApiserver):
+    """Counts the reads of single pods."""
+
+    reads = 0
+
+    async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
+        self.reads += request.path.endswith("/pods") and "fieldSelector" in request.query
+        return await super()._handle(request)
+
+
+@pytest.fixture
+def fake(tmp_path: Path) -> CountingCluster:
+    return CountingCluster(tmp_path)
+
+
+async def requests(server: ServerProcess, fake: CountingCluster) -> Counter[str]:
+    """Returns the requests so far that concern single objects. A live read of a Meter is a list."""
+    response = await asyncio.to_thread(server.request, "GET", "/metrics")
+    counts = Counter({"LIST pods": fake.reads})
+    for family in text_string_to_metric_families(response.text):
+        for name, labels, value, *_ in family.samples:
+            if name == "apiserver_request_total" and labels["subresource"] in ("", "status"):
+                verb, resource = labels["verb"], labels["resource"]
+                if resource == ("meters" if verb == "LIST" else "quotaclaims"):
+                    counts[f"{verb} {resource}/{labels['subresource']}".rstrip("/")] += int(value)
+    return counts
+
+
+async def live(metered: MeteredCluster, team: str) -> None:
+    name = uuid4().hex
+
+    async def until_state(state: str) -> None:
+        async def has_state() -> bool:
+            return await states(metered, team) == {name: state}
+
+        await until(has_state)
+
+    assert (await metered.create_pod(name, team)).status == 201
+    await metered.patch_pod(name, team, {"spec": {"nodeName": "node"}})
+    await metered.patch_pod(f"{name}/status", team, STARTED)
+    await until_state("Running")
+    await metered.patch_pod(f"{name}/status", team, {"status": {"phase": "Succeeded"}})
+    await until_state("Inactive")
+    assert await metered.used(team) == {"pods": "0", "count/pods": "1"}
+    await metered.delete_pod(name, team)
+    await metered.until_no_claims(team)
+
+
+async def test_a_life_costs_four_writes_and_no_read(
+    metered: MeteredCluster, server: ServerProcess, fake: CountingCluster
+) -> None:
+    team = await metered.namespace({"pods": "1", "count/pods": "1"})
+    await metered.start_meter()
+    await metered.enforce()
+    expected = Counter(
+        ["POST quotaclaims", "PATCH quotaclaims/status", "PATCH quotaclaims", "DELETE quotaclaims"]
+    )
+
+    costs: list[Counter[str]] = []
+    while expected not in costs and len(costs) < LIVES:
+        before = await requests(server, fake)
+        await live(metered, team)
+        costs.append(await requests(server, fake) - before)
+
+    assert costs[-1] == expected
