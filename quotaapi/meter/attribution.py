@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
-from quotaapi.meter.slow_start import owner_of
+from quotaapi.meter.slow_start import workload_of
 
 _ODD: Final = re.compile("[^-A-Za-z0-9_.:]")
 
@@ -34,7 +34,7 @@ class Attribution(NamedTuple):
 def attribution_of(obj: Object, keys: Iterable[str]) -> Attribution:
     """Returns an object's workload, and its labels with one of the `keys`. An empty label counts as missing."""
     labels = dict_at(obj, "metadata", "labels")
-    kind, _, name = owner_of(obj).partition(" ")
+    _, kind, name = workload_of(obj) or ("", "", "")
     # A Deployment appends this label's value to its own name.
     suffix = f"-{text_at(labels, 'pod-template-hash')}"
     if kind == "ReplicaSet" and suffix != "-" and name.endswith(suffix):

@@ -21,7 +21,7 @@ from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.live_reads import read
 from quotaapi.meter.pricing.pricer import Price, Pricer
 from quotaapi.meter.rule import Version
-from quotaapi.meter.slow_start import owner_of
+from quotaapi.meter.slow_start import Workload, workload_of
 
 _log = logging.getLogger(__name__)
 
@@ -39,7 +39,7 @@ class PricedObject:
     """
 
     version: Version
-    owner: str
+    workload: Workload | None
     attribution: Attribution
     price: Price
     problem: str
@@ -151,7 +151,7 @@ class Evaluator:
         attribution = attribution_of(obj, self._labels)
         is_final = not problem and self._pricer.is_final(obj)
         return PricedObject(
-            version_of(obj), owner_of(obj), attribution, price, problem, references, is_final
+            version_of(obj), workload_of(obj), attribution, price, problem, references, is_final
         )
 
     def _informer(self, resource: ReferencedResource) -> Informer[_Referenced]:

@@ -26,7 +26,7 @@ from quotaapi.meter.evaluator import Evaluator, PricedObject
 from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.node_prices import NodePrices
 from quotaapi.meter.pricing.pricer import Pricer
-from quotaapi.meter.slow_start import SlowStart, Workload
+from quotaapi.meter.slow_start import SlowStart
 
 _RELEASE_MARGIN: Final = 1.1
 """A claim is released a little after its hold. Until then its create must count as pending."""
@@ -303,9 +303,8 @@ class Inventory:
         if (before and before.version.uid) != (found and found.version.uid):
             if before:
                 self._remember(before.version.uid)
-            if found and found.owner and self._is_listed:
-                workload = Workload(key.namespace, found.owner)
-                self.slow_start.landed(workload, key.name, time.monotonic())
+            if found and found.workload and self._is_listed:
+                self.slow_start.landed(found.workload, key.name, time.monotonic())
         self._touch(key)
 
     def _remember(self, uid: str) -> None:

@@ -11,6 +11,7 @@ from apis.meta.values import Object
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claims import ClaimRefused
 from quotaapi.meter.inventory import Inventory
+from quotaapi.meter.slow_start import Workload
 
 
 def forbidden(
@@ -37,12 +38,13 @@ def too_many_pending(inventory: Inventory, key: Key) -> StatusError:
     return _temporary(inventory, key, "of pending creates", why)
 
 
-def refused_elsewhere(inventory: Inventory, key: Key, owner: str, earlier: str) -> StatusError:
+def refused_elsewhere(inventory: Inventory, key: Key, owner: Workload, earlier: str) -> StatusError:
     """Returns the refusal of a create because an `earlier` create of its owner was admitted, but has not landed."""
     why = (
-        f"something else has refused {go_quote(earlier)} of the same {owner}, such as a ResourceQuota "
-        "or another webhook: look for that error in the earlier events. The next attempt is checked "
-        f"when that create no longer holds room, after about {inventory.context.settings.hold_seconds:g} s"
+        f"something else has refused {go_quote(earlier)} of the same {owner.kind} {owner.name}, "
+        "such as a ResourceQuota or another webhook: look for that error in the earlier events. "
+        "The next attempt is checked when that create no longer holds room, "
+        f"after about {inventory.context.settings.hold_seconds:g} s"
     )
     return _temporary(inventory, key, "of pending creates", why)
 

@@ -27,28 +27,28 @@ from typing import Final, NamedTuple
 from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object
 
-_JOB_OF_CRON_JOB: Final = re.compile(r"Job (.+)-[0-9]{8}")
+_JOB_OF_CRON_JOB: Final = re.compile(r"(.+)-[0-9]{8}")
 """A CronJob appends the scheduled time to its own name, in minutes since 1970."""
 
 
-def owner_of(obj: Object) -> str:
-    """Returns an object's controller, such as `ReplicaSet web-5d4f`, or an empty string.
-
-    The Jobs of one CronJob count as one owner.
-    """
-    for reference in list_at(obj, "metadata", "ownerReferences"):
-        if at(reference, "controller"):
-            owner = f"{text_at(reference, 'kind')[:63]} {text_at(reference, 'name')[:253]}"
-            job = _JOB_OF_CRON_JOB.fullmatch(owner)
-            return sys.intern(f"CronJob {job[1]}" if job else owner)
-    return ""
-
-
 class Workload(NamedTuple):
-    """A namespace, and an owner in it as `owner_of` returns it."""
+    """The controller of some objects, such as a ReplicaSet, and their namespace."""
 
     namespace: str
-    owner: str
+    kind: str
+    name: str
+
+
+def workload_of(obj: Object) -> Workload | None:
+    """Returns an object's controller, or None if it has none. The Jobs of one CronJob count as one."""
+    for reference in list_at(obj, "metadata", "ownerReferences"):
+        if at(reference, "controller"):
+            kind, name = text_at(reference, "kind")[:63], text_at(reference, "name")[:253]
+            if kind == "Job" and (job := _JOB_OF_CRON_JOB.fullmatch(name)):
+                kind, name = "CronJob", job[1]
+            namespace = text_at(obj, "metadata", "namespace")
+            return Workload(*map(sys.intern, (namespace, kind, name)))
+    return None
 
 
 class PendingCreate(NamedTuple):

@@ -29,7 +29,7 @@ from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.live_reads import read
 from quotaapi.meter.scale import replicas_of, scaled
-from quotaapi.meter.slow_start import Workload, owner_of
+from quotaapi.meter.slow_start import Workload, workload_of
 
 DEADLINE_SECONDS: Final = 8.0
 """The time for one review. It is less than the webhook's timeout, so that the user learns what is wrong."""
@@ -141,9 +141,9 @@ class Webhook:
         if is_new and inventory.has_pending_creates(key.namespace, settings.max_pending):
             raise refusals.too_many_pending(inventory, key)
         dry_run = bool(request.get("dryRun"))
-        if old or dry_run or not (owner := owner_of(new)):
+        if old or dry_run or not (workload := workload_of(new)):
             return await self._reserve(inventory, key, write, new, dry_run=dry_run)
-        async with self._slow_start(inventory, key, Workload(key.namespace, owner)):
+        async with self._slow_start(inventory, key, workload):
             return await self._reserve(inventory, key, write, new, dry_run=False)
 
     async def _wait_for_backlogs(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
@@ -192,7 +192,7 @@ class Webhook:
                     slow_start.landed(workload, earlier.name, time.monotonic())
                 # The watch may have shown a landing during the read.
                 elif slow_start.begin(workload, key.name, time.monotonic()) == earlier:
-                    raise refusals.refused_elsewhere(inventory, key, workload.owner, earlier.name)
+                    raise refusals.refused_elsewhere(inventory, key, workload, earlier.name)
         try:
             yield
         except BaseException:

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quotaapi.meter.slow_start import PendingCreate, SlowStart, Workload, owner_of
+from quotaapi.meter.slow_start import PendingCreate, SlowStart, Workload, workload_of
 
 SECONDS = 45.0
-WEB = Workload("shop", "ReplicaSet web")
+WEB = Workload("shop", "ReplicaSet", "web")
 
 
 @given(st.integers(1, 300), st.integers(1, 3), st.randoms())
@@ -29,7 +29,9 @@ def test_batches_that_double_never_wait_at_any_replica(wanted, replicas, random)
 
 steps = st.tuples(
     st.sampled_from(["admit", "admit", "refuse", "land"]),
-    st.sampled_from([WEB, Workload("shop", "Job batch"), Workload("other", "ReplicaSet web")]),
+    st.sampled_from(
+        [WEB, Workload("shop", "Job", "batch"), Workload("other", "ReplicaSet", "web")]
+    ),
     st.sampled_from("abcde"),
     st.sampled_from([0, 0, 0, 1, 20, 45]),
 )
@@ -76,13 +78,13 @@ def test_a_create_has_no_time_to_land_until_its_review_has_ended() -> None:
 @pytest.mark.parametrize(
     ("kind", "name", "controller", "owner"),
     [
-        ("ReplicaSet", "web-29876543", True, "ReplicaSet web-29876543"),
-        ("Job", "nightly-29876543", True, "CronJob nightly"),
-        ("Job", "train-7", True, "Job train-7"),
-        ("ConfigMap", "settings", False, ""),
+        ("ReplicaSet", "web-29876543", True, ("shop", "ReplicaSet", "web-29876543")),
+        ("Job", "nightly-29876543", True, ("shop", "CronJob", "nightly")),
+        ("Job", "train-7", True, ("shop", "Job", "train-7")),
+        ("ConfigMap", "settings", False, None),
     ],
 )
 def test_the_owner_is_the_controller_or_its_cron_job(kind, name, controller, owner) -> None:
     reference = {"kind": kind, "name": name, "controller": controller}
 
-    assert owner_of({"metadata": {"ownerReferences": [reference]}}) == owner
+    assert workload_of({"metadata": {"namespace": "shop", "ownerReferences": [reference]}}) == owner
