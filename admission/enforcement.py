@@ -20,8 +20,8 @@ from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics, meter_for
-from admission.quota.write_rules.readiness import some_names
 from apis.garden.v1beta1.budget import limited_metrics
+from apis.garden.v1beta1.common import some_names
 from apis.garden.v1beta1.meter import DENY, IGNORE, NODES, OBSERVE, PODS
 from apis.garden.v1beta1.meter_status import (
     OBSERVING,

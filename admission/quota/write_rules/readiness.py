@@ -15,14 +15,12 @@ from admission.quota.balances import Balances
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.division import Detachment
 from admission.quota.selection import MAX_QUOTAS
-from apis.garden.v1beta1.common import ENFORCED, enforced_condition
+from apis.garden.v1beta1.common import ENFORCED, enforced_condition, some_names
 from apis.garden.v1beta1.quota import MAX_CHILDREN, MAX_DEPTH, READY, ready_condition
 from apis.meta.storage.record import encode_body
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-
-_MAX_NAMES: Final = 10
 
 PROGRESSING: Final[Object] = {
     "status": "False",
@@ -53,12 +51,6 @@ def detached(reason: Detachment) -> Object:
     """Returns the condition of a child that is not attached to a root."""
     message = f"the quota selects nothing, because {_DETACHMENTS[reason]}"
     return {"status": "False", "reason": reason.value, "message": message}
-
-
-def some_names(names: Sequence[str]) -> str:
-    """Sorts names and joins them with commas. It only counts those beyond the first ten."""
-    more = len(names) - _MAX_NAMES
-    return ", ".join(sorted(names)[:_MAX_NAMES]) + (f" and {more} more" if more > 0 else "")
 
 
 def too_many_quotas(namespaces: Sequence[str]) -> Object:

@@ -1,6 +1,6 @@
 """What several kinds of this group share: references, metrics, conditions, columns and the finalizer."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from difflib import get_close_matches
 from typing import Any
 
@@ -145,6 +145,12 @@ STATUS = Column(
     lambda obj, _header: "Terminating" if "deletionTimestamp" in obj["metadata"] else "Active",
     description="Active, or Terminating if the object was deleted and waits for its last user.",
 )
+
+
+def some_names(names: Collection[str], most: int = 10) -> str:
+    """Sorts names and joins them with commas. It only counts those beyond the first `most`."""
+    more = len(names) - most
+    return ", ".join(sorted(names)[:most]) + (f" and {more} more" if more > 0 else "")
 
 
 def amounts_text(amounts: Mapping[str, Any]) -> str:

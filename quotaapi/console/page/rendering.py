@@ -3,6 +3,7 @@
 import logging
 import shlex
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from typing import Final
 
 from aiohttp import web
@@ -10,7 +11,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
 from apis.garden.v1beta1.budget import unit_of
-from apis.garden.v1beta1.common import enforced_condition
+from apis.garden.v1beta1.common import enforced_condition, some_names
 from apis.garden.v1beta1.meter_status import ready_condition
 from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.secretbindings import secret_of
@@ -33,7 +34,7 @@ from quotaapi.console.page.models.fitting import machine_facts
 from quotaapi.console.page.models.form_fields import selector_text
 from quotaapi.console.page.models.object_columns import enforcement
 from quotaapi.console.page.models.price_fields import labels_text
-from quotaapi.console.page.models.selections import some_of
+from quotaapi.console.page.models.selections import MAX_NAMED
 from quotaapi.console.page.visit import Screen, ViewFunction, Visit
 from quotaapi.kube.errors import KubeError
 
@@ -129,7 +130,7 @@ _TEMPLATES.filters.update(
     relative_to=relative_time,
     secret=lambda binding: "/".join(secret_of(binding)),
     selector=selector_text,
-    some_of=some_of,
+    some_names=partial(some_names, most=MAX_NAMED),
     terms=more_text,
     titled=metric_title,
     urgency=urgency,

@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Final
 
+from apis.garden.v1beta1.common import some_names
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
 
@@ -12,7 +13,7 @@ Namespaces = Mapping[str, Mapping[str, str]]
 """The labels of each namespace, by its name."""
 
 NAME_LABEL: Final = "kubernetes.io/metadata.name"
-_MAX_NAMED: Final = 30
+MAX_NAMED: Final = 30
 _MAX_CHECKED: Final = 10
 """Further misspelt labels are not pointed out, because each is compared with all that exist."""
 
@@ -31,12 +32,14 @@ def preview(selector: Object, before: Object | None, namespaces: Namespaces | No
         return [f"It selects {which}. Once it is saved, its page names them."]
     now = selected(selector, namespaces)
     count = f"{len(now)} namespace{'s' * (len(now) != 1)}"
-    found = [f"It selects {count}: {some_of(now)}." if now else "It selects no namespace."]
+    found = [
+        f"It selects {count}: {some_names(now, MAX_NAMED)}." if now else "It selects no namespace."
+    ]
     if before is not None:
         old = set(selected(before, namespaces))
         for verb, names in (("New", set(now) - old), ("No longer limited", old - set(now))):
             if names:
-                found.append(f"{verb}: {some_of(sorted(names))}.")
+                found.append(f"{verb}: {some_names(names, MAX_NAMED)}.")
     return [*found, *unknown_labels(selector, namespaces)]
 
 
@@ -67,12 +70,6 @@ def common_labels(namespaces: Namespaces) -> dict[str, str]:
         f"{key}={value}": f"{counts[key, value]} namespace{'s' * (counts[key, value] != 1)}"
         for key, value in sorted(counts, key=lambda label: (label[0] == NAME_LABEL, label))
     }
-
-
-def some_of(names: Sequence[str]) -> str:
-    """Joins names with commas, and counts those beyond the first few dozen."""
-    rest = len(names) - _MAX_NAMED
-    return ", ".join(names[:_MAX_NAMED]) + (f" and {rest} more" if rest > 0 else "")
 
 
 def _terms(selector: Object) -> Iterator[tuple[str, Sequence[str]]]:
