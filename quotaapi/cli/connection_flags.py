@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from apis.meta.values import Object
-from quotaapi.cli.parser import has_service_account
-from quotaapi.kube.api_client import TIMEOUT_SECONDS
+from quotaapi.cli.parser import duration, has_service_account
+from quotaapi.kube.kube_api import TIMEOUT_SECONDS
 from quotaapi.kube.kubeconfig import (
     NO_OVERRIDES,
     Kubeconfig,
@@ -34,11 +34,12 @@ _FLAGS: Final = {
 _INSECURE: Final = "insecure-skip-tls-verify"
 _OF_CLUSTER: Final = ("server", "certificate-authority", "tls-server-name", _INSECURE)
 _OF_USER: Final = ("client-certificate", "client-key", "token", "as", "as-uid")
+_UNBOUNDED_SECONDS: Final = 86400.0
+"""What `--request-timeout=0` stands for."""
 
 _UNSUPPORTED: Final = {
     ("--username", "--password"): "kube-apiserver no longer has basic authentication",
     ("--as-user-extra",): "set as-user-extra in the kubeconfig",
-    ("--request-timeout",): f"every request has {TIMEOUT_SECONDS:g} s",
     ("--cache-dir",): "nothing is cached",
     ("--disable-compression", "--match-server-version", "--warnings-as-errors", "-v", "--v"): (
         "it concerns only kubectl itself"
@@ -59,28 +60,41 @@ class _Unsupported(argparse.Action):
         parser.error(f"{flag} is not supported: {self.const}")
 
 
-def add_connection_flags(parser: argparse.ArgumentParser, *, again: bool = False) -> None:
-    """Adds the flags. Set `again` for a subcommand whose parent has them too, so that they may precede or follow it."""
-    add = parser.add_argument_group("connection, as in kubectl").add_argument
-    unset: Any = argparse.SUPPRESS
+def add_connection_flags(
+    parser: argparse.ArgumentParser, *, again: bool = False, listed: bool = True
+) -> None:
+    """Adds the flags, and shows them in the help if they are `listed`.
+
+    Set `again` for a subcommand whose parent has them too, so that they may precede or follow it.
+    """
+    group, unset = parser.add_argument_group("connection, as in kubectl"), argparse.SUPPRESS
+
+    def add(*flags: str, about: str = "", **options: Any) -> None:
+        group.add_argument(
+            *flags, default=unset, help=about if about and listed else unset, **options
+        )
+
     for name, (metavar, about) in _FLAGS.items():
         flags = ("-s", "--server") if name == "server" else (f"--{name}",)
-        add(*flags, dest=name, default=unset, metavar=metavar, help=about)
+        add(*flags, dest=name, metavar=metavar, about=about)
     add(
         "--as-group",
         # A subcommand's list would replace the one before it.
         dest="later-groups" if again else "groups",
         action="append",
-        default=unset,
         metavar="GROUP",
-        help="a group to impersonate; repeatable",
+        about="a group to impersonate; repeatable",
     )
+    about = (
+        f"how long to wait for each response, such as 30s; 0: a day; default: {TIMEOUT_SECONDS:g}s"
+    )
+    add("--request-timeout", type=duration, metavar="DURATION", about=about)
     about = "do not check the server's certificate"
-    add(f"--{_INSECURE}", dest=_INSECURE, action="store_true", default=unset, help=about)
+    add(f"--{_INSECURE}", dest=_INSECURE, action="store_true", about=about)
     for value, action in (("true", "store_true"), ("false", "store_false")):
-        add(f"--{_INSECURE}={value}", dest=_INSECURE, action=action, default=unset, help=unset)
+        add(f"--{_INSECURE}={value}", dest=_INSECURE, action=action)
     for refused, why in _UNSUPPORTED.items():
-        add(*refused, action=_Unsupported, nargs="?", const=why, default=unset, help=unset)
+        add(*refused, action=_Unsupported, nargs="?", const=why)
 
 
 def overrides_of(options: argparse.Namespace) -> Overrides:
@@ -92,6 +106,7 @@ def overrides_of(options: argparse.Namespace) -> Overrides:
         user_name=given.get("user", ""),
         cluster=_fields(given, _OF_CLUSTER),
         user=_fields(given, _OF_USER) | ({"as-groups": groups} if groups else {}),
+        timeout_seconds=given.get("request_timeout", TIMEOUT_SECONDS) or _UNBOUNDED_SECONDS,
     )
 
 

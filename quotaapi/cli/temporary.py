@@ -19,10 +19,10 @@ from apis.meta.encoding import codec
 from apis.meta.values import Object
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.log_format import set_up_logging
+from quotaapi.cli.page_server import serving_page
 from quotaapi.cli.parser import CommandParser, non_negative
 from quotaapi.cli.serve.command import flatten, stop_signals
 from quotaapi.cli.serve.flags import parse
-from quotaapi.cli.ui import serving_page
 from quotaapi.console.page.visitors import LocalLogin
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeError

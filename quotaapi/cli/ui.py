@@ -2,30 +2,16 @@
 
 import argparse
 import asyncio
-import signal
 import socket
 import sys
-import time
-from collections.abc import AsyncIterator, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
-from functools import partial
+from collections.abc import Sequence
 from ipaddress import ip_address, ip_network
 from pathlib import Path
-from typing import Final, cast
+from typing import Final
 from urllib.parse import urlsplit
 
-from aiohttp import web
-
-from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
+from quotaapi.cli.connection_flags import add_connection_flags, overrides_of
 from quotaapi.cli.parser import CommandParser, address, unreadable_files
-from quotaapi.console.page.application import application
-from quotaapi.console.page.sign_in import MAX_TOKEN_LENGTH, TokenLogin
-from quotaapi.console.page.visitors import LocalLogin, Login, ProxyLogin
-from quotaapi.console.page.watched_reads import MAX_READS, WatchedReads
-from quotaapi.https.connection import ServerConnection, mark_authenticated
-from quotaapi.https.unauthenticated import UnauthenticatedConnections
-from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.client_config import CONNECTIONS
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.kubeconfig import Overrides
 
@@ -35,77 +21,16 @@ _SHARED_FLAGS: Final = ("server", "certificate-authority")
 
 def run(arguments: Sequence[str]) -> int:
     options = _parse(arguments)
+    from quotaapi.cli.page_server import serve
+
     family = socket.AF_INET6 if ":" in options.listen[0] else socket.AF_INET
     try:
         with socket.create_server(options.listen, family=family) as listener:
-            asyncio.run(_serve(options, listener))
+            asyncio.run(serve(options, listener))
     except (ClusterAccessError, OSError) as error:
         print(f"quotaapi ui: {error}", file=sys.stderr)
         return 1
     return 0
-
-
-async def _serve(options: argparse.Namespace, listener: socket.socket) -> None:
-    stop = asyncio.Event()
-    for signum in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(signum, stop.set)
-    login = await _login(options, *listener.getsockname()[:2])
-    async with serving_page(login, listener):
-        print(f"quotaapi ui shows {login.client.server}. Open\n  {login.address}", flush=True)
-        await stop.wait()
-
-
-@asynccontextmanager
-async def serving_page(
-    login: Login, listener: socket.socket, *, notice: str = ""
-) -> AsyncIterator[None]:
-    """Serves the page during the block, and then closes the login's client. `notice` is shown above every view."""
-    # Each watch occupies a connection, and a kubeconfig's client has only so many.
-    capacity = CONNECTIONS * 4 // 5 if isinstance(login, LocalLogin) else MAX_READS
-    async with AsyncExitStack() as stack:
-        stack.push_async_callback(login.client.close)
-        reads = WatchedReads(await stack.enter_async_context(asyncio.TaskGroup()), capacity)
-        stack.callback(reads.close)
-        app = application(login, reads, notice)
-        app.on_response_prepare.append(_mark_if_authenticated)
-        runner = web.AppRunner(app, handler_cancellation=True, shutdown_timeout=1)
-        await runner.setup()
-        stack.push_async_callback(runner.cleanup)
-        loop = asyncio.get_running_loop()
-        connection = partial(
-            ServerConnection,
-            cast("web.Server", runner.server),
-            UnauthenticatedConnections(),
-            loop=loop,
-            access_log=None,  # It would contain the token.
-            # A token, and a proxy's or the domain's other cookies.
-            max_field_size=2 * MAX_TOKEN_LENGTH,
-            auto_decompress=False,
-        )
-        stack.callback((await loop.create_server(connection, sock=listener)).close)
-        yield
-
-
-async def _mark_if_authenticated(request: web.Request, response: web.StreamResponse) -> None:
-    """Exempts a connection from the limit for strangers once it gets a page that needs a valid token."""
-    if (response.status, response.content_type) == (
-        200,
-        "text/html",
-    ) and request.path != "/sign-in":
-        mark_authenticated(request)
-
-
-async def _login(options: argparse.Namespace, host: str, port: int) -> Login:
-    overrides = overrides_of(options)
-    if options.origin:
-        server, ca_file = (overrides.cluster[name] for name in _SHARED_FLAGS)
-        client = KubeClient.anonymous(server, Path(ca_file), time.monotonic)
-        if options.trusted_proxy:
-            return ProxyLogin(client, options.origin, options.trusted_proxy)
-        return TokenLogin(client, options.origin)
-    client = await KubeClient.connect(kubeconfig_of(options), time.monotonic, overrides=overrides)
-    origin = f"http://{f'[{host}]' if ':' in host else host}:{port}"
-    return LocalLogin(client, origin, client.namespace)
 
 
 def _parse(arguments: Sequence[str]) -> argparse.Namespace:
@@ -123,7 +48,7 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
         parser.error(
             "--origin must begin with https://, or be localhost, because it receives tokens"
         )
-    elif "kubeconfig" in options or overrides != only_these:
+    elif "kubeconfig" in options or "request_timeout" in options or overrides != only_these:
         parser.error(
             "with --origin, the page uses each person's token and no kubeconfig: of kubectl's flags, "
             "only --server and --certificate-authority apply"

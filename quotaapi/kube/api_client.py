@@ -22,12 +22,11 @@ from apis.meta.encoding import codec
 from apis.meta.values import Object
 from quotaapi.kube.client_config import describe, load_client, new_configuration
 from quotaapi.kube.errors import KubeUnavailable, error_of
-from quotaapi.kube.kube_api import ClusterAccessError, KubeResponse
+from quotaapi.kube.kube_api import TIMEOUT_SECONDS, ClusterAccessError, KubeResponse
 from quotaapi.kube.kubeconfig import NO_OVERRIDES, Kubeconfig, Overrides
 
 _log = logging.getLogger(__name__)
 
-TIMEOUT_SECONDS: Final = 10.0
 CONNECT_SECONDS: Final = 3.0
 MAX_OBJECT_BYTES: Final = 20 * 1024 * 1024
 """The most JSON of one object. It is stored in at most 3 MiB, and Go writes each `<` in it as six bytes."""
@@ -133,7 +132,7 @@ class KubeClient:
         query: Mapping[str, str] | None = None,
         accept: str = "application/json",
         content_type: str = "application/json",
-        timeout_seconds: float = TIMEOUT_SECONDS,
+        timeout_seconds: float | None = None,
         max_bytes: int | None = None,
         on_line: Callable[[Any], None] | None = None,
     ) -> KubeResponse:
@@ -142,6 +141,7 @@ class KubeClient:
         A response of more than `max_bytes` is abandoned, and counts as lost. With `on_line`, a successful response
         has no body: each of its lines of JSON is passed on when it arrives.
         """
+        timeout_seconds = timeout_seconds or self._overrides.timeout_seconds
         headers = {"Accept": accept, "Content-Type": content_type}
         if max_bytes is not None:
             headers["Accept-Encoding"] = "identity"  # A few compressed bytes can be megabytes.

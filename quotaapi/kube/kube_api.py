@@ -16,6 +16,7 @@ BATCH: Final = "batch"
 """The subresource that takes several requests as one. Only this project's server has it."""
 MAX_BATCH_ITEMS: Final = 100
 
+TIMEOUT_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 1
 UNAVAILABLE: Final = "kube-apiserver, which has to decide this, is unavailable"
 """Clients do not get the cause, which may contain host names. The log and /readyz have it."""

@@ -11,10 +11,8 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote
 
-from kubernetes.aio.config.kube_config import KubeConfigMerger
-
 from apis.meta.values import Object
-from quotaapi.kube.kube_api import ClusterAccessError
+from quotaapi.kube.kube_api import TIMEOUT_SECONDS, ClusterAccessError
 
 Kubeconfig = Path | str
 """A file, or a list of files as in $KUBECONFIG."""
@@ -43,6 +41,7 @@ class Overrides:
     user_name: str = ""
     cluster: Object = field(default_factory=dict)
     user: Object = field(default_factory=dict, repr=False)
+    timeout_seconds: float = field(default=TIMEOUT_SECONDS, compare=False)
 
 
 NO_OVERRIDES: Final = Overrides()
@@ -69,6 +68,9 @@ def existing_files(kubeconfig: Kubeconfig) -> list[Path]:
 
 def load_context(kubeconfig: Kubeconfig, overrides: Overrides) -> Context:
     """Reads the files once. Raises ClusterAccessError, and any exception for a malformed file."""
+    # The library takes half a second to load, and parsers of flags import this module.
+    from kubernetes.aio.config.kube_config import KubeConfigMerger
+
     files = existing_files(kubeconfig)
     # kubectl skips empty files, on which the library fails. Pipes have no size.
     names = [str(file) for file in files if file.is_fifo() or file.stat().st_size]

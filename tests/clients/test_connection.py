@@ -240,7 +240,7 @@ async def test_the_password_of_a_proxy_that_refuses_is_not_printed(api, capsys) 
         ({}, "--user c", 'there is no user "c"'),
         ({}, "--cluster c", 'there is no cluster "c"'),
         ({}, "--server host:443", "must begin with https://"),
-        ({}, "--request-timeout 5s", "--request-timeout is not supported: every request has 10 s"),
+        ({}, "--cache-dir x", "--cache-dir is not supported: nothing is cached"),
     ],
 )
 async def test_what_cannot_be_done_is_said_in_one_line(api, capsys, run, user, flags, why) -> None:

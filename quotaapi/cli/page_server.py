@@ -1,0 +1,88 @@
+"""Serves the page on a socket, for `quotaapi ui` and the commands that start a server of their own."""
+
+import argparse
+import asyncio
+import signal
+import socket
+import time
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
+from pathlib import Path
+from typing import cast
+
+from aiohttp import web
+
+from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
+from quotaapi.console.page.application import application
+from quotaapi.console.page.sign_in import MAX_TOKEN_LENGTH, TokenLogin
+from quotaapi.console.page.visitors import LocalLogin, Login, ProxyLogin
+from quotaapi.console.page.watched_reads import MAX_READS, WatchedReads
+from quotaapi.https.connection import ServerConnection, mark_authenticated
+from quotaapi.https.unauthenticated import UnauthenticatedConnections
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.client_config import CONNECTIONS
+
+
+async def serve(options: argparse.Namespace, listener: socket.socket) -> None:
+    """Serves the page with the options of `quotaapi ui` until a signal. Raises ClusterAccessError and OSError."""
+    stop = asyncio.Event()
+    for signum in (signal.SIGINT, signal.SIGTERM):
+        asyncio.get_running_loop().add_signal_handler(signum, stop.set)
+    login = await _login(options, *listener.getsockname()[:2])
+    async with serving_page(login, listener):
+        print(f"quotaapi ui shows {login.client.server}. Open\n  {login.address}", flush=True)
+        await stop.wait()
+
+
+@asynccontextmanager
+async def serving_page(
+    login: Login, listener: socket.socket, *, notice: str = ""
+) -> AsyncIterator[None]:
+    """Serves the page during the block, and then closes the login's client. `notice` is shown above every view."""
+    # Each watch occupies a connection, and a kubeconfig's client has only so many.
+    capacity = CONNECTIONS * 4 // 5 if isinstance(login, LocalLogin) else MAX_READS
+    async with AsyncExitStack() as stack:
+        stack.push_async_callback(login.client.close)
+        reads = WatchedReads(await stack.enter_async_context(asyncio.TaskGroup()), capacity)
+        stack.callback(reads.close)
+        app = application(login, reads, notice)
+        app.on_response_prepare.append(_mark_if_authenticated)
+        runner = web.AppRunner(app, handler_cancellation=True, shutdown_timeout=1)
+        await runner.setup()
+        stack.push_async_callback(runner.cleanup)
+        loop = asyncio.get_running_loop()
+        connection = partial(
+            ServerConnection,
+            cast("web.Server", runner.server),
+            UnauthenticatedConnections(),
+            loop=loop,
+            access_log=None,  # It would contain the token.
+            # A token, and a proxy's or the domain's other cookies.
+            max_field_size=2 * MAX_TOKEN_LENGTH,
+            auto_decompress=False,
+        )
+        stack.callback((await loop.create_server(connection, sock=listener)).close)
+        yield
+
+
+async def _mark_if_authenticated(request: web.Request, response: web.StreamResponse) -> None:
+    """Exempts a connection from the limit for strangers once it gets a page that needs a valid token."""
+    if (response.status, response.content_type) == (
+        200,
+        "text/html",
+    ) and request.path != "/sign-in":
+        mark_authenticated(request)
+
+
+async def _login(options: argparse.Namespace, host: str, port: int) -> Login:
+    overrides = overrides_of(options)
+    if options.origin:
+        server, ca_file = overrides.cluster["server"], overrides.cluster["certificate-authority"]
+        client = KubeClient.anonymous(server, Path(ca_file), time.monotonic)
+        if options.trusted_proxy:
+            return ProxyLogin(client, options.origin, options.trusted_proxy)
+        return TokenLogin(client, options.origin)
+    client = await KubeClient.connect(kubeconfig_of(options), time.monotonic, overrides=overrides)
+    origin = f"http://{f'[{host}]' if ':' in host else host}:{port}"
+    return LocalLogin(client, origin, client.namespace)
