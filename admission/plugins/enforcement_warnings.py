@@ -26,7 +26,7 @@ _SIMILARITY: Final = 0.85
 
 _NO_SELECTOR: Final = (
     "spec.namespaceSelector: is not set, so this quota does not limit the pods of any namespace, not "
-    "even its own. Unless a binding will name it, delete it and create it with a selector"
+    "even its own. Unless it is for trial clusters, delete it and create it with a selector"
 )
 
 

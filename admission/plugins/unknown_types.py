@@ -29,6 +29,7 @@ _CLASS: Final = "volume class"
 _MACHINE_TYPE: Final = "machine type"
 _VOLUME_TYPE: Final = "volume type"
 _PRICE: Final = "price"
+_NOT_FOR_PODS: Final = "counts only the volumes of trial clusters, and none are offered yet: to limit volume claims, use requests.storage"
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +84,12 @@ def _unknown(names: Iterable[NamedType], profiles: Sequence[Record]) -> list[str
     # Without any profile, `cost` is about Meters or claims.
     priced |= not profiles
     unknown = (n for n in names if not (priced if n.what == _PRICE else n.name in known[n.what]))
-    return [_warning(n, sorted(known.get(n.what, ()))) for n in islice(unknown, MAX_WARNINGS)]
+    return [
+        _warning(n, sorted(known.get(n.what, ())))
+        if profiles or n.what != _CLASS
+        else f"{n.path}: {_NOT_FOR_PODS}"
+        for n in islice(unknown, MAX_WARNINGS)
+    ]
 
 
 def _warning(named: NamedType, known: Sequence[str]) -> str:

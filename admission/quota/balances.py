@@ -97,7 +97,9 @@ class QuotaAccount:
         Budgets also refuse to keep the charge `prolonged` for longer.
         """
         quota, recourse = (self.quota.namespace, self.quota.name), self.quota.recourse
-        found: list[Shortage] = [*exceeded(quota, self.limits, self.used, asked, recourse)]
+        found: list[Shortage] = [
+            *exceeded(quota, self.limits, self.used, asked, recourse, self.currency)
+        ]
         if (budget := self.budget) is not None:
             kept = asked | (prolonged or {})
             found += spent_budgets(quota, budget, self.spending, kept, recourse, self.currency)

@@ -25,6 +25,7 @@ def exceeded(
     used: Usage,
     asked: Usage,
     recourse: Recourse = NO_RECOURSE,
+    currency: str = "",
 ) -> list[ExceededLimit]:
     """Returns the limits that `asked` would exceed. `quota` is the namespace and name of their quota.
 
@@ -32,7 +33,9 @@ def exceeded(
     is allowed.
     """
     return [
-        ExceededLimit(quota, limit.shown, limit.format, grown, before, limit.nanos, recourse)
+        ExceededLimit(
+            quota, limit.shown, limit.format, grown, before, limit.nanos, recourse, currency
+        )
         for limit in limits
         if (grown := asked.get(limit.metric, 0)) > 0
         and (before := used.get(limit.metric, 0)) + grown > limit.nanos

@@ -120,7 +120,8 @@ def currency_of(*objects: Object) -> str:
 
 
 def _used(obj: Object, _header: Header) -> object:
-    return usage_text(dict_at(obj, "status", "used"), dict_at(obj, "status", "hard"))
+    used, hard = dict_at(obj, "status", "used"), dict_at(obj, "status", "hard")
+    return usage_text(used, hard, currency_of(obj))
 
 
 def _percent(obj: Object, _header: Header) -> object:
@@ -141,8 +142,8 @@ APPLIED_QUOTA = Resource(
     schema=Schema(
         Struct(
             doc="A quota that applies to this namespace: its limits, and how much of them is "
-            "used and left. There is one for each quota that selects the namespace or that a binding in it refers to, with "
-            "the name `<namespace>.<name>` of the quota. It is computed for each request, so it cannot be "
+            "used and left. Its name is `<namespace>.<name>` of the quota. "
+            "It is computed for each request, so it cannot be "
             "watched.",
             fields={"spec": _SPEC, "status": _STATUS},
         )
@@ -158,7 +159,7 @@ APPLIED_QUOTA = Resource(
         BUDGET_COLUMN,
         ENFORCED_COLUMN,
         Column(
-            "Shoots",
+            "Clusters",
             text_cell("status", "shoots"),
             type="integer",
             priority=1,

@@ -5,7 +5,7 @@ from difflib import get_close_matches
 from typing import Any
 
 from apis.garden.v1beta1.amounts import readable
-from apis.garden.v1beta1.metric_names import MAX_NAME_LENGTH, SUPPORTED, canonical_metric
+from apis.garden.v1beta1.metric_names import COST, MAX_NAME_LENGTH, SUPPORTED, canonical_metric
 from apis.group import GROUP
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
@@ -87,11 +87,17 @@ def metric_name_errors(
 
 
 def _unknown_metric(path: str, name: str, known: tuple[str, ...] | None) -> FieldError:
-    """Returns the error for an unknown metric. A misspelling gets the nearest name, since SUPPORTED is long."""
-    if known is None and (near := get_close_matches(name.lower(), SUPPORTED, n=1, cutoff=0.8)):
+    """Returns the error for an unknown metric. Where any metric is accepted, it has a hint, since SUPPORTED is long."""
+    if known is None:
+        hint = (
+            "use a name of ResourceQuota such as requests.cpu, or a name with a domain; "
+            "`kubectl explain squota.spec.metrics` lists all"
+        )
+        if near := get_close_matches(name.lower(), SUPPORTED, n=1, cutoff=0.8):
+            hint = f'did you mean "{near[0]}"?'
         error = field_errors.not_supported(path, name, ())
-        return FieldError(error.type, path, f'{error.message}: did you mean "{near[0]}"?')
-    return field_errors.not_supported(path, name, known or SUPPORTED)
+        return FieldError(error.type, path, f"{error.message}: {hint}")
+    return field_errors.not_supported(path, name, known)
 
 
 def is_known(name: str, known: tuple[str, ...]) -> bool:
@@ -158,8 +164,8 @@ def amounts_text(amounts: Mapping[str, Any]) -> str:
     return ", ".join(f"{name}: {readable(name, amounts[name])}" for name in sorted(amounts))
 
 
-def usage_text(used: Mapping[str, Any] | None, hard: Mapping[str, Any]) -> str:
-    """Formats usage and limits, sorted by name: `cpu: 18/20, memory: 72Gi/400Gi`.
+def usage_text(used: Mapping[str, Any] | None, hard: Mapping[str, Any], currency: str = "") -> str:
+    """Formats usage and limits, sorted by name: `cost: 1.50/4.00 EUR/h, cpu: 18/20`.
 
     `used` is None if usage is not a single number; it is shown as a dash.
     """
@@ -167,7 +173,10 @@ def usage_text(used: Mapping[str, Any] | None, hard: Mapping[str, Any]) -> str:
     def taken(name: str) -> str:
         return "-" if used is None else readable(name, used.get(name, "0"))
 
-    return ", ".join(f"{name}: {taken(name)}/{readable(name, hard[name])}" for name in sorted(hard))
+    units = {COST: currency and f" {currency}/h"}
+    return ", ".join(
+        f"{it}: {taken(it)}/{readable(it, hard[it])}{units.get(it, '')}" for it in sorted(hard)
+    )
 
 
 IN_USE = f"quota.{GROUP}/in-use"

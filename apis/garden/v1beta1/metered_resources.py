@@ -22,7 +22,7 @@ _CORE: Final = (
 
 _NEEDED: Final = "the meter and its server need this resource in order to start"
 _REFUSED_GROUPS: Final = {
-    GROUP: "this server counts its own objects: limit the metrics shoots and quotaclaims, or use "
+    GROUP: "this server counts its own objects: limit a metric such as quotaclaims, or use "
     "count/<resource> in a ResourceQuota",
     "admissionregistration.k8s.io": _NEEDED,
     "apiregistration.k8s.io": _NEEDED,

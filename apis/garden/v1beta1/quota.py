@@ -233,13 +233,13 @@ def _selector_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
                 _SELECTOR, "scope shared needs one; {} selects all namespaces"
             )
     elif scope == Scope.SECRET:
-        why = "scope secret follows bindings: use scope shared for one sum over the selected namespaces"
+        why = "not allowed with scope secret: use scope shared for one sum over the selected namespaces"
         yield field_errors.forbidden(_SELECTOR, why)
     else:
         yield from selector_errors(_SELECTOR, selector)
         for name in ("clusterLifetimeDays", "machineTypes"):
             if at(new, "spec", name) is not None:
-                why = f"not allowed with {_SELECTOR}: set it in a quota that bindings refer to"
+                why = f"not allowed with {_SELECTOR}: it is for the quotas of trial clusters"
                 yield field_errors.forbidden(f"spec.{name}", why)
 
 
@@ -343,7 +343,8 @@ QUOTA = Resource(
     in_use_finalizer=IN_USE,
     schema=Schema(
         Struct(
-            doc="Limits for clusters and claims: how much they may use, and how long clusters may live.",
+            doc="Limits and a budget for what namespaces use, together or each by itself: pods and other metered "
+            "objects, claims, and trial clusters.",
             fields={"spec": _SPEC, "status": _STATUS},
             required=("spec",),
         )

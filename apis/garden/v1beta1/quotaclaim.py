@@ -208,18 +208,13 @@ QUOTA_CLAIM = Resource(
     schema=Schema(
         Struct(
             doc="Amounts that a program holds on quotas for as long as the claim exists. It is admitted "
-            "on all of its quotas or on none: those that select its namespace, and those of its binding.",
+            "on all of its quotas or on none. The meter keeps one for each object that it charges.",
             fields={"spec": SPEC, "status": STATUS},
             required=("spec",),
         )
     ),
     columns=(
         Column("Charged", _amounts("status", "charged"), description="What counts on quotas."),
-        Column(
-            "Binding",
-            text_cell("spec", "secretBindingRef", "name"),
-            description="The binding on whose quotas the claim is also charged.",
-        ),
         Column("Object", _object, description="The object that the claim stands for."),
         Column("State", lambda claim, _header: state_of(claim), description=STATE_DOC),
         Column(
@@ -235,6 +230,12 @@ QUOTA_CLAIM = Resource(
             text_cell("spec", "objectRef", "cluster"),
             priority=1,
             description="The cluster that has the object.",
+        ),
+        Column(
+            "Binding",
+            text_cell("spec", "secretBindingRef", "name"),
+            priority=1,
+            description="The binding on whose quotas the claim is also charged.",
         ),
         Column(
             "Shoot",

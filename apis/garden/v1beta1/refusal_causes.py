@@ -87,13 +87,16 @@ class ExceededLimit(_QuotaMetric):
     used: int
     limited: int
     recourse: Recourse = NO_RECOURSE
+    currency: str = ""
 
     @property
     def excess(self) -> int:
         return self.used + self.requested - self.limited
 
     def cause(self) -> Cause:
-        pairs = self._pairs(requested=self.requested, used=self.used, limited=self.limited)
+        pairs = self._pairs(
+            self.currency, requested=self.requested, used=self.used, limited=self.limited
+        )
         return Cause(QUOTA_EXCEEDED, self.field, pairs + self.recourse.pairs())
 
     def flag(self) -> str:
@@ -188,13 +191,13 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
     quota, name = (field[1], field[2]), field[3]
     pairs = dict(each.partition("=")[::2] for each in text_at(cause, "message").split(","))
     recourse = Recourse(pairs.get("requestable") == "true", unquote(pairs.get("contact", "")))
+    currency = pairs.get("currency", "")
     if reason == QUOTA_EXCEEDED:
         requested, used, limited = (nanos_of(pairs[k]) for k in ("requested", "used", "limited"))
         form = format_of_limit(name, pairs["limited"])
-        yield ExceededLimit(quota, name, form, requested, used, limited, recourse)
+        yield ExceededLimit(quota, name, form, requested, used, limited, recourse, currency)
         return
     form, budget = format_of_limit(name, pairs["budget"]), nanos_of(pairs["budget"])
-    currency = pairs.get("currency", "")
     if reason == BUDGET_TOO_SMALL:
         yield TooFastForBudget(quota, name, form, nanos_of(pairs["requested"]), budget, currency)
     elif reason == BUDGET_SPENT:
@@ -241,7 +244,9 @@ def _quota_message(shortages: Sequence[Shortage]) -> str:
     name = shortages[0].quota[1]
     budgets = [str(each) for each in shortages if isinstance(each, ExhaustedBudget)]
     if rows := [each.row() for each in shortages if isinstance(each, ExceededLimit)]:
-        return "; ".join([exceeded_message(name, rows), *budgets])
+        money = [it for it in shortages if isinstance(it, ExceededLimit) and it.name == COST]
+        units = [f"{COST} is in {it.currency} per hour" for it in money if it.currency]
+        return "; ".join([exceeded_message(name, rows), *units, *budgets])
     return f"exceeded quota: {name}, {'; '.join(budgets)}"
 
 

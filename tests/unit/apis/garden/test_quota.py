@@ -44,14 +44,13 @@ def test_a_misspelt_metric_is_answered_with_the_nearest_name(name: str, meant: s
     ]
 
 
-def test_an_unknown_metric_is_answered_with_the_known_ones() -> None:
+def test_an_unknown_metric_is_told_where_the_known_ones_are_listed() -> None:
     [fault] = faults(with_spec(metrics={"ram": "1"}))
 
     assert fault.startswith(
-        'spec.metrics[ram]: Unsupported value: "ram": supported values: "cpu", '
+        'spec.metrics[ram]: Unsupported value: "ram": use a name of ResourceQuota'
     )
-    for name in ("storage.<class>", "cpus", "pods", "requests.cpu", "<domain>/<name>"):
-        assert f'"{name}"' in fault
+    assert "kubectl explain squota.spec.metrics" in fault
 
 
 @pytest.mark.parametrize(
