@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from importlib import import_module
 
 from quotaapi import __version__
-from quotaapi.cli.parser import CommandParser
+from quotaapi.cli.parser import GC_THRESHOLDS, CommandParser
 
 _COMMANDS = {
     "demo": "try it: a temporary server with made-up data, and its web page",
@@ -36,10 +36,6 @@ _MODULES = {
     "register": "register.command",
     "unregister": "register.command",
 }
-
-_GC_THRESHOLDS = (10_000, 5, 20)
-"""With the defaults of Python 3.11, garbage collection takes a fifth of the time of the imports, and an eighth of the
-time of a server that creates Shoots. With these, that server spends a hundredth on it."""
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -70,7 +66,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def _run(command: str, arguments: Sequence[str]) -> int:
-    gc.set_threshold(*_GC_THRESHOLDS)
+    gc.set_threshold(*GC_THRESHOLDS)
     # Each command imports only what it needs, since imports are most of the start-up time.
     run: Callable[..., int] = import_module(f"quotaapi.cli.{_MODULES[command]}").run
     if command in ("demo", "observe", "serve", "meter", "ui", "verify"):

@@ -14,18 +14,10 @@ from dataclasses import dataclass
 from io import StringIO
 from typing import Final
 
-from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.common import quota_of
-from apis.meta.unstructured import dict_at, own_namespace
-from apis.meta.values import Object
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
-from quotaapi.cli.kubectl_quota_flags import AMOUNT, COMMANDS, QUOTA, add_common, parsers
+from quotaapi.cli.kubectl_quota_flags import AMOUNT, QUOTA, add_common, parsers
+from quotaapi.cli.kubectl_quota_help import COMMANDS
 from quotaapi.cli.parser import CommandParser
-from quotaapi.console.calls import if_allowed
-from quotaapi.console.names import full_name, metric_word
-from quotaapi.console.plugin.requests import read_requests
-from quotaapi.console.plugin.scope import chosen_quotas
-from quotaapi.console.plugin.session import Session, connect
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
 
@@ -35,7 +27,7 @@ NO_FILES: Final = 4
 
 _SECONDS: Final = 3
 """How long a shell may hang while names are looked up."""
-_POSITIONAL: Final = {"approve": "REQUEST", "deny": "REQUEST", "extend": "CLUSTER"}
+_POSITIONAL: Final = {"approve": "REQUEST", "deny": "REQUEST", "extend": "CLUSTER", "show": QUOTA}
 _LOOKED_UP: Final = ("NAMESPACE", "METRIC", QUOTA, AMOUNT, *_POSITIONAL.values())
 _HELP_ENTRY: Final = re.compile(r"^  (-\S+(?: \S+)*)", re.MULTILINE)
 
@@ -64,14 +56,15 @@ def main(argv: Sequence[str] | None = None) -> int:
 def slot_after(before: Sequence[str], typed: str) -> Slot:
     """Returns what may follow the words `before`, given the beginning of it."""
     parser, commands = parsers()
-    flags, command, arguments, awaited = _flags(parser), "", 0, ""
+    connection = _flags(commands["options"])
+    flags, command, arguments, awaited = _flags(parser) | connection, "", 0, ""
     for word in before:
         if awaited:
             awaited = ""
         elif word.startswith("-"):
             awaited = flags.get(word, "")
         elif not command and word in commands:
-            command, flags = word, _flags(commands[word])
+            command, flags = word, _flags(commands[word]) | connection
         else:
             arguments += 1
     if awaited.startswith("{"):
@@ -103,37 +96,19 @@ def _look_up(metavar: str, before: Sequence[str]) -> list[str]:
     with redirect_stderr(StringIO()):
         try:
             options, _ = parser.parse_known_args(complete)
-            return asyncio.run(asyncio.wait_for(_connected(metavar, options), _SECONDS))
+            return asyncio.run(_connected(metavar, options))
         except (ClusterAccessError, KubeError, OSError, SystemExit):
             return []
 
 
 async def _connected(metavar: str, options: argparse.Namespace) -> list[str]:
+    # These take a second to import, which commands and flags need not wait for.
+    from quotaapi.console.plugin.completion import names
+    from quotaapi.console.plugin.session import connect
+
     namespace = "" if options.all_namespaces else options.namespace
-    async with connect(kubeconfig_of(options), overrides_of(options), namespace) as session:
-        return await _names(session, metavar)
-
-
-async def _names(session: Session, metavar: str) -> list[str]:
-    if metavar == "NAMESPACE":
-        found = await session.read_if_possible("/api/v1/namespaces") or {"items": ()}
-        return [each["metadata"]["name"] for each in found["items"]]
-    if metavar == "CLUSTER":
-        return _spellings(await session.list("shoots"), session.namespace)
-    quotas = await chosen_quotas(session)
-    if metavar == "REQUEST":
-        return _spellings(await read_requests(session, quotas, here=True) or (), session.namespace)
-    applied = await if_allowed(session.list("appliedquotas")) or ()
-    if metavar == QUOTA:
-        return [*map(full_name, quotas or ()), *("/".join(quota_of(each)) for each in applied)]
-    specs = [each["spec"] for each in (*(quotas or ()), *applied)]
-    metrics = (
-        name for spec in specs for name in (*dict_at(spec, "metrics"), *budget_metrics(spec))
-    )
-    return [metric_word(name) + ("=" if metavar == AMOUNT else "") for name in metrics]
-
-
-def _spellings(objects: Sequence[Object], here: str) -> list[str]:
-    return [
-        it["metadata"]["name"] if own_namespace(it) == here else full_name(it) for it in objects
-    ]
+    async with (
+        asyncio.timeout(_SECONDS),
+        connect(kubeconfig_of(options), overrides_of(options), namespace) as session,
+    ):
+        return await names(session, metavar)

@@ -7,27 +7,15 @@ from typing import Any, Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.usagereport import is_grouping
+from apis.meta.types.selectors import LabelSelector
 from quotaapi.cli.connection_flags import add_connection_flags
+from quotaapi.cli.kubectl_quota_help import COMMANDS, OVERVIEW, description
 from quotaapi.cli.parser import CommandParser, non_negative, positive
 from quotaapi.console.names import metric_named
-from quotaapi.console.plugin.top import DEFAULT_LIMIT, OBJECT
 from quotaapi.console.plugin.words import parse_time
 
-LISTS: Final = ("show", "top", "expiring", "requests", "report")
+_LISTS: Final = ("show", "top", "expiring", "requests", "report")
 """The commands that print lists, also of all namespaces."""
-
-COMMANDS: Final = {
-    "show": "show what is left here, and how full the quotas are that you sponsor",
-    "top": "show what each object, workload or project uses",
-    "expiring": "list the clusters, claims and grants that end soon",
-    "extend": "keep a cluster or claim longer; by default as long as its quotas allow",
-    "report": "show what each project has spent in a month, a quarter or any days; also -o csv",
-    "why": "say whether a cluster, a claim or a metered object fits, and if not, why",
-    "request": "ask for more of a quota",
-    "requests": "list requests and decisions",
-    "approve": "grant a request, or less than it asks for",
-    "deny": "refuse a request, or take a grant back",
-}
 
 QUOTA: Final = "NAMESPACE/NAME"
 AMOUNT: Final = "METRIC=AMOUNT"
@@ -36,32 +24,60 @@ _DATE: Final = "such as 2027-03-31, which includes that day in UTC, or a time in
 
 
 def parse(argv: Sequence[str] | None) -> argparse.Namespace:
-    """Parses the arguments, or exits with code 2. The namespace of a NAMESPACE/NAME becomes that of `-n`."""
-    parser, _ = parsers()
+    """Parses the arguments, or exits with code 2.
+
+    The namespace of a NAMESPACE/NAME becomes that of `-n`. `quota` has the value of `--quota` or `-l`, and
+    `-o wide` is `wide`.
+    """
+    parser, commands = parsers()
     options = parser.parse_args(argv)
-    if options.output == "csv" and options.command != "report":
-        parser.error("only report has -o csv")
+    if options.command == "options":
+        commands["options"].print_help()
+        parser.exit()
     if "name" in options:
         namespace, options.name = options.name
         if namespace:
             options.namespace, options.all_namespaces = namespace, False
-    if options.all_namespaces and options.command not in LISTS:
-        parser.error(f"{options.command} works in one namespace: -n instead of -A")
-    if options.command == "request" and not (options.metric or options.budget or options.days):
-        parser.error("say what you ask for, with --metric, --budget or --days")
+    if fault := _fault(options):
+        parser.error(fault)
+    options.quota = options.quota or options.selector
+    options.wide = options.output == "wide"
+    options.output = "" if options.wide else options.output
     return options
+
+
+def _fault(options: argparse.Namespace) -> str:
+    if options.output == "csv" and options.command != "report":
+        return "only report has -o csv"
+    if options.all_namespaces and options.command not in _LISTS:
+        return f"{options.command} works in one namespace: -n instead of -A"
+    if options.selector and (options.quota or options.which or options.command not in _LISTS):
+        return "-l chooses the quotas of a list, in place of a quota's name"
+    if options.command == "request" and not (options.metric or options.budget or options.days):
+        return "say what you ask for, with --metric, --budget or --days"
+    return ""
 
 
 def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentParser]]:
     """Returns the parser of the plugin, and that of each command."""
-    parser = CommandParser("kubectl quota", description="Without a command: show.")
+    # argparse would begin with a line of all flags.
+    layout: Any = {
+        "usage": argparse.SUPPRESS,
+        "formatter_class": argparse.RawDescriptionHelpFormatter,
+        "epilog": "`kubectl quota options` lists the flags for connecting, which every command takes.",
+    }
+    parser = CommandParser("kubectl quota", description=OVERVIEW, **layout)
+    added = parser.add_subparsers(
+        dest="command", metavar="COMMAND", title="commands", prog=parser.prog
+    )
     add_common(parser)
-    added = parser.add_subparsers(dest="command", metavar="COMMAND", title="commands")
-    parser.set_defaults(command="show", quota=None)
+    parser.set_defaults(command="show", quota=None, which=None)
     commands = {
-        name: added.add_parser(name, help=about, description=about)
+        name: added.add_parser(name, help=about, description=description(name), **layout)
         for name, about in COMMANDS.items()
     }
+    commands["show"].add_argument("which", nargs="?", type=_name, metavar="[NAMESPACE/]NAME")
+    commands["version"].add_argument("--client", action="store_true", help="do not ask the server")
     for name in ("extend", "request", "approve", "deny"):
         commands[name].add_argument("name", type=_name, metavar="[NAMESPACE/]NAME")
     _add_list_flags(commands)
@@ -70,33 +86,56 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     commands["why"].add_argument(
         "-f", "--filename", required=True, metavar="FILE", help="YAML or JSON; -: stdin"
     )
-    for command in commands.values():
-        add_common(command, again=True)
+    for name, command in commands.items():
+        add_common(command, name)
+    commands["options"].epilog = None
     return parser, commands
 
 
-def add_common(parser: argparse.ArgumentParser, *, again: bool = False) -> None:
-    """Adds the options that kubectl has too. They are added `again` to each command, so they may follow it."""
+def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
+    """Adds the options that kubectl has too. Each `command` gets them again, so they may precede or follow it."""
+    group = parser.add_argument_group("options as in kubectl")
 
-    def default(value: object) -> Any:
-        return argparse.SUPPRESS if again else value
+    def add(*flags: str, unset: object, **options: Any) -> None:
+        group.add_argument(*flags, default=argparse.SUPPRESS if command else unset, **options)
 
-    add = parser.add_argument_group("options as in kubectl").add_argument
-    add("-n", "--namespace", default=default(None), metavar="NAMESPACE")
-    add("-A", "--all-namespaces", action="store_true", default=default(False))
-    add("-o", "--output", choices=("json", "yaml", "csv"), default=default(""))
-    add_connection_flags(parser, again=again)
+    add("-n", "--namespace", unset=None, metavar="NAMESPACE", help="default: that of the context")
+    add(
+        "-o",
+        "--output",
+        unset="",
+        choices=("wide", "json", "yaml", "csv"),
+        help="wide: hide nothing; csv: for report",
+    )
+    if not command or command in _LISTS:
+        add(
+            "-A",
+            "--all-namespaces",
+            unset=False,
+            action="store_true",
+            help="look in all namespaces",
+        )
+        add(
+            "-l", "--selector", unset=None, type=_selector, help="only the quotas with these labels"
+        )
+        add("--no-headers", unset=False, action="store_true", help="print tables without headings")
+    add_connection_flags(parser, again=bool(command), listed=command == "options")
 
 
 def _add_list_flags(commands: Mapping[str, argparse.ArgumentParser]) -> None:
-    for name in LISTS:
+    for name in _LISTS[1:]:
         commands[name].add_argument("--quota", type=_quota, metavar=QUOTA, help="only this quota")
     add = commands["top"].add_argument
-    add("--sort-by", metavar="METRIC", help="such as gpu; the largest comes first. With --by: cpu")
+    add(
+        "--sort-by",
+        default="",
+        metavar="METRIC",
+        help="such as gpu, or name; default: the first metric",
+    )
     add("--by", type=_grouping, metavar="GROUP", help=f"rank all of a quota by {_GROUPINGS}")
     add(
-        "--limit", type=positive, default=DEFAULT_LIMIT, metavar="N",
-        help=f"how many objects or groups the server picks; default: {DEFAULT_LIMIT}",
+        "--limit", type=positive, default=50, metavar="N",
+        help="how many objects or groups to show; default: %(default)s",
     )  # fmt: skip
     add = commands["report"].add_argument
     add("--month", metavar="YYYY-MM", help="in UTC; default: this one")
@@ -128,7 +167,6 @@ def _add_request_flags(
     approve.add_argument(
         "--quota", type=_quota, metavar=QUOTA, help="read the request from this quota's usage"
     )
-    approve.epilog = "What you leave out is granted as requested. An amount of 0 grants none."
     for add in (approve.add_argument, deny.add_argument):
         add("--uid", default="", help="fail if the request no longer has this metadata.uid")
         add("--message", default="", metavar="TEXT", help="an explanation for the project")
@@ -139,14 +177,21 @@ def _add_request_flags(
     for add, days in ((request.add_argument, positive), (approve.add_argument, non_negative)):
         for flag, about in amounts.items():
             add(flag, action="append", default=[], type=_amount, metavar=AMOUNT, help=about)
-        add("--days", type=days, metavar="N", help="additional lifetime of clusters, in days")
+        add("--days", type=days, metavar="N", help="additional lifetime of trial clusters, in days")
         add("--until", type=_time, metavar="DATE", help=f"the end of the grant, {_DATE}")
 
 
 def _grouping(text: str) -> str:
-    if text != OBJECT and not is_grouping(text):
+    if text != "object" and not is_grouping(text):
         raise argparse.ArgumentTypeError(f"{text!r} is not {_GROUPINGS}")
     return text
+
+
+def _selector(text: str) -> LabelSelector | None:
+    try:
+        return LabelSelector.parse(text) if text else None
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
 
 
 def _time(text: str) -> datetime:

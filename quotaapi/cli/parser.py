@@ -13,6 +13,10 @@ from urllib.parse import urlsplit
 from apis.meta.types.times import parse_duration
 from quotaapi import __version__
 
+GC_THRESHOLDS = (10_000, 5, 20)
+"""With the defaults of Python 3.11, garbage collection takes a fifth of the time of the imports, and an eighth of the
+time of a server that creates Shoots. With these, that server spends a hundredth on it."""
+
 _SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount/token")
 
 

@@ -51,6 +51,11 @@ class Fault:
     def __str__(self) -> str:
         return f"{label_of(self.field)}: {self.text}" if self.field else self.text
 
+    @property
+    def with_path(self) -> str:
+        """The message after the field's path, as kubectl prints it. `str()` has the label of the page's form."""
+        return f"{self.field}: {self.text}" if self.field else self.text
+
     def concerns(self, path: str) -> bool:
         """Reports whether this is about the field with that path, or about a part of a selector or list in it."""
         is_whole = self.field.startswith((f"{path}.", f"{path}[")) and not path.endswith("metrics")

@@ -21,9 +21,9 @@ from urllib.parse import urlencode
 
 from apis.meta.encoding import codec
 from apis.meta.unstructured import at, list_at
-from quotaapi.kube.api_client import TIMEOUT_SECONDS, KubeClient, warning_texts
+from quotaapi.kube.api_client import KubeClient, warning_texts
 from quotaapi.kube.errors import KubeUnavailable, error_of
-from quotaapi.kube.kube_api import BATCH, MAX_BATCH_ITEMS, KubeResponse
+from quotaapi.kube.kube_api import BATCH, MAX_BATCH_ITEMS, TIMEOUT_SECONDS, KubeResponse
 
 PATIENCE_SECONDS: Final = 0.1
 """The longest time for which a batch in flight holds up the next."""

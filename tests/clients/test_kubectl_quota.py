@@ -123,12 +123,6 @@ def test_the_transcript_in_the_tutorial(quota: Run, examples: ServerProcess) -> 
         examples.request("DELETE", "namespaces/garden-blue/quotarequests/demo")
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", ["plugin-member", "plugin-sponsor"])
-def test_the_transcripts_in_the_guide(quota: Run, name: str) -> None:
-    replay(quota, "docs/kubectl-quota.md", name, width=80)
-
-
 @pytest.mark.parametrize(
     ("command", "expected"),
     [
@@ -313,7 +307,7 @@ def test_a_request_that_is_replaced_while_the_sponsor_reads_is_not_granted(
 
 @pytest.mark.parametrize("manifest", ["metadata: text", "metadata: {namespace: 7}"])
 def test_malformed_metadata_is_left_to_the_api(examples, manifest, tmp_path, capsys) -> None:
-    (file := tmp_path / "shoot.yaml").write_text(manifest)
+    (file := tmp_path / "shoot.yaml").write_text(f"kind: Shoot\n{manifest}")
 
     assert main([f"--kubeconfig={examples.data_dir}/admin.kubeconfig", "why", "-f", str(file)])
     assert "cannot unmarshal" in "".join(capsys.readouterr())

@@ -8,7 +8,8 @@ import pytest
 
 from apis.meta.encoding.codec import decode_json, encode_yaml
 from apis.meta.values import Object
-from quotaapi.cli.kubectl_quota import DOES_NOT_FIT, main
+from quotaapi.cli.kubectl_quota import main
+from quotaapi.cli.kubectl_quota_commands import DOES_NOT_FIT
 from tests.builders import a_binding, a_claim, a_profile, a_quota, a_shoot
 from tests.harness.api import have
 from tests.harness.server import ServerProcess

@@ -76,6 +76,15 @@ def test_the_first_quota_of_the_guide_refuses_until_a_request_is_granted(
         assert printed.endswith("succeeded\n") != shown.startswith("Error"), printed
 
 
+def test_the_plugin_prints_what_its_guide_shows(demo: Demo, clone: Path) -> None:
+    for name in ("plugin-left", "plugin-show", "plugin-top"):
+        for step in example("docs/kubectl-quota.md", name).split("$ ")[1:]:
+            command, _, shown = step.partition("\n")
+            printed = in_second_shell(f"COLUMNS=80 {command}", demo, clone)
+            pattern = re.escape(shown.strip()).replace("…", "(?s:.*)")
+            assert re.fullmatch(pattern, printed.strip()), printed
+
+
 def test_the_demo_says_that_it_is_made_up_warns_of_nothing_and_leaves_nothing(
     tmp_path: Path,
 ) -> None:

@@ -144,7 +144,7 @@ def test_a_head_divides_her_quota_and_reaches_nothing_beyond_it(
         f"├─{company.home}/vision {GPU} 40 - - 40\n"
     )
     assert tree in plugin()
-    assert tree in plugin("show", f"--quota={company.parent}")
+    assert tree in plugin("show", company.parent)
 
     assert_she_cannot_raise_or_leave_her_quota(company)
     assert_refusals_tell_nothing_of_others(company)

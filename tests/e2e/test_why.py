@@ -6,8 +6,9 @@ from pathlib import Path
 import pytest
 
 from apis.meta.encoding.codec import encode_yaml
+from quotaapi import __version__
 from quotaapi.cli.kubectl_quota import main
-from tests.builders import a_core, a_meter, a_pod
+from tests.builders import a_core, a_pod
 from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.metering import Metering, Team
@@ -52,7 +53,11 @@ def test_a_workload_is_judged_by_all_of_its_replicas(team, why: Why) -> None:
 
     assert code == 3
     shown = printed.replace(namespace, "shop").replace(team.name, "team")
-    assert shown.splitlines() == example("docs/kubectl-quota.md", "why-deployment").splitlines()[1:]
+    documented = example("docs/kubectl-quota.md", "why-deployment").splitlines()[1:]
+    assert shown.splitlines()[:-1] == documented
+    assert shown.splitlines()[-1].startswith(
+        "Warning: the quota shop/team is not enforced: no Meter"
+    )
     assert why(a_workload("Deployment", 4))[0] == 0
 
     disk = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "4Gi"}}}
@@ -100,19 +105,10 @@ def test_the_meter_judges_a_pod_and_reserves_nothing(metering: Metering, team, w
     assert team.claims() == []
 
 
-def test_an_administrator_is_told_why_a_pod_is_not_limited(
-    metering: Metering, cluster, team, tmp_path: Path, capsys
+def test_the_version_is_that_of_this_server_and_not_of_kube_apiserver(
+    cluster, team, capsys
 ) -> None:
-    (namespace,) = team.namespaces
-    file = tmp_path / "pod.yaml"
-    file.write_bytes(encode_yaml(a_pod("web", namespace, {"cpu": "5"})))
+    who = member(cluster, team.namespaces[0], "view", team.name)
 
-    def why() -> str:
-        assert main([f"--kubeconfig={cluster.admin}", "why", "-f", str(file)]) == 0
-        return str(capsys.readouterr().out)
-
-    assert "There is no Meter pods" in why()
-    cluster.apply(a_meter(namespaceSelector={"matchLabels": {"metered": "true"}}))
-    assert f"nothing in {namespace}: it selects namespaces with the labels metered=true." in why()
-    cluster.kubectl("label", "namespace", namespace, "metered=true")
-    assert "may not be in force: no meter has reported yet" in why()
+    assert main([f"--kubeconfig={who}", "version"]) == 0
+    assert capsys.readouterr().out.endswith(f"Server Version: {__version__}\n")

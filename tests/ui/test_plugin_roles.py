@@ -60,6 +60,17 @@ def test_a_sponsor_needs_rights_only_in_the_namespace_of_the_quota(quota: Run, t
     assert f"{team}/more {team}-lab/share cpu: 8, gpu: 4 Pending" in shown("requests")
 
 
+def test_show_tells_a_member_what_concerns_her_of_a_quota_that_she_may_not_read(
+    quota: Run, team: str
+) -> None:
+    code, text = quota(f"view@{team}", f"show share -n {team}")
+
+    assert code == 0
+    assert text.startswith(f"Name {team}-lab/share Scope project")
+    assert f"{team}-lab/share cpu 2 20 10% 18 0 " in text
+    assert f"{team}/more cpu: 8, gpu: 4 Pending" in text
+
+
 def test_a_member_and_a_sponsor_read_the_same_exact_charge(site, quota: Run, team: str) -> None:
     machine = {"cpu": "1", "memory": "7499153408", "pricePerHour": "1.234567891"}
     shoot = a_shoot(namespace=team, name="odd", profile=team, workers=[a_worker(maximum=1)])
@@ -122,7 +133,10 @@ def test_half_of_one_metric_is_granted_with_all_of_the_other(quota: Run, team: s
     too_much = quota(SPONSOR, f"approve {team}/more --metric gpu=5")
     code, text = quota(SPONSOR, f"approve {team}/more --metric gpu=2 --until 2090-03-31 --yes")
 
-    assert too_much == (1, 'Error: gpu: Invalid value: "5": must not be more than requested (4)')
+    assert too_much == (
+        1,
+        'Error: metrics[gpu]: Invalid value: "5": must not be more than requested (4)',
+    )
     assert code == 0
     assert f"{team}/more is granted: cpu: 8, gpu: 2, until 2090-03-31." in text
 

@@ -22,7 +22,13 @@ from quotaapi.console.names import full_name, key_of
 from quotaapi.console.object_reader import charged
 from quotaapi.console.plugin.overview import elsewhere, place
 from quotaapi.console.plugin.requests import read_requests
-from quotaapi.console.plugin.scope import ALL_OBJECTS, charged_here, chosen_quotas, warn_of_unread
+from quotaapi.console.plugin.scope import (
+    ALL_OBJECTS,
+    Choice,
+    charged_here,
+    chosen_quotas,
+    warn_of_unread,
+)
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View
 from quotaapi.console.plugin.words import at_most, counted, time_left
@@ -46,14 +52,12 @@ class Ending:
         return {"kind": self.kind, "name": self.name, "expires": expires, "owner": self.owner}
 
 
-async def read_endings(
-    session: Session, only: tuple[str, str] | None, before: datetime
-) -> list[Ending]:
+async def read_endings(session: Session, only: Choice, before: datetime) -> list[Ending]:
     """Reads what ends in the session's namespace and under the quotas in it, or under `only` one quota."""
     quotas = await chosen_quotas(session, only)
     here = None if only else await charged_here(session)
     if quotas is None and here is None:
-        raise ConsoleError(f"You may not see clusters in {place(session)}. {elsewhere(session)}")
+        raise ConsoleError(f"You may not see usage in {place(session)}. {elsewhere(session)}")
     sponsored = await charged(
         session, ALL_OBJECTS, quotas=quotas or (), until=before.astimezone(UTC).date()
     )

@@ -1,6 +1,7 @@
 """Shows a project what is left: each metric once, under the quota that sets it."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final
 
 from apis.garden.v1beta1.common import quota_of
@@ -9,14 +10,14 @@ from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.allowances import Allowance, allowances, grants_of
 from quotaapi.console.display import missing_quotas, terms_words
-from quotaapi.console.limits import AppliedLimit, applied_budgets
+from quotaapi.console.limits import AppliedLimit, applied_budgets, applied_limits
 from quotaapi.console.names import full_name, quota_name_of
 from quotaapi.console.plugin import gauges
 from quotaapi.console.plugin.gauges import Gauge
-from quotaapi.console.plugin.view import View
+from quotaapi.console.plugin.view import View, note
 from quotaapi.console.plugin.words import counted
 
-_SHARED_BY: Final = {
+SHARED_BY: Final = {
     Scope.PROJECT: "for this project",
     Scope.SECRET: "for all projects together",
     Scope.SHARED: "for all selected namespaces together",
@@ -50,6 +51,8 @@ def print_left(
 ) -> None:
     """Prints what is left in one namespace, given its AppliedQuotas, bindings and QuotaRequests."""
     answers = allowances(applied, bindings)
+    if view.wide:
+        answers = [replace(it, limits=applied_limits(it.quotas)) for it in answers]
     if not view.is_terminal:
         _print_rows(view, answers, applied)
         if said := [
@@ -57,8 +60,8 @@ def print_left(
             for each in answers
             if not each.closed
             for line in _sentences(each, requests, name_bindings=len(answers) > 1)
-        ]:
-            view.line("\n".join(["", *dict.fromkeys(said)]))
+        ] + _left_out(answers, applied):
+            (view.line if view.headers else note)("\n".join(["", *dict.fromkeys(said)]))
         return
     budgeted: set[tuple[str, str]] = set()
     for number, answer in enumerate(answers):
@@ -68,6 +71,15 @@ def print_left(
             _print_quotas(view, answer, budgeted)
             for sentence in _sentences(answer, requests):
                 view.line(sentence, hanging=2)
+    for sentence in _left_out(answers, applied):
+        view.line(sentence, hanging=2)
+
+
+def _left_out(answers: Sequence[Allowance], applied: Sequence[Object]) -> list[str]:
+    """Returns a sentence about the quotas of which no limit is shown, if there are any."""
+    shown = {it.quota_name for each in answers for it in each.limits}
+    names = ", ".join(sorted({it.quota_name for it in applied_limits(applied)} - shown))
+    return [f"The limits of {names} are no tighter; -o wide shows them."] if names else []
 
 
 def print_each_limit(view: View, limits: Sequence[AppliedLimit], quotas: Sequence[Object]) -> None:
@@ -114,7 +126,7 @@ def _print_quotas(view: View, answer: Allowance, budgeted: set[tuple[str, str]])
         budgets = [] if quota_of(quota) in budgeted else applied_budgets([quota])
         budgeted.add(quota_of(quota))
         if limits or budgets:
-            gauges.print_title(view, quota_name_of(quota), _SHARED_BY[quota["spec"]["scope"]])
+            gauges.print_title(view, quota_name_of(quota), SHARED_BY[quota["spec"]["scope"]])
         gauges.print_gauges(view, limits, among=everything)
         if budgets:
             view.line(gauges.budget_heading(quota), style="dim")

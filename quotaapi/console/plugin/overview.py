@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 
+from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.common import quota_of
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
@@ -11,17 +12,17 @@ from quotaapi.console.display import unenforced
 from quotaapi.console.division import read_trees
 from quotaapi.console.names import full_name, key_of, quota_name_of
 from quotaapi.console.plugin.member_view import binding_warnings, print_left
-from quotaapi.console.plugin.scope import chosen_quotas, warn_of_unread
+from quotaapi.console.plugin.scope import Choice, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.sponsor_view import Sponsored, print_quotas
 from quotaapi.console.plugin.tree import print_tree
 from quotaapi.console.plugin.view import View, note
 
 
-async def show(session: Session, view: View, only: tuple[str, str] | None) -> None:
+async def show(session: Session, view: View, only: Choice) -> None:
     """Prints what applies to the session's namespace, and then the other quotas that are stored in it.
 
-    For all namespaces, or for `only` one quota, it prints just the sponsor's view. Divided quotas follow as trees.
+    For all namespaces, or for `only` the chosen quotas, it prints just the sponsor's view. Divided quotas follow as trees.
     """
     quotas = await chosen_quotas(session, only)
     applied = None if only else await if_allowed(session.list("appliedquotas"))
@@ -38,7 +39,7 @@ async def show(session: Session, view: View, only: tuple[str, str] | None) -> No
         await _print_projects(session, view, applied, bindings)
     # A project's quota for itself has been shown already.
     shown = {quota_name_of(each) for each in applied or ()}
-    sponsored = await _sponsored(session, quotas or ())
+    sponsored = await read_sponsored(session, quotas or ())
     sponsored = [
         it for it in sponsored if full_name(it.quota) not in shown or (it.projects or ())[1:]
     ]
@@ -47,7 +48,12 @@ async def show(session: Session, view: View, only: tuple[str, str] | None) -> No
     print_quotas(view, sponsored)
     for tree in await read_trees(session, quotas or ()):
         print_tree(view, tree, session.clock())
-    if not applied and not sponsored:
+    specs = [each["spec"] for each in (*(applied or ()), *(quotas or ()))]
+    if specs and not any(map(limited_metrics, specs)):
+        note("No metric is limited. `kubectl quota top` shows what is used.")
+    if only and not specs:
+        note(f"No quota in {place(session)} has the labels {only}.")
+    elif not specs:
         nothing = f"No quota applies in {place(session)}. {elsewhere(session)}"
         note(nothing if session.namespace else "There are no quotas in any namespace.")
 
@@ -69,7 +75,7 @@ def warn_of_unenforced(quotas: Iterable[Object]) -> None:
         note(f"Warning: the quota {name} {why}.")
 
 
-async def _sponsored(session: Session, quotas: Sequence[Object]) -> list[Sponsored]:
+async def read_sponsored(session: Session, quotas: Sequence[Object]) -> list[Sponsored]:
     projects = await reader.projects_of(session, quotas)
     requests = await reader.requests_for(session, quotas) or ()
     warn_of_unread(quotas, projects)

@@ -14,6 +14,7 @@ from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.csv_export import csv_text
 from quotaapi.console.names import key_of, metric_word
 from quotaapi.console.periods import DayRange
+from quotaapi.console.plugin.scope import Choice, chosen_quotas
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View, note
 from quotaapi.console.project_totals import ProjectTotal
@@ -21,12 +22,12 @@ from quotaapi.console.usage_reports import read_report, usage_path
 from quotaapi.kube.errors import Forbidden, KubeError
 
 
-async def read_bill(session: Session, period: DayRange, quota: tuple[str, str] | None) -> Bill:
-    """Reads one quota, or those that are in the session's namespace or apply to it.
+async def read_bill(session: Session, period: DayRange, only: Choice) -> Bill:
+    """Reads `only` the chosen quotas, or those that are in the session's namespace or apply to it.
 
     It covers all projects of a quota if the user may read them, and otherwise that of the namespace.
     """
-    owned, applied = ([quota], []) if quota else await _quotas(session)
+    owned, applied = await _quotas(session, only)
     reports = [
         await _report(session, period, each, whole=each in owned) for each in {*owned, *applied}
     ]
@@ -68,10 +69,15 @@ async def _report(
         raise
 
 
-async def _quotas(session: Session) -> tuple[list[tuple[str, str]], list[tuple[str, str]]]:
-    """Returns the quotas in the session's namespace, and those that apply to it."""
-    owned = await if_allowed(session.list("quotas"))
-    applied = await if_allowed(session.list("appliedquotas")) if session.namespace else None
+async def _quotas(
+    session: Session, only: Choice
+) -> tuple[list[tuple[str, str]], list[tuple[str, str]]]:
+    """Returns the chosen quotas, or else those in the session's namespace and those that apply to it."""
+    if isinstance(only, tuple):
+        return [only], []
+    owned = await chosen_quotas(session, only)
+    is_member = session.namespace and not only
+    applied = await if_allowed(session.list("appliedquotas")) if is_member else None
     if owned is None and applied is None:
         raise ConsoleError(
             f"you may not list quotas in {session.namespace or 'all namespaces'}: "
@@ -111,11 +117,15 @@ def print_table(bill: Bill, view: View) -> None:
         return
     units, rows = bill.main_units.items(), [*bill.rows, *([bill.total] if bill.rows[1:] else [])]
     several = f"{len(bill.quotas)} quotas, with nothing counted twice,"
-    view.line(f"{several if bill.quotas[1:] else bill.quotas[0]} in {bill.period.name}")
-    view.columns([{"Project": row.name} | dict(_cell(row, *it) for it in units) for row in rows])
+    if view.headers:
+        view.line(f"{several if bill.quotas[1:] else bill.quotas[0]} in {bill.period.name}")
+    cells = [{"Project": row.name} | dict(_cell(row, *it) for it in units) for row in rows]
+    view.narrowed(cells, keep=2)
 
 
 def _cell(row: ProjectTotal, metric: str, unit: PlainUnit) -> tuple[str, str]:
     """Returns the title and the text. The text has no commas, so that scripts can read it."""
     number = unit.number(unit.rounded(row.spent.get(metric, 0)))
-    return f"{metric_word(metric)} {unit.name_over_time}".strip(), f"{number:.2f}"
+    word = metric_word(metric)
+    word = word.removesuffix("s") if word.isalpha() else word  # POD HOURS
+    return f"{word} {unit.name_over_time}".strip(), f"{number:.2f}"

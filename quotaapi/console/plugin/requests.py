@@ -74,7 +74,9 @@ def check_names(quota: tuple[str, str], terms: Terms, applied: Sequence[Object] 
     if applied is None:
         for metric in (*terms.metrics, *terms.budget):
             if canonical_metric(metric) is None:
-                raise ConsoleError(f"{metric} is not a metric.{suggestion(metric, SUPPORTED)}")
+                raise ConsoleError(
+                    f"{metric} is not a metric.{suggestion(metric, map(metric_word, SUPPORTED))}"
+                )
         return
     name, by_name = "/".join(quota), {quota_name_of(each): each for each in applied}
     if name not in by_name:

@@ -3,6 +3,8 @@
 from collections.abc import Container, Iterable, Sequence
 from typing import Final
 
+from apis.meta.types.selectors import LabelSelector
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.charged import ChargedObject
@@ -20,15 +22,28 @@ ALL_OBJECTS: Final = (
 )
 
 
-async def chosen_quotas(
-    session: Session, only: tuple[str, str] | None = None
-) -> list[Object] | None:
-    """Returns the Quotas in the session's namespace, or `only` the one with that namespace and name.
+Choice = QuotaKey | LabelSelector | None
+"""The quotas that a command is confined to: one, those with certain labels, or no particular ones."""
 
-    Returns None if the user may not list them. Raises KubeError if neither the one nor its usage can be read.
+
+def choice_words(only: QuotaKey | LabelSelector) -> str:
+    return "/".join(only) if isinstance(only, tuple) else f"a quota with the labels {only}"
+
+
+async def chosen_quotas(session: Session, only: Choice = None) -> list[Object] | None:
+    """Returns the Quotas in the session's namespace, or `only` the chosen ones.
+
+    Returns None if there is no choice and the user may not list them. Raises KubeError if the chosen ones cannot be
+    read; of a single one, its usage suffices.
     """
     if only is None:
         return await if_allowed(session.list("quotas"))
+    if isinstance(only, LabelSelector):
+        return [
+            it
+            for it in await session.list("quotas")
+            if only.matches(dict_at(it, "metadata", "labels"))
+        ]
     home = session.within(only[0])
     try:
         found = await home.find("quotas", only[1])

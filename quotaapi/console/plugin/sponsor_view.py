@@ -10,7 +10,7 @@ from quotaapi.console.fullness import of_quota
 from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_limits, is_shared
 from quotaapi.console.names import full_name, metric_word
 from quotaapi.console.plugin import gauges
-from quotaapi.console.plugin.view import View
+from quotaapi.console.plugin.view import View, note
 from quotaapi.console.plugin.words import counted
 
 
@@ -42,7 +42,7 @@ def print_quotas(view: View, quotas: Sequence[Sponsored]) -> None:
         ]
     gauges.print_rows(view, [limit_rows, budget_rows])
     if said := [f"{full_name(it.quota)}: {line}" for it in quotas for line in _attention(it)]:
-        view.line("\n".join(["", *said]))
+        (view.line if view.headers else note)("\n".join(["", *said]))
 
 
 def _print_quota(view: View, each: Sponsored) -> None:

@@ -1,80 +1,51 @@
-"""Ranks objects, groups of them, and the projects of a sponsor's quotas, for `kubectl quota top`."""
+"""Reads what objects, groups of them, and the projects of a sponsor's quotas are charged, for `kubectl quota top`."""
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
 from typing import Final
 
-from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit
+from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import (
     COST,
-    SUPPORTED,
     canonical_metric,
-    counts_as,
-    is_fixed_name,
-    measured,
+    format_of,
 )
+from apis.garden.v1beta1.quota import parent_of
 from apis.garden.v1beta1.usagereport import GROUPS, LABEL_PREFIX
-from apis.meta.types.quantity import Quantity
+from apis.meta.types.quantity import text_of
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import reader
-from quotaapi.console.calls import ConsoleError
-from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject, nanos_by_metric, of_report_item
+from quotaapi.console.allowances import bindings_of
+from quotaapi.console.calls import ConsoleError, if_allowed
+from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject, of_report_item
 from quotaapi.console.limits import applied_limits
 from quotaapi.console.names import (
-    canonical,
     key_of,
     metric_named,
     metric_word,
     quota_name_of,
 )
 from quotaapi.console.plugin.overview import elsewhere, place, warn_of_unenforced
-from quotaapi.console.plugin.scope import charged_here, chosen_quotas, warn_of_unread
+from quotaapi.console.plugin.ranking import NAME, Consumer, Ranking, leading
+from quotaapi.console.plugin.scope import Choice, charged_here, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.view import Row, View, note
-from quotaapi.console.plugin.words import nearest, suggestion
-from quotaapi.console.usage_reports import applied_in, usage_path
-
-NAME: Final = "name"
-"""The value of `--sort-by` that is not a metric."""
+from quotaapi.console.plugin.view import note
+from quotaapi.console.project_totals import project_totals
+from quotaapi.console.usage_reports import applied_in, size_metrics, usage_path
 
 OBJECT: Final = "object"
 """The value of `--by` that groups nothing."""
 
-DEFAULT_LIMIT: Final = 50
-
-_LEADING: Final = (COST, "cpu", "gpu", "memory", "requests.cpu", "requests.memory")
-"""The metrics that come first, and so stay on a narrow terminal."""
-_ONE_EACH: Final = ("quotaclaims", "pods")
-
-
-@dataclass(frozen=True, slots=True)
-class Consumer:
-    """An object or a project. `cells` are its further columns, and `value` is what `-o` prints for it."""
-
-    name: str
-    amounts: Mapping[str, str]
-    value: Object
-    cells: Row = field(default_factory=dict)
-
-
-@dataclass(frozen=True, slots=True)
-class Ranking:
-    """A table. `noun` heads the column of names, and the metrics that are `limited` come first."""
-
-    noun: str
-    consumers: Sequence[Consumer]
-    title: str = ""
-    limited: frozenset[str] = frozenset()
-
-    def metrics(self) -> set[str]:
-        return {metric for each in self.consumers for metric in each.amounts}
+_PROJECTS: Final = {"include": "projects", "days": "1"}
 
 
 @dataclass(frozen=True, slots=True)
 class Largest:
-    """Asks the server for the first `limit` objects or groups, sorted by the word `sort_by`."""
+    """Asks the server for the first `limit` objects or groups, sorted by the word `sort_by` if that is set."""
 
     by: str
     sort_by: str
@@ -82,17 +53,17 @@ class Largest:
 
     async def read(self, session: Session, path: str) -> list[Ranking]:
         """Returns the tables of the UsageReport at `path`. Raises KubeError."""
-        asked = {
-            "limit": str(self.limit),
-            "sortBy": canonical_metric(metric_named(self.sort_by)) or "",
-        }
+        sums = await session.read(path, _PROJECTS)
+        word = self.sort_by or leading(it for each in sums["projects"] for it in each["charged"])
+        asked = {"limit": str(self.limit), "sortBy": canonical_metric(metric_named(word)) or ""}
         asked |= {"include": "objects"} if self.by == OBJECT else {"groupBy": self.by}
         report = await session.read(path, asked)
-        name = quota_name_of(report)
+        name, applied = quota_name_of(report), applied_in(sums)
         if "continue" in report:
             note(f"These are the first {self.limit} of {name}. --limit shows more.")
         if self.by == OBJECT:
-            return of_objects([*map(of_report_item, report["objects"])], session.namespace)
+            tables = of_objects([*map(of_report_item, report["objects"])], session.namespace)
+            return [replace(it, applied=applied) for it in tables]
         groups = [
             Consumer(
                 it["name"] or "<none>",
@@ -102,22 +73,19 @@ class Largest:
             )
             for it in report[GROUPS]
         ]
-        return [Ranking(self.by.removeprefix(LABEL_PREFIX), groups)]
+        return [Ranking(self.by.removeprefix(LABEL_PREFIX), groups, applied=applied)]
 
 
-async def read_largest(
-    session: Session, only: tuple[str, str] | None, largest: Largest
-) -> list[Ranking]:
-    """Reads `only` one quota, or those that are in the session's namespace or apply to it.
+async def read_largest(session: Session, only: Choice, largest: Largest) -> list[Ranking]:
+    """Reads `only` the chosen quotas, or those that are in the session's namespace or apply to it.
 
-    Each quota has tables of its own, since several may count the same objects.
+    Each quota has tables of its own, since several may count the same objects. A child is part of its parent's.
     """
-    if only:
-        paths = {only: usage_path(*only)}
-    else:
-        paths = await reader.member_paths(session, session.namespace) or {}
-        paths = await _covering(session, paths) or paths
-        paths |= {key_of(it): usage_path(*key_of(it)) for it in await reader.own_quotas(session)}
+    quotas = await chosen_quotas(session, only) or ()
+    applied = [] if only else await _applied(session)
+    warn_of_unenforced([*applied, *quotas])
+    paths, keys = _covering(applied) or _paths(applied), set(map(key_of, quotas))
+    paths |= {key_of(it): usage_path(*key_of(it)) for it in quotas if parent_of(it) not in keys}
     if not paths:
         raise ConsoleError(
             f"--by needs a quota, and you see none in {place(session)}. {elsewhere(session)}"
@@ -130,39 +98,42 @@ async def read_largest(
     ]
 
 
-async def _covering(
-    session: Session, paths: Mapping[reader.QuotaKey, str] | None
-) -> dict[reader.QuotaKey, str]:
-    """Returns the first of the reports whose quota has a selector, if any. It has all objects of the namespace."""
-    for quota, path in (paths or {}).items():
-        if (await session.read(path, {"include": "projects", "days": "1"}))["selectsNamespaces"]:
-            return {quota: path}
-    return {}
+async def _applied(session: Session) -> list[Object]:
+    return (await if_allowed(session.list("appliedquotas")) or []) if session.namespace else []
 
 
-async def read_rankings(
-    session: Session, only: tuple[str, str] | None, largest: Largest
-) -> list[Ranking]:
-    """Reads the objects in the session's namespace, and the projects of the quotas in it, or of `only` one quota.
+def _paths(applied: Iterable[Object]) -> dict[reader.QuotaKey, str]:
+    return {quota_of(it): usage_path(*quota_of(it), member_of=own_namespace(it)) for it in applied}
 
-    If the objects are sorted by a metric and a quota selects the namespace, only the `largest` are read.
+
+def _covering(applied: Iterable[Object]) -> dict[reader.QuotaKey, str]:
+    """Returns the report of the first quota that selects the namespace, if any. It has all objects there."""
+    return _paths([it for it in applied if not bindings_of(it)][:1])
+
+
+async def read_rankings(session: Session, only: Choice, largest: Largest) -> list[Ranking]:
+    """Reads the objects in the session's namespace, and the projects of the quotas in it, or `only` of the chosen ones.
+
+    Unless the objects are sorted by name or no quota selects the namespace, only the `largest` are read.
     """
     quotas = await chosen_quotas(session, only)
-    rankings = None
+    applied, rankings = [] if only else await _applied(session), None
     if not only and (session.namespace or quotas is None):
-        rankings = await _objects_here(session, largest)
+        rankings = await _objects_here(session, applied, largest)
     if quotas is None and rankings is None:
         raise ConsoleError(f"You may not see usage in {place(session)}. {elsewhere(session)}")
-    warn_of_unenforced(quotas or ())
+    warn_of_unenforced([*applied, *(quotas or ())])
     reports = await reader.reports(session, map(key_of, quotas or ()), include="projects")
     warn_of_unread(quotas or (), set(map(quota_of, reports)))
-    return [each for each in (*(rankings or ()), *map(of_projects, reports)) if each.consumers]
+    here = (replace(each, applied=applied) for each in rankings or ())
+    return [each for each in (*here, of_projects(reports)) if each.consumers]
 
 
-async def _objects_here(session: Session, largest: Largest) -> list[Ranking] | None:
+async def _objects_here(
+    session: Session, applied: Sequence[Object], largest: Largest
+) -> list[Ranking] | None:
     if largest.sort_by != NAME:
-        paths = await reader.member_paths(session, session.namespace)
-        for path in (await _covering(session, paths)).values():
+        for path in _covering(applied).values():
             return await largest.read(session, path)
     objects = await charged_here(session)
     return None if objects is None else of_objects(objects, session.namespace)
@@ -190,61 +161,32 @@ def of_objects(objects: Sequence[ChargedObject], here: str) -> list[Ranking]:
     return rankings
 
 
-def of_projects(report: Object) -> Ranking:
-    """Returns the table of the `projects` of a UsageReport."""
-    name, consumers = quota_name_of(report), []
-    charges = {each["name"]: each["charged"] for each in report["projects"]}
-    for applied in applied_in(report):
-        project = own_namespace(applied)
+def of_projects(reports: Sequence[Object]) -> Ranking:
+    """Returns a table with one row for each of the `projects` in the UsageReports."""
+    sizes = size_metrics(it for report in reports for it in report["projects"])
+    over = defaultdict[str, set[str]](set)
+    applied = [it for report in reports for it in applied_in(report)]
+    for it in applied_limits(applied):
+        if it.level == "over":
+            over[own_namespace(it.quota)].add(it.metric)
+    consumers = []
+    for total in project_totals(reports):
+        charged = {
+            metric: text_of(nanos, "BinarySI" if metric in sizes else format_of(metric))
+            for metric, nanos in total.charged.items()
+        }
+        value = {
+            "project": total.name,
+            "quotas": list(total.quotas),
+            "charged": charged,
+            "exact": total.exact,
+        }
         # Beyond a shared limit, only those who use the metric are part of the excess.
-        limits = (it for it in applied_limits([applied]) if it.metric in charges[project])
-        cells = {"Over": ",".join(metric_word(it.name) for it in limits if it.level == "over")}
-        value = {"quota": name, "project": project, "charged": charges[project]}
-        consumers.append(Consumer(project, charges[project], value, cells))
-    return Ranking("project", consumers, name, frozenset(map(canonical, report["spec"]["metrics"])))
-
-
-def sort_metric(word: str, rankings: Sequence[Ranking]) -> str:
-    """Returns the metric that `--sort-by` names, or NAME. Raises KubeError if the word seems misspelt."""
-    metric, known = metric_named(word), {it for each in rankings for it in each.metrics()}
-    if metric == NAME or metric in known or is_fixed_name(metric):
-        return metric
-    shown = [NAME, *map(metric_word, known)]
-    if canonical_metric(metric) and not nearest(word, shown):
-        return metric
-    unused = [nearest(word, (name for name in SUPPORTED if "<" not in name))]
-    names = shown if nearest(word, shown) or not unused[0] else unused
-    raise ConsoleError(f"Nothing here is charged {word}.{suggestion(word, names)}")
-
-
-def ordered(ranking: Ranking, metric: str) -> Ranking:
-    """Sorts a table by a metric with the largest first, as the server does, and then by name."""
-
-    def key(each: Consumer) -> tuple[int, str]:
-        return -measured(nanos_by_metric(each.amounts), metric), each.name
-
-    return replace(ranking, consumers=sorted(ranking.consumers, key=key))
-
-
-def print_rankings(view: View, rankings: Sequence[Ranking], first: str = NAME) -> None:
-    """Prints the tables with a column for each metric that fits, beginning with the metric `first`."""
-    complete = True
-    for number, ranking in enumerate(rankings):
-        if number:
-            view.line("")
-        if ranking.title:
-            view.line(ranking.title, style="bold")
-        consumers = ranking.consumers
-        further = [name for name in consumers[0].cells if any(it.cells[name] for it in consumers)]
-        columns = {ranking.noun: [each.name for each in consumers]}
-        columns |= {name: [each.cells[name] or "-" for each in consumers] for name in further}
-        columns |= {metric_word(it): _column(it, consumers) for it in _metrics(ranking, first)}
-        rows = [
-            dict(zip(columns, cells, strict=True)) for cells in zip(*columns.values(), strict=True)
-        ]
-        complete &= view.narrowed(rows, keep=len(further) + 2)
-    if not complete:
-        note("More metrics do not fit. --sort-by puts one first, and a pipe gets all.")
+        exceeded = ",".join(sorted(map(metric_word, over[total.name] & charged.keys())))
+        consumers.append(Consumer(total.name, charged, value, {"Over": exceeded}))
+    if unsure := ", ".join(it.name for it in consumers if not it.value["exact"]):
+        note(f"Warning: the quotas of {unsure} overlap in part, so the sums may be too low.")
+    return Ranking("project", consumers, applied=applied)
 
 
 def note_missing_label(by: str, rankings: Sequence[Ranking]) -> None:
@@ -255,25 +197,9 @@ def note_missing_label(by: str, rankings: Sequence[Ranking]) -> None:
         note(f"No object shows the label {key}. A Meter keeps only those in its spec.labels.")
 
 
-async def note_currency(session: Session, rankings: Sequence[Ranking]) -> None:
+def note_currency(rankings: Sequence[Ranking]) -> None:
     """Names the unit of `cost` after the tables. Their headings stay single words, for scripts."""
-    if any(COST in it.metrics() for it in rankings) and (
-        currency := await reader.currency(session)
+    if currency := currency_of(
+        *(it for each in rankings if COST in each.metrics() for it in each.applied)
     ):
         note(f"The cost is in {PlainUnit.of(COST, currency=currency).name}.")
-
-
-def _metrics(ranking: Ranking, first: str) -> list[str]:
-    def rank(metric: str) -> tuple[bool, bool, bool, int, str]:
-        counts = ranking.noun != "project" and (metric in _ONE_EACH or metric.startswith("count/"))
-        place = _LEADING.index(metric) if metric in _LEADING else len(_LEADING)
-        return not counts_as(metric, first), counts, metric not in ranking.limited, place, metric
-
-    return sorted(ranking.metrics(), key=rank)
-
-
-def _column(metric: str, consumers: Sequence[Consumer]) -> list[str]:
-    """Formats the amounts of a metric in one unit."""
-    amounts = [Quantity.parse(each.amounts.get(metric, "0")) for each in consumers]
-    largest = max(amounts, key=lambda each: each.nanos)
-    return in_one_unit(metric, largest, *(each.nanos for each in amounts))[1:]

@@ -13,7 +13,8 @@ _NOTHING = Allotment("<none>", "", 0, None, lambda _: "-")
 
 def print_tree(view: View, tree: Tree, now: datetime) -> None:
     view.line(f"\nHow {full_name(tree.root)} is divided:")
-    view.columns([row for branch in tree.branches(now) for row in _rows(branch)])
+    rows = [row for branch in tree.branches(now) for row in _rows(branch)]
+    view.narrowed(rows, keep=3, ranked=("Limit", "Given away", "Too much"))
 
 
 def _rows(branch: Branch) -> Iterator[Row]:

@@ -22,11 +22,17 @@ def note(text: str) -> None:
 
 
 class View:
-    """Prints lines and tables. Names are never cut or split, so that they can be copied."""
+    """Prints lines and tables. Names are never cut or split, so that they can be copied.
 
-    def __init__(self, console: Console | None = None) -> None:
+    A `wide` view prints for a terminal what it would print into a pipe.
+    """
+
+    def __init__(
+        self, console: Console | None = None, *, wide: bool = False, headers: bool = True
+    ) -> None:
         self._console = console or Console(highlight=False, emoji=False)
-        self.is_terminal = self._console.is_terminal
+        self.wide, self.headers = wide, headers
+        self.is_terminal = self._console.is_terminal and not wide
         self.width = self._console.width
 
     def line(self, text: str, *, hanging: int = 0, style: str = "") -> None:
@@ -53,35 +59,29 @@ class View:
             if text:
                 self.line(f"{name:{width}}{_cell(text)}", hanging=width)
 
-    def fits(self, rows: Sequence[Row]) -> bool:
-        """Reports whether the rows fit as columns. In a pipe they always do."""
-        widths = _widths(_lines(rows))
-        return not self.is_terminal or sum(widths) + _GAP * (len(widths) - 1) <= self.width
-
     def columns(self, rows: Sequence[Row]) -> None:
-        """Prints rows as kubectl does, or each as a paragraph if the terminal is too narrow."""
-        if not rows:
-            return
-        if self.fits(rows):
-            lines = _lines(rows)
-            widths = _widths(lines)
-            for cells in lines:
-                self.line((" " * _GAP).join(map(str.ljust, cells, widths)).rstrip())
-            return
-        for row in rows:
-            (_, first), *others = row.items()
-            self.line(_cell(first), style="bold")
-            if rest := ", ".join(f"{name.lower()}: {_cell(text)}" for name, text in others if text):
-                self.line(f"  {rest}", hanging=2)
+        """Prints rows as kubectl does, however wide they are."""
+        lines = _lines(rows)[0 if self.headers else 1 :] if rows else []
+        widths = _widths(lines)
+        for cells in lines:
+            self.styled(Text((" " * _GAP).join(map(str.ljust, cells, widths)).rstrip()))
 
-    def narrowed(self, rows: Sequence[Row], *, keep: int) -> bool:
-        """Prints the first `keep` columns, and as many more as fit. Reports whether those were all."""
-        shown = list(rows[0])[:keep]
-        for name in list(rows[0])[keep:]:
-            if self.fits([{each: row[each] for each in (*shown, name)} for row in rows]):
-                shown.append(name)
-        self.columns([{name: row[name] for name in shown} for row in rows])
-        return len(shown) == len(rows[0])
+    def narrowed(self, rows: Sequence[Row], *, keep: int, ranked: Sequence[str] = ()) -> None:
+        """Prints the first `keep` columns, and as many more as fit on a terminal. A note counts the others.
+
+        `ranked` names the columns from the most important to the least, if that is not their order.
+        """
+        widths = dict(zip(rows[0], _widths(_lines(rows)), strict=True))
+        shown = set(list(widths)[:keep])
+        for name in ranked or widths:
+            needed = sum(widths[each] + _GAP for each in {*shown, name}) - _GAP
+            if needed <= self.width or not self.is_terminal:
+                shown.add(name)
+        self.columns([{name: row[name] for name in row if name in shown} for row in rows])
+        if hidden := len(widths) - len(shown):
+            note(
+                f"{hidden} more column{'s do' if hidden > 1 else ' does'} not fit; -o wide shows all."
+            )
 
 
 def _lines(rows: Sequence[Row]) -> list[list[str]]:

@@ -1,4 +1,4 @@
-"""Prints the result of a review in the words of the page."""
+"""Prints the result of a review."""
 
 from collections.abc import Iterator, Mapping
 from typing import Final
@@ -22,7 +22,7 @@ EXCEEDED_QUOTA: Final = "exceeded quota"
 def print_review(view: View, status: Object) -> None:
     """Prints a QuotaReview's status, which may also have the fields of `object_review.ObjectVerdict`."""
     view.line(_verdict(status))
-    for reason in (*_shortages(status), *objections(status)):
+    for reason in (*_shortages(status), *(it.with_path for it in objections(status))):
         view.line(f"  {reason}", hanging=4)
     for text in status.get("notes", ()):
         view.line(text)

@@ -18,17 +18,17 @@ from admission.quota.refusal import exceeded
 from admission.quota.usage import Usage, encode, limits_of
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.meter import METER, PODS, meter_name
+from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.refusal_causes import ExceededLimit, refusal_message, shortages_of
 from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError, path_of
+from quotaapi.console.display import unenforced
 from quotaapi.console.names import canonical
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.why.explanation import EXCEEDED_QUOTA
-from quotaapi.console.plugin.why.metering_notes import metering_note
 from quotaapi.console.plugin.why.workloads import Template, templates_of
 from quotaapi.kube.errors import Refused
 
@@ -103,27 +103,18 @@ class _Review:
         else:
             admitted, _ = await self._dry_run("PATCH", path, obj, 1, **_APPLY)
         templates = templates_of(admitted)
-        own = meter_name(text_at(obj, "apiVersion").rpartition("/")[0], collection.split("/")[-1])
-        await self._explain_metering(own, [each.plural for each in templates.values()])
         quotas = await self._session.read_if_possible(
             path_of("appliedquotas", self._session.namespace)
         )
-        self._verdict.currency = currency_of(*quotas["items"]) if quotas else ""
+        applied = quotas["items"] if quotas else ()
+        self._verdict.currency = currency_of(*applied)
+        self._verdict.warnings += (f"the quota {name} {why}." for name, why in unenforced(applied))
+        if quotas and not applied:
+            self._verdict.notes.append(f"No quota applies in {self._session.namespace}.")
         if templates:
             # Each run of a CronJob needs all of its pods anew.
             before = {} if stored is None or obj["kind"] == "CronJob" else templates_of(stored)
             await self._judge_replicas(admitted, templates, before, quotas)
-
-    async def _explain_metering(self, own: str, created: list[str]) -> None:
-        """Notes which Meters are not enforced. A workload needs none of its own, only those of what it creates."""
-        meters = await self._session.read_if_possible(path_of(METER.plural))
-        namespace = meters and await self._session.read_if_possible(f"/api/v1/{self._namespace}")
-        if not meters or not namespace:
-            return
-        by_name = {each["metadata"]["name"]: each for each in meters["items"]}
-        resources = [own, *created] if own in by_name or not created else created
-        notes = (metering_note(name, by_name.get(name), namespace) for name in resources)
-        self._verdict.notes += filter(None, dict.fromkeys(notes))
 
     async def _collection_of(self, obj: Object) -> str:
         """Returns the path of the object's collection."""
@@ -134,6 +125,11 @@ class _Review:
             if each["kind"] == kind and "/" not in each["name"]:
                 place = f"{base}/{self._namespace}" if each["namespaced"] else base
                 return f"{place}/{each['name']}"
+        if not await self._session.read_if_possible("/apis/apps/v1"):
+            raise ConsoleError(
+                f"{self._session.server} serves only quotas. A {kind} is judged by the cluster "
+                "that would run it: choose that with --context."
+            )
         raise ConsoleError(f'{self._session.server} has no kind "{kind}" in version "{version}"')
 
     @property
@@ -201,12 +197,7 @@ class _Review:
         return growth, charge is not None and (old is None or old.obj == new.obj)
 
     def _compare(self, plural: str, growth: Usage, quotas: list[Object]) -> None:
-        exceeded_quotas = list(_exceeded_quotas(growth, quotas))
-        if exceeded_quotas:
-            self._verdict.notes.append(
-                f"Its {plural} are refused only if they are metered with the action Deny."
-            )
-        for limits in exceeded_quotas:
+        for limits in _exceeded_quotas(growth, quotas):
             text = f"its {plural} together: {refusal_message(limits)}"
             self._verdict.reason = "; ".join(filter(None, (self._verdict.reason, text)))
             self._verdict.causes += [asdict(limit.cause()) for limit in limits]

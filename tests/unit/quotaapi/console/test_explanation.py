@@ -39,13 +39,11 @@ def test_an_exceeded_limit_is_one_sentence_in_one_unit(
     assert reasons(capsys, "refused", *causes) == [said, "too old"]
 
 
-def test_a_field_is_named_without_its_path(capsys) -> None:
+def test_a_field_is_named_by_its_path(capsys) -> None:
     path = "spec.cloud.aws.workers[0].volumeSize"
     cause = {"reason": "FieldValueRequired", "field": path, "message": "Required value"}
 
-    assert reasons(capsys, f"{path}: Required value", cause) == [
-        "Volume size of worker group 1: Required value"
-    ]
+    assert reasons(capsys, f"{path}: Required value", cause) == [f"{path}: Required value"]
 
 
 def test_a_cause_needs_no_field_and_cannot_control_the_terminal(capsys) -> None:

@@ -12,7 +12,7 @@ from admission.charged_items import charged_item
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.charged import ChargedObject, of_report_item
-from quotaapi.console.plugin import top
+from quotaapi.console.plugin import ranking, top
 from quotaapi.console.plugin.expiry import endings, print_endings
 from quotaapi.console.plugin.member_view import binding_warnings, print_left
 from quotaapi.console.plugin.sponsor_view import Sponsored, print_quotas
@@ -140,13 +140,37 @@ def test_top_sorts_by_amount_and_keeps_names_whole_and_a_column_in_one_unit() ->
         cluster("a", cpu="9", memory="512Gi"),
         cluster(LONG, cpu="10", memory="1Ti", machines="3"),
     ]
-    rankings = [top.ordered(each, "memory") for each in top.of_objects(objects, "blue")]
+    rankings = [ranking.ordered(each, "memory") for each in top.of_objects(objects, "blue")]
 
-    assert shown(lambda view: top.print_rankings(view, rankings, "memory")) == [
+    assert shown(lambda view: ranking.print_rankings(view, rankings, "memory")) == [
         "CLUSTER MEMORY CPU",
         f"{LONG} 1024Gi 10",
         "a 512Gi 9",
     ]
+
+
+@pytest.mark.parametrize(
+    ("fullness", "heading"),
+    [
+        ({}, "PROJECT COST REQUESTS.CPU REQUESTS.NVIDIA.COM/GPU PODS"),
+        (
+            {"requests.storage": 95, "requests.cpu": 9},
+            "PROJECT COST REQUESTS.CPU PODS REQUESTS.STORAGE",
+        ),
+        ({"count/pods": 1, "requests.memory": 2}, "PROJECT COST REQUESTS.MEMORY COUNT/PODS"),
+    ],
+)
+def test_a_narrow_top_keeps_the_metrics_nearest_to_their_limits(fullness, heading, capsys) -> None:
+    requests = (f"requests.{it}" for it in ("cpu", "memory", "storage", "nvidia.com/gpu"))
+    amounts = dict.fromkeys((*requests, "cost", "pods", "count/pods", "quotaclaims"), "1")
+    limits = applied(
+        "team", (), scope="shared", days=None, **{it: f"{n}/100" for it, n in fullness.items()}
+    )
+    table = ranking.Ranking("project", [ranking.Consumer("shop", amounts, {})], applied=[limits])
+    width = 55 if "count/pods" in fullness else 62
+
+    assert shown(lambda view: ranking.print_rankings(view, [table]), width)[0] == heading
+    assert "-o wide shows all" in capsys.readouterr().err
 
 
 def test_a_metered_object_is_shown_under_its_own_name_and_with_its_cluster_if_there_are_several() -> (
@@ -161,7 +185,7 @@ def test_a_metered_object_is_shown_under_its_own_name_and_with_its_cluster_if_th
 
     pods = [of_report_item(pod(*it)) for it in (("east", "garden-dev"), ("west", "shop"))]
 
-    assert shown(lambda view: top.print_rankings(view, top.of_objects(pods, "garden-dev"))) == [
+    assert shown(lambda view: ranking.print_rankings(view, top.of_objects(pods, "garden-dev"))) == [
         "OBJECT IN CLUSTER STATE PODS",
         "pods/web-0 east - 1",
         "pods/shop/web-0 west Pending 1",
@@ -178,7 +202,7 @@ def test_a_misspelt_metric_to_sort_by_gets_the_nearest_name(word: str, meant: st
     )
 
     with pytest.raises(ConsoleError, match=f"Did you mean {meant}\\?"):
-        top.sort_metric(word, rankings)
+        ranking.sort_metric(word, rankings)
 
 
 def test_what_expires_is_listed_in_order_and_hours_do_not_look_like_days() -> None:

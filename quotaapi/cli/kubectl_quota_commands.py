@@ -1,0 +1,273 @@
+"""The commands of `kubectl quota`. Each returns its exit code."""
+
+import argparse
+import asyncio
+import re
+import sys
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Final
+
+from admission.shoots.lifetimes import end_of_life
+from apis.group import GROUP
+from apis.meta.clock import Clock
+from apis.meta.encoding import codec
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object
+from quotaapi import __version__
+from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
+from quotaapi.console.calls import GROUP_PATH, ConsoleError, new_object
+from quotaapi.console.display import time_words
+from quotaapi.console.faults import faults
+from quotaapi.console.limits import applied_limits
+from quotaapi.console.names import full_name
+from quotaapi.console.periods import period_of
+from quotaapi.console.plugin import expiry, overview, quota_view, ranking, report, requests, top
+from quotaapi.console.plugin.member_view import binding_warnings, print_each_limit
+from quotaapi.console.plugin.overview import elsewhere, place
+from quotaapi.console.plugin.request_view import outcome, print_requests
+from quotaapi.console.plugin.scope import choice_words, chosen_quotas
+from quotaapi.console.plugin.session import Session, connect
+from quotaapi.console.plugin.view import View, note
+from quotaapi.console.plugin.why.claim_review import quotas_of_claim, review_claim
+from quotaapi.console.plugin.why.explanation import print_review
+from quotaapi.console.plugin.why.object_review import review_object
+from quotaapi.console.plugin.words import counted, time_left
+from quotaapi.kube.errors import KubeError
+from quotaapi.kube.kube_api import ClusterAccessError
+
+DOES_NOT_FIT: Final = 3
+
+Options = argparse.Namespace
+
+
+def run(options: Options, clock: Clock) -> int:
+    if options.command == "version":
+        View().line(f"Client Version: {__version__}")
+        if options.client:
+            return 0
+    try:
+        return asyncio.run(_run(options, clock))
+    except ClusterAccessError as error:
+        note(f"Error: {error}")
+    except OSError as error:
+        note(": ".join(filter(None, ("Error", error.filename, error.strerror or str(error)))))
+    return 1
+
+
+async def _run(options: Options, clock: Clock) -> int:
+    namespace = "" if options.all_namespaces else options.namespace
+    async with connect(kubeconfig_of(options), overrides_of(options), namespace, clock) as session:
+        try:
+            return await _COMMANDS[options.command](session, options)
+        except KubeError as error:
+            note("Error: " + "\n  ".join(it.with_path for it in faults(error, session.server, {})))
+            return 1
+
+
+async def _show(session: Session, options: Options) -> int:
+    if options.which:
+        quota = await quota_view.find(session, *options.which)
+        if not _printed(options, [quota], single=True):
+            await quota_view.describe(session, _view(options), quota)
+    elif not options.output:
+        await overview.show(session, _view(options), options.quota)
+    elif options.quota:
+        _printed(options, await chosen_quotas(session, options.quota) or ())
+    else:
+        _printed(options, await session.list("appliedquotas"))
+    return 0
+
+
+async def _top(session: Session, options: Options) -> int:
+    read = top.read_largest if options.by else top.read_rankings
+    largest = top.Largest(options.by or top.OBJECT, options.sort_by, options.limit)
+    rankings = await read(session, options.quota, largest)
+    metric = options.sort_by and ranking.sort_metric(options.sort_by, rankings)
+    rankings = [ranking.ordered(each, metric) for each in rankings]
+    if options.output:
+        _print(options.output, {"items": [it.value for each in rankings for it in each.consumers]})
+    elif rankings:
+        ranking.print_rankings(_view(options), rankings, metric)
+        top.note_missing_label(options.by or "", rankings)
+        top.note_currency(rankings)
+    else:
+        _found_nothing("Nothing is charged", session, options)
+    return 0
+
+
+async def _expiring(session: Session, options: Options) -> int:
+    now = session.clock()
+    before = options.until or end_of_life(now, options.days)
+    found = await expiry.read_endings(session, options.quota, before)
+    if options.output:
+        _print(options.output, {"items": [each.value() for each in found]})
+    elif found:
+        expiry.print_endings(_view(options), found, now)
+    else:
+        span = (
+            f"by {time_words(before)}"
+            if options.until
+            else f"within {counted(options.days, 'day')}"
+        )
+        _found_nothing(f"Nothing expires {span}", session, options)
+    return 0
+
+
+async def _extend(session: Session, options: Options) -> int:
+    wish = options.days or options.until
+    stored, until = await expiry.extend(session, options.name, wish, claim=options.claim)
+    if not _printed(options, [stored], single=True):
+        left = time_left(until, session.clock())
+        View().line(f"{full_name(stored)} now expires {left}: {time_words(until)}.")
+    return 0
+
+
+async def _report(session: Session, options: Options) -> int:
+    period = period_of(vars(options), session.clock().date())
+    bill = await report.read_bill(session, period, options.quota)
+    if options.output == "csv":
+        report.print_csv(bill)
+    elif options.output:
+        _print(options.output, report.report_value(bill))
+    else:
+        report.print_table(bill, _view(options))
+    return 0
+
+
+async def _why(session: Session, options: Options) -> int:
+    """Reviews each object of a file by itself."""
+    objects, default_namespace = _read(options.filename), session.namespace
+    reviews = []
+    for obj in objects:
+        namespace = text_at(obj, "metadata", "namespace") if options.namespace is None else ""
+        session.namespace = namespace or default_namespace
+        reviews.append(await _review(session, obj))
+        if options.output:
+            continue
+        view = View()
+        if len(objects) > 1:
+            title = f"{text_at(obj, 'kind')} {text_at(obj, 'metadata', 'name')}:"
+            view.line(title if obj is objects[0] else f"\n{title}")
+        print_review(view, reviews[-1]["status"])
+        if obj.get("kind") == "QuotaClaim":
+            quotas = await quotas_of_claim(session, obj)
+            view.line("" if quotas else "No quota applies to it.")
+            for warning in binding_warnings(quotas, ()):
+                note(f"Warning: {warning}")
+            print_each_limit(view, applied_limits(quotas), quotas)
+    _printed(options, reviews, single=len(reviews) == 1)
+    return 0 if all(review["status"]["allowed"] for review in reviews) else DOES_NOT_FIT
+
+
+async def _review(session: Session, obj: Object) -> Object:
+    """Returns a QuotaReview, or for other kinds than Shoot an object with a status like its own."""
+    kind = obj["kind"] if text_at(obj, "apiVersion").partition("/")[0] in ("", GROUP) else ""
+    if kind == "Shoot":
+        return await session.create("quotareviews", new_object("QuotaReview", spec={"shoot": obj}))
+    return {"status": await (review_claim if kind == "QuotaClaim" else review_object)(session, obj)}
+
+
+async def _request(session: Session, options: Options) -> int:
+    made = await requests.ask(session, options.name, options.quota, _terms(options), options.reason)
+    if not _printed(options, [made], single=True):
+        View().line(f"The request {full_name(made)} was sent.")
+        View().line(f"`kubectl quota requests -n {session.namespace}` shows the decision.")
+    return 0
+
+
+async def _requests(session: Session, options: Options) -> int:
+    quotas = await chosen_quotas(session, options.quota)
+    found = await requests.read_requests(session, quotas, here=not options.quota)
+    if found is None:
+        raise ConsoleError(f"You may not see requests in {place(session)}. {elsewhere(session)}")
+    if not _printed(options, found):
+        print_requests(_view(options), found)
+        if not found:
+            _found_nothing("There are no requests", session, options)
+    return 0
+
+
+async def _decide(session: Session, options: Options) -> int:
+    name, uid, message = options.name, options.uid, options.message
+    if options.command == "approve":
+        decided = await requests.approve(
+            session,
+            name,
+            _terms(options),
+            uid=uid,
+            message=message,
+            yes=options.yes,
+            quota=options.quota,
+        )
+    else:
+        decided = await requests.deny(session, name, uid=uid, message=message)
+    if not _printed(options, [decided], single=True):
+        View().line(f"The request {full_name(decided)} is {outcome(decided)}.")
+    return 0
+
+
+async def _version(session: Session, _options: Options) -> int:
+    # Behind an aggregator, /version is that of kube-apiserver. The group's OpenAPI is always the server's own.
+    document = await session.read(f"/openapi/v3{GROUP_PATH}", {})
+    View().line(f"Server Version: {text_at(document, 'info', 'version')}")
+    return 0
+
+
+_COMMANDS: Final[Mapping[str, Callable[[Session, Options], Awaitable[int]]]] = {
+    "show": _show,
+    "top": _top,
+    "expiring": _expiring,
+    "extend": _extend,
+    "report": _report,
+    "why": _why,
+    "request": _request,
+    "requests": _requests,
+    "approve": _decide,
+    "deny": _decide,
+    "version": _version,
+}
+
+
+def _view(options: Options) -> View:
+    return View(wide=options.wide, headers=not options.no_headers)
+
+
+def _terms(options: Options) -> requests.Terms:
+    return requests.Terms(dict(options.metric), dict(options.budget), options.days, options.until)
+
+
+def _found_nothing(what: str, session: Session, options: Options) -> None:
+    if options.quota:
+        note(f"{what} under {choice_words(options.quota)}.")
+    elif session.namespace:
+        note(f"{what} in {place(session)}. {elsewhere(session)}")
+    else:
+        note(f"{what} in any namespace.")
+
+
+def _read(filename: str) -> list[Object]:
+    data = sys.stdin.buffer.read() if filename == "-" else Path(filename).read_bytes()
+    try:
+        values = [each.value for each in codec.decode_yaml_stream(data) if each.value is not None]
+    except codec.DecodeError as error:
+        raise ConsoleError(f"{filename}: {error}") from error
+    if not values or not all(text_at(value, "kind") for value in values):
+        raise ConsoleError(f"{filename}: must hold objects with a kind, such as a Deployment")
+    return values
+
+
+def _printed(options: Options, objects: Sequence[Object], *, single: bool = False) -> bool:
+    """Prints the objects if `-o` asks for them, as a List unless it is a `single` one, and reports whether it did."""
+    if not options.output:
+        return False
+    value = objects[0] if single else {"apiVersion": "v1", "kind": "List", "items": list(objects)}
+    _print(options.output, value)
+    return True
+
+
+def _print(output: str, value: Object) -> None:
+    text = codec.encode_yaml(value) if output == "yaml" else codec.encode(value) + b"\n"
+    # JSON need not escape the C1 controls, but terminals obey them. YAML has escaped them already.
+    sys.stdout.buffer.write(re.sub(rb"\xc2([\x80-\x9f])", lambda it: b"\\u%04x" % ord(it[1]), text))
+    sys.stdout.buffer.flush()

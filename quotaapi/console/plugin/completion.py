@@ -1,0 +1,39 @@
+"""Looks up the names that shell completion offers."""
+
+from collections.abc import Sequence
+
+from apis.garden.v1beta1.budget import budget_metrics
+from apis.garden.v1beta1.common import quota_of
+from apis.meta.unstructured import dict_at, own_namespace
+from apis.meta.values import Object
+from quotaapi.console.calls import if_allowed
+from quotaapi.console.names import full_name, metric_word
+from quotaapi.console.plugin.requests import read_requests
+from quotaapi.console.plugin.scope import chosen_quotas
+from quotaapi.console.plugin.session import Session
+
+
+async def names(session: Session, metavar: str) -> list[str]:
+    """Returns the values for an option with this metavar. Raises KubeError."""
+    if metavar == "NAMESPACE":
+        found = await session.read_if_possible("/api/v1/namespaces") or {"items": ()}
+        return [each["metadata"]["name"] for each in found["items"]]
+    if metavar == "CLUSTER":
+        return _spellings(await session.list("shoots"), session.namespace)
+    quotas = await chosen_quotas(session)
+    if metavar == "REQUEST":
+        return _spellings(await read_requests(session, quotas, here=True) or (), session.namespace)
+    applied = await if_allowed(session.list("appliedquotas")) or ()
+    if metavar == "NAMESPACE/NAME":
+        return [*map(full_name, quotas or ()), *("/".join(quota_of(each)) for each in applied)]
+    specs = [each["spec"] for each in (*(quotas or ()), *applied)]
+    metrics = (
+        name for spec in specs for name in (*dict_at(spec, "metrics"), *budget_metrics(spec))
+    )
+    return [metric_word(name) + ("=" if "=" in metavar else "") for name in metrics]
+
+
+def _spellings(objects: Sequence[Object], here: str) -> list[str]:
+    return [
+        it["metadata"]["name"] if own_namespace(it) == here else full_name(it) for it in objects
+    ]

@@ -1,0 +1,90 @@
+"""Shows one quota in full, for `kubectl quota show NAME`."""
+
+from apis.garden.v1beta1.common import enforced_condition, quota_of
+from apis.garden.v1beta1.quota import parent_of, selector_of
+from apis.meta.types.selectors import LabelSelector
+from apis.meta.unstructured import own_namespace
+from apis.meta.values import Object
+from quotaapi.console import reader
+from quotaapi.console.calls import ConsoleError, if_allowed
+from quotaapi.console.division import read_trees
+from quotaapi.console.limits import applied_limits
+from quotaapi.console.names import key_of
+from quotaapi.console.plugin.member_view import SHARED_BY, print_each_limit
+from quotaapi.console.plugin.overview import elsewhere, place, read_sponsored
+from quotaapi.console.plugin.request_view import request_row
+from quotaapi.console.plugin.scope import chosen_quotas
+from quotaapi.console.plugin.session import Session
+from quotaapi.console.plugin.sponsor_view import print_quotas
+from quotaapi.console.plugin.tree import print_tree
+from quotaapi.console.plugin.view import View
+from quotaapi.console.plugin.words import suggestion
+from quotaapi.kube.errors import Forbidden
+
+_MAX_NAMESPACES = 30
+"""The most namespaces that a terminal lists."""
+
+
+async def find(session: Session, namespace: str, name: str) -> Object:
+    """Returns a Quota or, to a member who may not read that, its AppliedQuota. Raises KubeError.
+
+    Without a `namespace`, the quota must be in the session's namespace, or be the only one of its name that applies there.
+    """
+    applied = {quota_of(it): it for it in await if_allowed(session.list("appliedquotas")) or ()}
+    key = (namespace, name)
+    if not namespace:
+        known = {*applied, *map(key_of, await reader.own_quotas(session))}
+        named = known & {(session.namespace, name)} or {it for it in known if it[1] == name}
+        if len(named) != 1:
+            hint = suggestion(name, map("/".join, named or known)) or f" {elsewhere(session)}"
+            count = "are several quotas" if named else "is no quota"
+            raise ConsoleError(f"There {count} {name} in or for {place(session)}.{hint}")
+        (key,) = named
+    try:
+        return (await chosen_quotas(session, key) or [])[0]
+    except Forbidden:
+        if key not in applied:
+            raise
+        return applied[key]
+
+
+async def describe(session: Session, view: View, quota: Object) -> None:
+    """Prints a Quota, or what an AppliedQuota tells of one. Raises KubeError."""
+    if "quotaRef" in quota["spec"]:
+        key, listed = quota_of(quota), await if_allowed(session.list("quotarequests"))
+        requests = [it for it in listed or () if quota_of(it) == key]
+        _print_facts(view, key, quota, [])
+        print_each_limit(view, applied_limits([quota]), [quota])
+    else:
+        (sponsored,) = await read_sponsored(session, [quota])
+        requests = list(sponsored.requests)
+        _print_facts(
+            view, key_of(quota), quota, sorted(map(own_namespace, sponsored.projects or ()))
+        )
+        print_quotas(view, [sponsored])
+        for tree in await read_trees(session, [quota]):
+            print_tree(view, tree, session.clock())
+    if requests:
+        view.line("")
+        rows = map(request_row, requests)
+        view.narrowed(
+            [{name: it[name] or "-" for name in it if name != "Quota"} for it in rows], keep=3
+        )
+
+
+def _print_facts(view: View, key: tuple[str, str], quota: Object, namespaces: list[str]) -> None:
+    spec, selector, enforced = quota["spec"], selector_of(quota), enforced_condition(quota)
+    if view.is_terminal and (more := namespaces[_MAX_NAMESPACES:]):
+        namespaces = [*namespaces[:_MAX_NAMESPACES], f"and {len(more)} more"]
+    fields = {
+        "Name": "/".join(key),
+        "Scope": f"{spec['scope']}: {SHARED_BY[spec['scope']]}",
+        "Part of": "/".join(parent_of(quota) or ()),
+        "Selects": "" if selector is None else str(LabelSelector.of_object(selector)) or "<all>",
+        "Namespaces": ", ".join(namespaces),
+        "Machine types": ", ".join(spec.get("machineTypes", ())),
+        "Enforced": f"{enforced['status']}: {enforced['message']}" if enforced else "",
+        "Contact": spec.get("contact", ""),
+    }
+    view.fields([(name, text) for name, text in fields.items() if text])
+    view.line("")
