@@ -48,7 +48,7 @@ def test_a_pod_that_calls_the_webhook_itself_reserves_nothing(cluster, metering)
     review = encode(
         {"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "request": request}
     )
-    real, probe = (
+    real, _, probe = (
         urlsplit(webhook["clientConfig"]["url"]).path
         for webhook in cluster.get(WEBHOOKS, NAME)["webhooks"]
     )
@@ -178,11 +178,11 @@ def test_uninstalling_removes_what_belongs_to_that_cluster(cluster, metering) ->
 
     assert "kept: it belongs to cluster east" in run_meter(*uninstall, "--cluster=west").stdout
     assert meter.stop() == 0
-    assert (len(meter_webhooks(cluster)), len(team.claims())) == (1, 1)
+    assert (len(meter_webhooks(cluster)), len(team.claims())) == (2, 1)
 
     gone = run_meter("--uninstall", f"--quota-kubeconfig={cluster.admin}", "--cluster=east")
     assert "claims of cluster east released: 1" in gone.stdout, gone.stderr
-    assert (len(meter_webhooks(cluster)), team.claims(), team.used()) == (1, [], {"pods": "0"})
+    assert (len(meter_webhooks(cluster)), team.claims(), team.used()) == (2, [], {"pods": "0"})
     assert not cluster.get("meter", "pods")["status"].get("clusters")
 
     assert "claims of cluster east released: 0" in run_meter(*uninstall).stdout

@@ -81,18 +81,12 @@ class Installation:
         return {"service": service, **bundle}
 
 
-def webhook_name(meter_name: str) -> str:
-    """Returns the name of a Meter's webhook, which kube-apiserver shows in front of each refusal."""
-    name = f"{meter_name}.{_DOMAIN}"
-    return name if len(name) <= 253 else f"{_digest(meter_name)}.{_DOMAIN}"
-
-
 def meter_webhooks(
     resources: Iterable[MeteredResource], installation: Installation
-) -> dict[str, Object]:
-    """Returns the webhook of each Meter that has one, without a `clientConfig`, by the Meter's name."""
+) -> dict[str, list[Object]]:
+    """Returns the webhooks of each Meter that has any, without a `clientConfig`, by the Meter's name."""
     return {
-        resource.name: _meter_webhook(resource, installation)
+        resource.name: _webhooks_of(resource, installation)
         for resource in sorted(resources, key=lambda each: each.name)
         if resource.action != OBSERVE
     }
@@ -106,7 +100,7 @@ def fingerprint(per_meter: Sequence[Object], installation: Installation, ca_bund
 def webhooks(
     per_meter: Sequence[Object], installation: Installation, ca_bundle: bytes, token: str
 ) -> list[Object]:
-    """Returns the field `webhooks` of the configuration: one webhook for each Meter, and the probe."""
+    """Returns the field `webhooks` of the configuration: those of the Meters, and the probe."""
     review = installation.client_config(f"/review/{token}", ca_bundle)
     probe_path = f"/probe/{fingerprint(per_meter, installation, ca_bundle)}"
     return [
@@ -122,7 +116,11 @@ def token_in(stored: Sequence[Object]) -> str:
     return path.rpartition("/")[2]
 
 
-def _meter_webhook(resource: MeteredResource, installation: Installation) -> Object:
+def _webhooks_of(resource: MeteredResource, installation: Installation) -> list[Object]:
+    """Returns a webhook for creates and one for updates.
+
+    Only updates need a condition, and for any condition kube-apiserver converts the whole object for CEL.
+    """
     paths = [resource.plural, *(f"{resource.plural}/{each}" for each in resource.subresources)]
     selector = dict(resource.namespace_selector)
     exempt = {"key": _NAME_LABEL, "operator": "NotIn", "values": sorted(installation.exempt)}
@@ -130,14 +128,23 @@ def _meter_webhook(resource: MeteredResource, installation: Installation) -> Obj
         *map(_without_empty, selector.get("matchExpressions") or ()),
         exempt,
     ]
-    may_cost_more = " || ".join(["request.operation != 'UPDATE'", *_changes(resource)])
-    return _webhook(
-        webhook_name(resource.name),
-        _rule(["CREATE", "UPDATE"], resource.group, resource.version, paths, resource.scope),
-        failurePolicy="Fail" if resource.fails_closed else "Ignore",
-        namespaceSelector=_without_empty(selector),
-        matchConditions=[{"name": "may-cost-more", "expression": may_cost_more}],
+    creates, updates = (
+        _webhook(
+            _webhook_name(resource.name, domain),
+            _rule([operation], resource.group, resource.version, paths, resource.scope),
+            failurePolicy="Fail" if resource.fails_closed else "Ignore",
+            namespaceSelector=_without_empty(selector),
+        )
+        for operation, domain in (("CREATE", _DOMAIN), ("UPDATE", f"update-{_DOMAIN}"))
     )
+    condition = {"name": "may-cost-more", "expression": " || ".join(_changes(resource))}
+    return [creates, updates | {"matchConditions": [condition]}]
+
+
+def _webhook_name(meter_name: str, domain: str) -> str:
+    """Returns the name of a Meter's webhook, which kube-apiserver shows in front of each refusal."""
+    name = f"{meter_name}.{domain}"
+    return name if len(name) <= 253 else f"{_digest(meter_name)}.{domain}"
 
 
 def _changes(resource: MeteredResource) -> Iterator[str]:

@@ -81,7 +81,7 @@ class WebhookReconciler:
         self._replaced_token, self._replaced_until = "", 0.0
         self._fingerprint = ""
         self._settled_at = 0.0
-        self._proven: Mapping[str, Object] = {}
+        self._proven: Mapping[str, list[Object]] = {}
         """The webhooks that kube-apiserver was seen to have."""
         self._fault = ""
         self._failures = 0
@@ -178,7 +178,7 @@ class WebhookReconciler:
             self._certificate.serve(wanted.certificate)
 
     async def _sync_configuration(
-        self, stored: Object | None, webhooks: Mapping[str, Object], owners: Sequence[Object]
+        self, stored: Object | None, webhooks: Mapping[str, list[Object]], owners: Sequence[Object]
     ) -> None:
         path = self._installation.configuration_path
         if not webhooks:
@@ -192,7 +192,7 @@ class WebhookReconciler:
         kind = "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration"
         stored = stored or await self._create(path, *kind, owners)
         content = (
-            list(webhooks.values()),
+            [each for pair in webhooks.values() for each in pair],
             self._installation,
             self._credentials.certificate.ca_bundle,
         )
@@ -213,7 +213,8 @@ class WebhookReconciler:
             for webhook in found
             if webhook["clientConfig"] | {"caBundle": ""} == address
         ]
-        self._report({name: each for name, each in self._proven.items() if each in intact})
+        proven = self._proven.items()
+        self._report({name: pair for name, pair in proven if all(each in intact for each in pair)})
 
     async def _probe(self) -> None:
         """Makes kube-apiserver call the meter. Raises InstallationError or KubeError if it does not."""
@@ -226,7 +227,7 @@ class WebhookReconciler:
                 "kube-apiserver does not call the webhooks of the present configuration"
             )
 
-    def _report(self, proven: Mapping[str, Object]) -> None:
+    def _report(self, proven: Mapping[str, list[Object]]) -> None:
         self._proven = proven
         resources = self._service.resources
         needed = configuration.meter_webhooks(resources, self._installation)
