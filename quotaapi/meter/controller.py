@@ -22,6 +22,9 @@ from quotaapi.meter.live_reads import Reading, discover, read
 WORKERS: Final = 64
 """Workers mostly wait for a batch, and a batch is at most as large as their number."""
 
+_BACKLOG_TURN: Final = 24
+"""The objects of a namespace's turn. Two turns at once leave room in the controller's `Batcher` for releases."""
+
 _LIVE_READS: Final = 16
 """The most workers that read from the cluster or the server at once. These reads are not batched."""
 
@@ -75,7 +78,7 @@ class ClaimController:
 
     async def _charge_backlog(self, namespace: str) -> Again:
         """Charges a few objects of a namespace's backlog, and then lets the next namespace have its turn."""
-        keys = self._inventory.backlog.some(namespace, WORKERS)
+        keys = self._inventory.backlog.some(namespace, _BACKLOG_TURN)
         for outcome in await asyncio.gather(*map(self._charge, keys), return_exceptions=True):
             if isinstance(outcome, BaseException):
                 raise outcome
@@ -140,7 +143,7 @@ class ClaimController:
     async def _sync(self, key: Key) -> str:
         """Reads the claim, then the object, and writes the claim if it is unchanged. The order matters.
 
-        An object's start or end mostly needs neither read.
+        An object's start or end mostly needs neither read, and nor does a backlog.
         """
         inventory = self._inventory
         claim, after = inventory.claims.values.get(key), inventory.without_read(key)
@@ -148,6 +151,9 @@ class ClaimController:
             return await self._store(key, claim, after, claim.attribution)
         if key in self._retries:
             claim = await inventory.store.get(key)
+        elif found := inventory.unclaimed(key):
+            after = inventory.settle(None, found, (), self._context.limited, is_selected=True)
+            return await self._store(key, None, after, found.attribution)
         holds, landed = self._follow(key, claim), inventory.landed(key, claim)
         async with self._reading:
             obj, now_seconds = await self._read(key, holds)

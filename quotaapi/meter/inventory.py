@@ -40,9 +40,9 @@ _GRANT: Final = (
 class Inventory:
     """Follows the objects and claims of one generation of a Meter, and knows which of them differ.
 
-    Its caches may lag, so they suffice only for `without_read`. It calls `enqueue(key)` if a claim may need the controller, and the
-    key is then *unsettled* until the controller calls `settled`. It calls `enqueue_backlog(namespace)` if `backlog`
-    has grown.
+    Its caches may lag, so they suffice only for `without_read` and `unclaimed`. It calls `enqueue(key)` if a claim may
+    need the controller, and the key is then *unsettled* until the controller calls `settled`. It calls
+    `enqueue_backlog(namespace)` if `backlog` has grown.
     """
 
     def __init__(self, meter: Object, context: MeterContext) -> None:
@@ -258,6 +258,17 @@ class Inventory:
         """
         has_tried = self._is_listed or self.objects.missing or self.objects.forbidden
         return has_tried and self.claims.is_watching and self.is_selected(key)
+
+    def unclaimed(self, key: Key) -> PricedObject | None:
+        """Returns an object of the backlog whose claim can be created from the cache, or None."""
+        if (
+            key not in self.backlog
+            or key in self.claims.values
+            or self.meter["spec"].get("charges")
+        ):
+            return None
+        found = self.objects.values[key]
+        return found if self.objects.is_watching and not self._is_stale(found) else None
 
     def end_backlog(self, key: Key) -> None:
         """Takes a key out of the backlog, and leaves it to the controller's ordinary work."""

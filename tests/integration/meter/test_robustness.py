@@ -12,6 +12,7 @@ from uuid import uuid4
 import pytest
 from aiohttp import web
 
+from apis.meta.values import Object
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
 from tests.builders import a_core, a_meter, a_pod, a_quota
 from tests.etcd_process import EtcdProcess
@@ -28,9 +29,12 @@ NAME_LABEL = "kubernetes.io/metadata.name"
 WAIT = "is forbidden: exceeded quota"
 """The words for which Tekton, Argo and Jenkins try again."""
 
+READING: Object = {"charges": [{"metrics": "{'example.com/seats': 1}"}]}
+"""With expressions, a Meter reads each object of a backlog before it charges it."""
+
 
 class SlowCluster(FakeKubeApiserver):
-    """Does not answer reads of pods in the `stalled` namespaces, so a meter cannot charge what exists there."""
+    """Does not answer reads of pods in the `stalled` namespaces, so a `READING` Meter cannot charge what exists there."""
 
     def __init__(self, directory: Path) -> None:
         super().__init__(directory)
@@ -180,7 +184,7 @@ async def test_a_namespace_that_joins_stops_growth_on_its_quotas_until_it_is_cha
     for number in range(20):
         await metered.create_pod(f"old-{number}", joining)
     await metered.start_meter("--hold=1s")
-    await metered.enforce()
+    await metered.enforce(**READING)
     await metered.until_reason("Charged")
 
     fake.stalled.add(joining)
@@ -216,6 +220,21 @@ async def test_a_steady_stream_of_new_pods_does_not_keep_a_meter_from_becoming_r
             await asyncio.wait([ready], timeout=0.1)
 
 
+async def test_without_expressions_a_backlog_is_charged_without_reads(
+    metered: MeteredCluster, fake: SlowCluster
+) -> None:
+    team = await metered.namespace({"pods": "1"})
+    for number in range(30):
+        await metered.create_pod(f"old-{number}", team)
+    fake.stalled.add(team)
+    await metered.start_meter()
+
+    await metered.api.have(a_meter(action="Observe"))
+
+    await metered.until_used(team, {"pods": "30"})
+    fake.stalled.clear()
+
+
 async def test_under_ignore_a_backlog_refuses_nothing(
     metered: MeteredCluster, fake: SlowCluster
 ) -> None:
@@ -223,7 +242,7 @@ async def test_under_ignore_a_backlog_refuses_nothing(
     await metered.create_pod("old", team)
     fake.stalled.add(team)
     await metered.start_meter()
-    await metered.api.have(a_meter(failurePolicy="Ignore"))
+    await metered.api.have(a_meter(failurePolicy="Ignore", **READING))
     await metered.until_reason("Charging")
 
     answer = await metered.create_pod("new", team)
@@ -238,7 +257,7 @@ async def test_after_a_restore_of_the_server_a_full_quota_admits_nothing(
 ) -> None:
     team = await metered.namespace({"pods": "3"})
     await metered.start_meter("--hold=1s")
-    await metered.enforce()
+    await metered.enforce(**READING)
     await metered.until_reason("Charged")
     backup = await asyncio.to_thread(Backup, module_etcd)
     await until(lambda: is_admitted(metered, team))
