@@ -281,7 +281,7 @@ def test_a_sponsor_learns_that_a_quota_is_not_enforced_and_why(sponsor) -> None:
     ]
     sponsor.click("platform/ml")
     sponsor.sees("This quota is not enforced: the Meter pods only warns")
-    sponsor.click("Open the Meter pods")
+    sponsor.click("Meter pods")
 
     sponsor.sees("Only warns")
     sponsor.sees("no meter has reported yet")
@@ -298,7 +298,8 @@ def test_a_head_divides_her_quota(start, institute, cluster) -> None:
     head.sees("but it has only 8")
     head.click("Create this quota")
 
-    head.sees("20 given away, 12 too much", ".tree")
+    head.sees("20 given away", ".tree")
+    head.sees("12 too much", ".tree")
     assert head.offers("Divide platform/ml")
     spec = cluster.get("quotas.garden.sapcloud.io", "training", "-n", "ml-leads")["spec"]
     assert spec["parentRef"] == {"namespace": "platform", "name": "ml"}

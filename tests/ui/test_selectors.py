@@ -6,6 +6,8 @@ from uuid import uuid4
 import pytest
 
 from admission.quota.selection import MAX_QUOTAS
+from quotaapi.console.page.models.attention import not_ready
+from quotaapi.console.page.models.object_columns import enforcement
 from tests.builders import a_claim, a_meter, a_quota
 from tests.harness.api import Object
 from tests.ui.installation import OPERATOR, SPONSOR, Installation
@@ -132,8 +134,9 @@ def test_a_part_is_made_from_the_page_of_its_quota_and_shown_in_the_tree(site, t
     assert f"add up to {LICENSES}=7, but it has only 5" in page.text()
     page.press("Create this quota")
 
-    assert f"How {team}/budget is divided" in page.text()
-    assert "2 of 5 7 given away, 2 too much" in page.text()
+    wait_until(
+        lambda: "2 of 5 7 given away 2 too much" in Reader(site.url, SPONSOR, page.url).text()
+    )
 
 
 @pytest.fixture
@@ -215,6 +218,18 @@ def test_a_request_begins_with_the_excess_and_its_warnings_must_be_confirmed(sit
 
     (sent,) = site.api("GET", path).json()["items"]
     assert sent["spec"]["metrics"] == {LICENSES: "2", "requests.memory": "200"}
+
+
+def test_a_quota_whose_meter_is_starting_is_not_called_unenforced() -> None:
+    starting = {
+        "type": "Enforced",
+        "status": "Unknown",
+        "message": "the Meter pods is not ready yet",
+    }
+    quota = quota_of("blue") | {"status": {"conditions": [starting]}}
+
+    assert enforcement(quota).text == "May not be enforced"
+    assert [it.is_certain for it in not_ready([quota], ())] == [False]
 
 
 def test_a_member_sees_claims_and_what_is_left(site, browser, team) -> None:

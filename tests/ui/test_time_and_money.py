@@ -174,6 +174,19 @@ def test_an_overdrawn_budget_shows_on_the_project(site) -> None:
     assert "Overdrawn by 56.00, renews on 1 Jan" in text
 
 
+def test_a_spent_budget_refuses_pods_and_leads_to_a_request_for_the_rest_of_the_month(site) -> None:
+    headers, url = {"Origin": site.url}, f"{site.url}/projects/red/fit-amounts"
+    verdict = fetch("POST", url, SPONSOR, data={"metrics[requests.cpu]": "1"}, headers=headers)
+    page = Reader(site.url, SPONSOR, "/projects/red")
+
+    page.press("Ask for more budget")
+
+    assert "It does not fit" in verdict.text
+    # 56.00 are overdrawn, and 516 hours at 2.00 are left.
+    assert page.control("Budget in money").get("value") == "1089"
+    assert page.control("Last day").get("value") == "2090-12-31"
+
+
 def test_shares_are_not_added_up_and_a_year_is_shown_by_week(site) -> None:
     rows = rows_of(Reader(site.url, SPONSOR, f"{SHARE}?range=year"), "Cost of each week")
 

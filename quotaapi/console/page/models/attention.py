@@ -7,11 +7,12 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from apis.garden.v1beta1.amounts import metric_title
+from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.secretbindings import quotas_of, secret_of
 from apis.meta.types.times import format_rfc3339
-from apis.meta.unstructured import own_namespace
+from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.display import unenforced
 from quotaapi.console.limits import applied_budgets, applied_limits
@@ -48,6 +49,16 @@ class MissingTotal:
     total: str
 
 
+@dataclass(frozen=True, slots=True)
+class Doubt:
+    """A quota or a Meter, the address of its page, and why a limit may not be in force."""
+
+    name: str
+    link: str
+    why: str
+    is_certain: bool = False
+
+
 def running_out(applied: Iterable[Object], now: datetime) -> list[RunningOut]:
     """Returns what is near its end in the AppliedQuotas, the most urgent first."""
     return sorted((it for quota in applied for it in _near_end(quota, now)), key=_urgency)
@@ -73,21 +84,25 @@ def missing_totals(bindings: Iterable[Object], quotas: Iterable[Object]) -> list
     ]
 
 
-def not_ready(quotas: Iterable[Object], meters: Iterable[Object]) -> Iterator[tuple[str, str, str]]:
-    """Yields the kind, the name and the reason for each quota that is not enforced, and each Meter that is not ready."""
+def not_ready(quotas: Iterable[Object], meters: Iterable[Object]) -> Iterator[Doubt]:
+    """Yields each quota that is not enforced or may not be, and each Meter that is not ready."""
+    quotas = list(quotas)
+    failing = dict(
+        unenforced(it for it in quotas if text_at(enforced_condition(it), "status") == "False")
+    )
     for name, why in unenforced(quotas):
-        yield "Quota", name, f"It {why}."
+        yield Doubt(name, f"/quotas/{name}", f"It {why}.", is_certain=name in failing)
     for meter in meters:
-        name = meter["metadata"]["name"]
-        if not clusters_of(meter):
-            yield "Meter", name, "No meter runs yet, so nothing is counted."
-        for cluster in clusters_of(meter):
+        name, clusters = meter["metadata"]["name"], clusters_of(meter)
+        if not clusters:
+            yield Doubt(
+                f"Meter {name}", f"/meters/{name}", "No meter runs yet, so nothing is counted."
+            )
+        for cluster in clusters:
             if (condition := ready_condition(cluster)).get("status") != "True":
-                yield (
-                    "Meter",
-                    f"{name} in {cluster['name']}" if len(clusters_of(meter)) > 1 else name,
-                    condition.get("message") or "No report yet.",
-                )
+                place = f" in {cluster['name']}" if len(clusters) > 1 else ""
+                why = condition.get("message") or "No report yet."
+                yield Doubt(f"Meter {name}{place}", f"/meters/{name}", why)
 
 
 def _near_end(quota: Object, now: datetime) -> Iterator[RunningOut]:

@@ -55,7 +55,7 @@ def lacking(quota: Object, now: datetime) -> Object:
     }
     budgets, end = {}, {}
     for it in applied_budgets([quota], now):
-        use, seconds = it.use, int(((it.renews or now) - now).total_seconds())
+        use, seconds = it.use, int(((it.renews or it.now) - it.now).total_seconds())
         if (missing := use.spent + use.rate * seconds // 3600 - use.hard) > 0:
             # One unit more, because a budget that is spent exactly still refuses.
             budgets[it.name] = f"{missing // use.unit.nanos + 1}{'Gi' * use.is_size}"

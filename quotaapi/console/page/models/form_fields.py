@@ -12,7 +12,7 @@ from typing import Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos, readable
 from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.metric_names import METRICS
+from apis.garden.v1beta1.metric_names import COST, METRICS
 from apis.meta.types.names import MAX_SUBDOMAIN, dns1123_subdomain
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.selectors import LabelSelector, label_selector_object
@@ -40,6 +40,7 @@ TEAM_METRICS: Final = {
     "requests.storage": "All volume claims, such as 1Ti.",
     "pods": "Those that have not finished.",
     "services.loadbalancers": "Services of that type.",
+    COST: "How fast money may be spent.",
 }
 """The metrics that the form of a quota with a selector offers, each with its meaning."""
 

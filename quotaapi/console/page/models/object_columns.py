@@ -54,7 +54,8 @@ def enforcement(quota: Object) -> Cell:
 
 def _applies_to(row: Fullness) -> Cell:
     labels, parent = selector_text(row.source["spec"]), parent_of(row.source)
-    text = {"": "bound projects", "*": "all namespaces"}.get(labels, labels)
+    text = {"": "its projects", "*": "all namespaces"}.get(labels, labels)
+    text = text if is_shared(row.source) else f"each of {text}"
     return Cell(text, note=f"within {'/'.join(parent)}" if parent else "")
 
 
@@ -90,9 +91,6 @@ BINDING_COLUMNS: Final[Sequence[TableColumn[Object]]] = (
 QUOTA_COLUMNS: Final[Sequence[TableColumn[Fullness]]] = (
     TableColumn("name", "Quota", lambda it: Cell(it.name, link=f"/quotas/{it.name}")),
     TableColumn("selects", "Applies to", _applies_to),
-    TableColumn(
-        "scope", "Counts", lambda it: Cell("together" if is_shared(it.source) else "each by itself")
-    ),
     TableColumn("fullest", "Fullest", _fullest, "number"),
     TableColumn("enforced", "Enforcement", lambda it: enforcement(it.source)),
     TableColumn("contact", "Whom to ask", lambda it: Cell(it.source["spec"].get("contact", ""))),

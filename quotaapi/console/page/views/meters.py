@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from aiohttp import web
 
+from apis.garden.v1beta1.meter_prices import MAX_PRICES
 from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.page import confirming
@@ -36,6 +37,7 @@ async def prices(visit: Visit) -> Screen:
     await visit.require("patch", "meters", name=visit.name)
     meter, effects = await visit.named("meters"), None
     rows = posted_rows(visit.form) if visit.posted else stored_rows(meter)
+    shown = sum(name.endswith("].metric") for name in visit.form) if "add" in visit.form else 0
     # The rows are numbered anew, so that the causes of a refusal point at their fields.
     rest = {name: text for name, text in visit.form.items() if not name.startswith("spec.")}
     visit.form = price_form(rows) | (rest if visit.posted else confirming.version(meter))
@@ -44,7 +46,7 @@ async def prices(visit: Visit) -> Screen:
             effects = await _save(visit, meter, rows)
     return Screen(
         "prices",
-        rows=len(rows) + 1,
+        rows=min(max(len(rows), shown) + 1, MAX_PRICES),
         currency=await reader.currency(visit),
         metrics=await pickers.metrics(visit),
         may_create=await visit.may("create", "quotas"),

@@ -42,9 +42,8 @@ async def may_divide(visit: Visit, quota: Object) -> bool:
     return is_divisible and await visit.may("divide", "quotas", *key_of(quota))
 
 
-async def meters_of(visit: Visit, quota: Object) -> list[str] | None:
+async def meters_of(visit: Visit, quota: Object) -> list[Object] | None:
     """Returns the Meters that exist for a quota's metrics, going by their names, or None if they may not be listed."""
     meters = await if_allowed(visit.items("meters"))
     needed = {PODS if it == COST else meter_for(it) for it in limited_metrics(quota["spec"])}
-    names = (each["metadata"]["name"] for each in meters or ())
-    return None if meters is None else [name for name in names if name in needed]
+    return meters and [each for each in meters if each["metadata"]["name"] in needed]

@@ -41,7 +41,7 @@ class Attention:
     ending: Sequence[Object]
     cut_off: str
     missing_totals: Sequence[attention.MissingTotal] = ()
-    not_ready: Sequence[tuple[str, str, str]] = ()
+    not_ready: Sequence[attention.Doubt] = ()
 
     @property
     def is_needed(self) -> bool:
