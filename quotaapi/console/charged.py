@@ -9,6 +9,7 @@ from typing import Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.claim_owners import meter_name, resource_of
+from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
 from apis.garden.v1beta1.quotaclaim import RUNNING
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
@@ -20,8 +21,13 @@ NODE: Final = "node"
 SERVICE: Final = "service"
 VOLUME: Final = "volume"
 
-_TYPES: Final = {"": CLAIM, "persistentvolumeclaims": VOLUME, "clusters": "claimed cluster"}
-"""The words for resources without a group. Only a Shoot may be a `CLUSTER`, since that has a page."""
+_TYPES: Final = {
+    "": CLAIM,
+    "persistentvolumeclaims": VOLUME,
+    "clusters": "claimed cluster",
+    RESOURCE_CLAIMS: "device claim",
+}
+"""The words for some resources, by the names of their Meters. Only a Shoot may be a `CLUSTER`, since that has a page."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,10 +5,12 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date, timedelta
-from typing import Literal
+from typing import Final, Literal
 
 from apis.meta.types.times import month_around
 from quotaapi.console.calls import ConsoleError
+
+HOURS_PER_MONTH: Final = 730
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,7 @@ import sys
 import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator
-from decimal import Decimal
+from decimal import ROUND_HALF_UP, Decimal
 from pathlib import Path
 
 import pytest
@@ -26,6 +26,7 @@ from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
 from tests.harness.demo import lay_out_clone, running_demo
 from tests.harness.etcd import running_etcd
+from tests.ui.reader import Reader, text_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -35,7 +36,7 @@ GPUS = {"vision-prod": "nvidia.com/gpu", "vision-dev": "nvidia.com/gpu", "data-p
 PRICES = {"cpus": "0.04", "memory": "0.005", "gpus": "2.50", "volumes": "0.0001"}
 
 Sums = defaultdict[str, Counter[str]]
-"""By namespace: pods, CPUs, GPUs of all kinds, and GiB of memory and of volumes."""
+"""By namespace: pods, CPUs, GPUs of all kinds, and GiB of memory and of volumes. `waiting` GPUs are not allocated."""
 
 
 @pytest.fixture(scope="module")
@@ -88,7 +89,7 @@ def contents(namespace: str, sums: Counter[str]) -> Iterator[tuple[str, Object, 
         )
         path = f"/apis/resource.k8s.io/v1/namespaces/{namespace}/resourceclaims"
         yield path, claim | {"apiVersion": "resource.k8s.io/v1"}, None
-        sums.update(gpus=3)
+        sums.update(gpus=3, waiting=3)
 
 
 async def fill(cluster: RealCluster) -> Sums:
@@ -129,8 +130,44 @@ def hourly(sums: Counter[str]) -> Decimal:
     return sum((sums[name] * Decimal(price) for name, price in PRICES.items()), Decimal())
 
 
+def running(sums: Counter[str]) -> Decimal:
+    """Returns the cost per hour of what runs. Nothing here binds volumes or allocates devices."""
+    return hourly(sums - Counter(volumes=sums["volumes"], gpus=sums["waiting"]))
+
+
+def rounded(amount: Decimal, unit: str = "0.01") -> Decimal:
+    return amount.quantize(Decimal(unit), ROUND_HALF_UP)
+
+
 def numbers(text: str) -> list[Decimal]:
     return [Decimal(each.replace(",", "")) for each in re.findall(r"\d[\d,.]*", text)]
+
+
+def check_page(address: str, sums: Sums, total: Counter[str]) -> None:
+    page = Reader(address.partition("/?")[0], "", address)
+    start, rate = page.text(), running(total)
+    assert "The prices are examples" in text_of(page.page)
+    assert f"Per hour {rounded(rate):,} EUR Per month {rounded(rate * 730, '1'):,} EUR" in start
+    charged = "GPUs {gpus} CPUs {cpus} Memory {memory:,} GiB Storage {volumes:,} GiB Pods {pods}"
+    assert charged.format_map(total) in start
+    assert "Cost in EUR per hour StatefulSet/worker in vision-dev" in start
+    assert "%" not in start
+    assert "enforced" not in start
+
+    page.press("Projects")
+    columns = ("CPUs", "GPUs", "Memory", "Storage", "Cost")
+    shown = [
+        (row["Project"], [sum(numbers(row[it])) for it in columns])
+        for row in page.rows()[: len(sums)]
+    ]
+    assert dict(shown) == {
+        name: [own["cpus"], own["gpus"], own["memory"], own["volumes"], rounded(hourly(own))]
+        for name, own in sums.items()
+    }
+    assert shown == sorted(shown, key=lambda each: -each[1][-1])
+
+    page.press("speech-dev")
+    assert charged.format_map(sums["speech-dev"]) in page.text()
 
 
 def test_one_command_shows_what_a_cluster_requests(
@@ -138,7 +175,7 @@ def test_one_command_shows_what_a_cluster_requests(
 ) -> None:
     cluster, sums = own_cluster, asyncio.run(fill(own_cluster))
     total = sum(sums.values(), Counter[str]())
-    ranked = sorted(sums, key=lambda name: (-hourly(sums[name]), name))
+    ranked = sorted(sums, key=lambda name: (-running(sums[name]), name))
     monkeypatch.setenv("KUBECONFIG", str(a_viewer(cluster)))
     lay_out_clone(tmp_path)
 
@@ -148,7 +185,8 @@ def test_one_command_shows_what_a_cluster_requests(
         table = run.output.partition("NAMESPACE")[2].splitlines()[1:12]
         assert [line.split()[0] for line in table] == [*ranked[:10], "(all)"]
         amounts = [total[name] for name in ("pods", "cpus", "memory", "gpus", "volumes")]
-        assert numbers(table[-1]) == [*amounts, round(hourly(total) * 730, 2)]
+        assert numbers(table[-1]) == [*amounts, rounded(running(total) * 730)]
+        check_page(run.address, sums, total)
 
         # The cluster's labels select, and a device of a new kind counts, also if they come later.
         quota = a_quota(name="blue", namespace="observed")

@@ -23,6 +23,7 @@ from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, o
 from quotaapi.cli.observe import counting, preflight
 from quotaapi.cli.observe.summary import print_summary
 from quotaapi.cli.parser import CommandParser
+from quotaapi.console.display import time_words
 from quotaapi.console.usage_reports import read_report, usage_path
 from quotaapi.controllers.manager import run_controllers
 from quotaapi.kube.api_client import KubeClient
@@ -36,6 +37,7 @@ _ABOUT: Final = (
     "This runs a temporary server and its web page on your machine. It changes nothing in the cluster, "
     "where the ClusterRole view is enough."
 )
+_HEADING: Final = "The largest namespaces: what they request, and the cost of what runs now."
 _FAREWELL: Final = """
 The temporary data are deleted, and the cluster is as it was.
 To keep a history, set your own prices and enforce quotas, install quotaapi with Helm: docs/install.md"""
@@ -98,7 +100,7 @@ async def _show(
     listener: socket.socket,
 ) -> None:
     """Runs the meter and, once everything is counted, the page, until it is cancelled."""
-    name = urlsplit(cluster.server).netloc
+    name, since = urlsplit(cluster.server).netloc, time_words(utc_now())
     # Nothing is refused, so kube-system need not be spared.
     settings = MeterSettings(name, observe=True, excluded_namespaces=frozenset())
     async with AsyncExitStack() as stack:
@@ -108,11 +110,11 @@ async def _show(
         service = MeterService(cluster, server, settings)
         (await stack.enter_async_context(asyncio.TaskGroup())).create_task(service.run())
         uncounted = await counting.until_counted(server, service)
-        print(*uncounted, "\nWhat the largest namespaces request now:", sep="\n", flush=True)
+        print(*uncounted, f"\n{_HEADING}", sep="\n", flush=True)
         print_summary(await _projects(server))
-        notice = f"Observing {name}. Nothing is limited or changed there. The prices are examples."
-        notice, example = " ".join((notice, *left_out, *uncounted)), "kubectl quota top -A"
-        page = temporary.showing_page(listener, admin, notice, example)
+        notice = f"Observing {name} since {since}. Nothing is limited or changed there."
+        notice = " ".join((notice, "The prices are examples.", *left_out, *uncounted))
+        page = temporary.showing_page(listener, admin, notice, "kubectl quota top -A")
         directions = await stack.enter_async_context(page)
         print(f"{counting.PRICES_TEXT}\n\n{directions}\n\nCtrl-C stops it.", flush=True)
         while True:

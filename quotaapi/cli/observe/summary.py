@@ -9,16 +9,20 @@ from apis.garden.v1beta1.metric_names import COST, measured
 from apis.meta.values import Object
 from quotaapi.cli.temporary import CURRENCY
 from quotaapi.console.charged import nanos_by_metric
+from quotaapi.console.periods import HOURS_PER_MONTH
 from quotaapi.console.plugin.view import Row, View
 
 _SHOWN: Final = 10
-_HOURS_PER_MONTH: Final = 730
 
 
 def print_summary(projects: Sequence[Object]) -> None:
     """Prints a table of the `projects` of a UsageReport, the most expensive first, and their sum."""
-    charged = {each["name"]: Counter(nanos_by_metric(each["charged"])) for each in projects}
-    ranked = sorted(filter(charged.get, charged), key=lambda name: (-charged[name][COST], name))
+    charged: dict[str, Counter[str]] = {}
+    for each in (it for it in projects if it["charged"]):
+        # What waits is requested, but costs nothing yet.
+        amounts = each["charged"] | {COST: each["rate"].get(COST, "0")}
+        charged[each["name"]] = Counter(nanos_by_metric(amounts))
+    ranked = sorted(charged, key=lambda name: (-charged[name][COST], name))
     rows = [_row(name, charged[name]) for name in ranked[:_SHOWN]]
     rows.append(_row("(all)", sum(charged.values(), Counter[str]())))
     View().columns(rows)
@@ -36,5 +40,5 @@ def _row(name: str, charged: Mapping[str, int]) -> Row:
         "memory": text("requests.memory"),
         "gpus": PlainUnit.of("gpu").text(measured(charged, "gpu")),
         "volumes": text("requests.storage"),
-        f"{CURRENCY}/month": PlainUnit.of(COST).text(charged[COST] * _HOURS_PER_MONTH),
+        f"{CURRENCY}/month": PlainUnit.of(COST).text(charged[COST] * HOURS_PER_MONTH),
     }

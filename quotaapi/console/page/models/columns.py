@@ -41,6 +41,7 @@ _MEASURES: Final = (
     _Measure("cpu", "CPUs"),
     _GPUS,
     _Measure("memory", "Memory"),
+    _Measure("requests.storage", "Storage"),
     _Measure(COST, "Cost"),
 )
 _BINDING: Final = TableColumn[ChargedObject](
@@ -152,7 +153,8 @@ def amount_columns(
         def cell(row: T) -> Cell:
             return amount_cell(unit, measure.of(amounts(row)))
 
-        shown = number < _MAX_SHOWN_AMOUNTS and not measure.key.startswith("limits.")
+        is_among_first = number < max(_MAX_SHOWN_AMOUNTS, len(usual))
+        shown = is_among_first and not measure.key.startswith("limits.")
         return TableColumn(measure.key, measure.title, cell, "number", unit.name, shown)
 
     others.sort(key=lambda measure: measure.key.startswith("limits."))

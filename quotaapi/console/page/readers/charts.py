@@ -32,7 +32,7 @@ from quotaapi.console.page.models.history import (
     chart,
 )
 from quotaapi.console.page.visit import Visit, download
-from quotaapi.console.periods import DayRange, period_of, presets
+from quotaapi.console.periods import HOURS_PER_MONTH, DayRange, period_of, presets
 from quotaapi.console.reads import ReportsRead
 from quotaapi.console.usage_reports import daily_spending, size_metrics, usage_path
 
@@ -44,7 +44,6 @@ MAX_PROJECTS_OF_A_LIST: Final = 200
 """Once a list has read the history of so many projects, its further quotas have no sparklines."""
 
 _RECENT: Final = {"days": str(RANGES["month"]), "include": HISTORY}
-_HOURS_OF_A_MONTH: Final = 730
 
 Trend = Callable[[str], str]
 """Returns the sparkline of a metric, or "" if there is none."""
@@ -193,7 +192,7 @@ def _levels(
     """Returns the present limit, and the usage at which a monthly budget lasts for an average month."""
     lines = [(f"Limit{whose}", limits, 1)]
     if text_at(spec, "budget", "period") == Period.MONTH:
-        lines.append((f"Monthly budget{whose}, spread evenly", budgets, _HOURS_OF_A_MONTH))
+        lines.append((f"Monthly budget{whose}, spread evenly", budgets, HOURS_PER_MONTH))
     return [
         ChartLine(label, nanos_of(amount) // hours)
         for label, amounts, hours in lines

@@ -19,6 +19,7 @@ from quotaapi.console.charged import nanos_by_metric
 from quotaapi.console.names import reported_quota
 from quotaapi.console.page.models.columns import main_measure
 from quotaapi.console.page.visit import Visit
+from quotaapi.console.periods import HOURS_PER_MONTH
 from quotaapi.console.project_totals import ProjectTotal, project_totals
 from quotaapi.console.reader import QuotaKey
 from quotaapi.console.reads import MAX_REPORTS, ReportsRead
@@ -73,6 +74,11 @@ class Summary:
     projects: Mapping[str, int]
     workloads: Mapping[str, int]
     exact: bool
+    observing: bool
+
+    @property
+    def monthly(self) -> int:
+        return self.rate * HOURS_PER_MONTH
 
 
 async def server_day(visit: Visit, paths: tuple[str, ...]) -> date:
@@ -119,11 +125,13 @@ async def groups(
     return list(found.values()), complete
 
 
-async def summary(visit: Visit, consumers: Consumers) -> Summary:
-    """Adds up the projects, and reads their largest workloads. Raises KubeError."""
+async def summary(visit: Visit, consumers: Consumers, *, observing: bool = False) -> Summary:
+    """Adds up the projects, and reads their largest workloads. `observing` says that nothing is limited. Raises KubeError."""
     projects, measure, now = consumers.projects, consumers.measure, consumers.now
     spending = {each.name: each.spent.get(COST, 0) for each in projects}
     spent, rate = sum(spending.values()), sum(each.rate.get(COST, 0) for each in projects)
+    if observing and spent < rate * 24:
+        spent = 0  # The counting has just begun, so only the rate tells anything.
     sizes = {each.name: measured(each.charged, measure) for each in projects}
     charged = {it: sum(measured(each.charged, it) for each in projects) for it in _HEADLINE}
     workloads, _ = await groups(visit, consumers, WORKLOAD, measure, _RANKED + 1)
@@ -137,6 +145,7 @@ async def summary(visit: Visit, consumers: Consumers) -> Summary:
         _largest(spending if spent else sizes),
         _largest({it.name: measured(it.charged, measure) for it in workloads if it.name}),
         consumers.complete and all(each.exact and each.spent_is_exact for each in projects),
+        observing,
     )
 
 

@@ -8,6 +8,7 @@ from typing import TypeVar
 from urllib.parse import urlencode
 
 from apis.garden.v1beta1.appliedquota import currency_of
+from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.quota import Scope
 from apis.meta.types.names import dns1123_label
 from apis.meta.unstructured import own_namespace, text_at
@@ -20,6 +21,7 @@ from quotaapi.console.page.models.columns import (
     charged_columns,
     first_order,
     largest_by,
+    main_measure,
     project_columns,
 )
 from quotaapi.console.page.models.object_columns import REQUEST_COLUMNS
@@ -137,7 +139,10 @@ async def _projects(
     )
     cut_off = "" if reports.complete else f"Only the first {MAX_REPORTS} quotas are counted here."
     found = matching(rows, words, lambda row: row.name)
-    return table("projects", columns, found, visit.query, order="name", cut_off=cut_off)
+    # Without limits, the only question is who uses the most.
+    is_limited = any(limited_metrics(each["spec"]) for each in reports.items)
+    order = "name" if is_limited else f"-{main_measure(row.charged for row in rows)}"
+    return table("projects", columns, found, visit.query, order=order, cut_off=cut_off)
 
 
 async def _quotas(visit: Visit) -> list[Cell]:

@@ -70,11 +70,12 @@ async def start(visit: Visit) -> Screen:
     usage_now = await consumers.read(visit, {key_of(it): usage_path(*key_of(it)) for it in quotas})
     ledgers = [as_whole(it, usage_now.currency) for it in quotas if is_shared(it)]
     ledgers += (it for each in projects.values() for it in each)
+    observing = not any(limited_metrics(it["spec"]) for it in quotas)
     return Screen(
         "overview",
         namespace=namespace,
-        summary=await consumers.summary(visit, usage_now),
-        observing=not any(limited_metrics(it["spec"]) for it in quotas),
+        summary=await consumers.summary(visit, usage_now, observing=observing),
+        observing=observing,
         attention=await _for_sponsor(visit, quotas, ledgers, everything=not namespace),
         quotas=cards,
         trends=await charts.trends(visit, (card.source for card in cards.rows)),

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.meter_status import ready_condition
 from apis.garden.v1beta1.quota import parent_of, selector_of
@@ -21,7 +22,7 @@ from quotaapi.console.page.models.object_columns import BINDING_COLUMNS
 from quotaapi.console.page.models.paging import excerpt
 from quotaapi.console.page.models.selections import Namespaces, selected, unknown_labels
 from quotaapi.console.page.models.tables import Table, table
-from quotaapi.console.page.readers import charts, listings, pickers
+from quotaapi.console.page.readers import charts, consumers, listings, pickers
 from quotaapi.console.page.views import quotas
 from quotaapi.console.page.visit import Screen, Visit
 
@@ -92,6 +93,7 @@ async def project_detail(visit: Visit, namespace: str = "") -> Screen:
         "project",
         namespace=namespace,
         quotas=applied,
+        observed=await _observed(visit, namespace, applied) if complete and not bindings else None,
         history=await charts.of_project(visit, namespace, applied, as_member=complete),
         allowances=[
             (it, grants_of(it, requests))
@@ -109,6 +111,16 @@ async def project_detail(visit: Visit, namespace: str = "") -> Screen:
         may_review=await visit.may("create", "quotareviews", namespace),
         may_sponsor=await visit.may("create", "quotas", namespace),
     )
+
+
+async def _observed(
+    visit: Visit, project: str, applied: Sequence[Object]
+) -> consumers.Summary | None:
+    """Returns the sums of a project whose quotas only count, which take the place of what is left."""
+    if not applied or any(limited_metrics(each["spec"]) for each in applied):
+        return None
+    paths = await reader.member_paths(visit, project) or {}
+    return await consumers.summary(visit, await consumers.read(visit, paths), observing=True)
 
 
 def _selected(
