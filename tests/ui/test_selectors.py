@@ -235,7 +235,7 @@ def test_a_quota_whose_meter_is_starting_is_not_called_unenforced() -> None:
 def test_a_member_sees_claims_and_what_is_left(site, browser, team) -> None:
     site.have(quota_of(team))
     browser.open(f"{site.url}/projects/{team}", site.user(f"view@{team}"))
-    browser.sees("No claims")
+    browser.sees("Nothing yet")
 
     site.have(a_claim("build-4711", {LICENSES: "2"}, namespace=team, binding=None))
 
