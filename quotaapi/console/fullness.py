@@ -53,13 +53,16 @@ class Fullness:
 
 
 def of_quota(
-    quota: Object, projects: Sequence[Object] | None, now: datetime | None = None
+    quota: Object,
+    projects: Sequence[Object] | None,
+    now: datetime | None = None,
+    currency: str = "",
 ) -> Fullness:
     """Returns how full a Quota is, given its AppliedQuotas, or None if those may not be read.
 
     With scope `project`, each metric shows the project that is nearest to its limit, or the first to run out.
     """
-    currency = currency_of(*projects or ())
+    currency = currency or currency_of(*projects or ())
     ledgers = [as_whole(quota, currency), *(projects or ())]
     if is_shared(quota):
         # All have the same numbers, but were read at different times.

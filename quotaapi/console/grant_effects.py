@@ -6,7 +6,14 @@ The page and the plugin show the same sentences before a sponsor decides.
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from apis.garden.v1beta1.amounts import exact_text, in_one_unit, metric_noun, parsed_nanos, readable
+from apis.garden.v1beta1.amounts import (
+    exact_text,
+    in_one_unit,
+    metric_noun,
+    metric_title,
+    parsed_nanos,
+    readable,
+)
 from apis.garden.v1beta1.budget import budget_metrics, unit_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, format_of
@@ -87,10 +94,13 @@ def companions(quota: Object, applied: Sequence[Object]) -> list[Object]:
 def more_text(terms: Object, currency: str = "") -> str:
     """Formats what is requested or granted as increases: "2 more GPUs, 14 more days of lifetime"."""
     metrics, budget = dict_at(terms, "metrics"), dict_at(terms, "budget", "metrics")
-    parts = [
-        f"{readable(name, metrics[name])} more {metric_noun(name, metrics)}"
-        for name in sorted(metrics)
-    ]
+    parts = []
+    for name, amount in sorted(metrics.items()):
+        noun = metric_noun(name, metrics)
+        singular = amount == "1" and metric_title(name) != name
+        parts.append(
+            f"{readable(name, amount)} more {noun.removesuffix('s') if singular else noun}"
+        )
     for name, amount in sorted(budget.items()):
         if name == COST:
             parts.append(f"{readable(COST, amount)}{unit_of(COST, currency)} more budget")

@@ -59,7 +59,7 @@ class _Share:
         applied = applied_in(self.report | {"projects": [self.entry]})
         shared = "" if self.report["scope"] == Scope.PROJECT else ", shared"
         for limit in applied_limits(applied):
-            yield limit.percent, metric_noun(limit.name) + shared
+            yield limit.percent, metric_noun(limit.name).rpartition("/")[2] + shared
         for budget in applied_budgets(applied):
             yield budget.percent, metric_noun(budget.name, before="budget") + shared
 

@@ -1,4 +1,4 @@
-"""A cluster of its own with ten weeks of history, for tests of the web page.
+"""A cluster of its own with half a year of history, for tests of the web page.
 
 The start page shows all namespaces, so these tests cannot share a cluster with others. Times are relative to the present.
 """
@@ -15,7 +15,7 @@ from quotaapi.cli.demo import writes
 from quotaapi.cli.demo.server import play
 from quotaapi.cli.demo.writes import StoryRequest
 from quotaapi.kube.api_client import KubeClient
-from tests.builders import a_core, a_meter, a_profile, a_quota, an_object
+from tests.builders import a_claim, a_core, a_meter, a_profile, a_quota, an_object
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import served
 from tests.e2e.people import RBAC, person, wait_allowed
@@ -65,6 +65,7 @@ def running_institute(kube_bin: Path, directory: Path) -> Iterator[Institute]:
             sponsor = person(cluster, "sam")
             wait_allowed(cluster, sponsor, "create", "quotas.garden.sapcloud.io", "-A")
             _add_team(cluster)
+            _add_pods(cluster)
             tokens = (
                 _token(cluster, "students", "eve"),
                 _token(cluster, "research", "lou"),
@@ -77,7 +78,7 @@ def running_institute(kube_bin: Path, directory: Path) -> Iterator[Institute]:
 def _add_team(cluster: RealCluster) -> None:
     """Adds a team with eight GPUs, which are not enforced: the Meter only warns, and no meter runs."""
     cluster.apply(
-        a_meter(action="Warn"),
+        a_meter(action="Warn", labels=["owner"]),
         a_quota(
             name="ml",
             namespace="platform",
@@ -91,6 +92,26 @@ def _add_team(cluster: RealCluster) -> None:
     )
 
 
+def _add_pods(cluster: RealCluster) -> None:
+    """Adds the claims of a team's pods. Its largest workload is Ada's, but Ben has most CPUs."""
+    pods = (("web", "ada", "3"), ("web", "ada", "3"), ("api", "ben", "4"), ("cache", "ben", "4"))
+    team = {"team": "shop"}
+    cluster.apply(
+        a_quota(name="shop", namespace="platform", scope="shared", selects=team, metrics={})
+    )
+    cluster.kubectl(
+        "wait", "--for=condition=Ready", "quotas.garden.sapcloud.io/shop", "-n", "platform"
+    )
+    for number, (workload, owner, cpus) in enumerate(pods):
+        name = f"{workload}-{number}"
+        ref = {"cluster": "east", "resource": "pods", "namespace": "shop-prod", "name": name}
+        ref |= {"workload": f"Deployment/{workload}"}
+        metrics, labelled = {"requests.cpu": cpus}, {**ref, "labels": {"owner": owner}}
+        cluster.apply(
+            a_claim(name, metrics, namespace="shop-prod", binding=None, objectRef=labelled)
+        )
+
+
 def _history(now: datetime) -> Iterator[StoryRequest]:
     def ago(days: float) -> datetime:
         return now - timedelta(days=days)
@@ -100,15 +121,16 @@ def _history(now: datetime) -> Iterator[StoryRequest]:
 
     profile = a_profile(machines=MACHINES, volumes={"disk": "standard"})
     profile["spec"]["aws"]["constraints"]["volumeTypes"][0]["pricePerGiHour"] = "0"
-    yield create(70, profile)
-    yield create(70, _quota("total", "secret", cpu="200", gpu="16"))
-    yield create(70, _quota("lab", "project", cpu="80", gpu="8"))
-    yield create(70, _quota("course", "project", days=14, cpu="20", gpu="1"))
+    yield create(190, profile)
+    yield create(190, _quota("total", "secret", cpu="200", gpu="16"))
+    yield create(190, _quota("lab", "project", cpu="80", gpu="8"))
+    yield create(190, _quota("course", "project", days=14, cpu="20", gpu="1"))
     for project in PROJECTS:
         share = "course" if project in ("students", "visitors") else "lab"
-        yield create(70, writes.binding(project, "research", "total", share))
+        yield create(190, writes.binding(project, "research", "total", share))
 
-    yield create(70, writes.shoot("climate", "forecast", "gpu", 2))
+    # Has run for all of the last quarter, whatever the day is.
+    yield create(190, writes.shoot("climate", "forecast", "gpu", 2))
     # Has the most GPUs, though not the largest cluster.
     yield create(70, writes.shoot("genomics", "folding", "gpu", 2))
     yield create(20, writes.shoot("genomics", "variants", "gpu", 3))

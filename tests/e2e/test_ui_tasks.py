@@ -4,9 +4,10 @@ The sponsor uses a kubeconfig, and the others are behind a proxy. A click is a p
 counted. No task changes what another one checks.
 """
 
+import csv
 import re
 from collections.abc import Callable, Iterator
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 
 import pytest
 
@@ -25,6 +26,7 @@ from tests.ui.installation import running_ui
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 MAX_CLICKS = 4
+DOWNLOAD = "return fetch(arguments[0]).then((answer) => answer.text())"
 READ_TABLE = """
     const firstLine = (cell) => cell.innerText.trim().split("\\n")[0].trim();
     const [head, ...rows] = [...document.querySelector(arguments[0]).rows].map((row) => [...row.cells].map(firstLine));
@@ -43,15 +45,23 @@ class Task:
 
     def click(self, name: str, *, shows: tuple[str, str] | None = None) -> None:
         """Presses a control. If that changes the page in place, `shows` has a text to wait for and its selector."""
-        self._clicks.append(name)
-        assert len(self._clicks) <= MAX_CLICKS, self._clicks
+        self._count(name)
         self._browser.press(name, navigates=shows is None)
         if shows:
             self.sees(*shows)
 
+    def download(self, name: str) -> str:
+        """Follows a link to a file, which counts as a click, and returns the file."""
+        self._count(name)
+        return str(self._browser.run(DOWNLOAD, self._browser.control(name).get_attribute("href")))
+
     def table(self, selector: str = "main table") -> list[dict[str, str]]:
         """Returns the rows of a table, with the first line of each cell by its heading."""
         return list(self._browser.run(READ_TABLE, selector))
+
+    def _count(self, name: str) -> None:
+        self._clicks.append(name)
+        assert len(self._clicks) <= MAX_CLICKS, self._clicks
 
 
 @pytest.fixture(scope="module")
@@ -177,6 +187,32 @@ def test_a_sponsor_learns_what_a_project_cost_last_month(sponsor, institute) -> 
     days = {f"{end:%B}": end.day for end in ends}[name]
     sponsor.sees(f"Report for {name}")
     assert sponsor.text(".tiles li").split() == ["Cost", f"{2 * 2.5 * 24 * days:,.2f}"]
+
+
+def test_a_sponsor_finds_the_workload_and_the_person_that_use_most(sponsor) -> None:
+    def first_named(title: str) -> tuple[str, str]:
+        """Clusters have neither a workload nor labels."""
+        return next((it[title], it["CPUs"]) for it in sponsor.table() if "(no" not in it[title])
+
+    sponsor.click("Usage")
+    sponsor.click("CPUs", shows=("CPUs", "th[aria-sort=descending]"))
+    assert first_named("Workload") == ("web", "6")
+
+    sponsor.click("By label owner")
+    assert first_named("owner") == ("ben", "8")
+
+
+def test_a_sponsor_exports_the_last_quarter(sponsor) -> None:
+    sponsor.click("Report")
+    sponsor.click("Last quarter")
+
+    rows = csv.DictReader(sponsor.download("Export CSV").splitlines())
+    (climate,) = (row for row in rows if row["project"] == "climate")
+    first, last = date.fromisoformat(climate["from"]), date.fromisoformat(climate["to"])
+    days = (last - first).days + 1
+    assert (first.day, first.month % 3, days // 10) == (1, 1, 9)
+    assert last < datetime.now(UTC).date()
+    assert climate["cost"] == f"{2 * 2.5 * 24 * days:.2f}"
 
 
 def test_a_sponsor_grants_half_of_a_request(sponsor, cluster) -> None:

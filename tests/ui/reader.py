@@ -1,13 +1,15 @@
 """A browser without scripts and styles, for tests that need no Chromium. It has the methods of `Browser`."""
 
+import re
 from collections.abc import Iterator, Mapping
+from html import unescape
 from html.parser import HTMLParser
 from urllib.parse import urljoin
 from xml.etree.ElementTree import Element, TreeBuilder
 
-from tests.ui.installation import fetch
+from tests.ui.installation import Installation, fetch
 
-_VOID = ("meta", "link", "img", "input", "br")
+_VOID = ("meta", "link", "img", "input", "br", "wbr")
 _NOT_SHOWN = ("datalist", "textarea")
 
 
@@ -34,7 +36,7 @@ def _texts(element: Element) -> Iterator[str]:
         for child in element:
             yield from _texts(child)
             yield child.tail or ""
-        yield "" if element.tag in ("a", "bdi", "time") else " "
+        yield "" if element.tag in ("a", "bdi", "time", "wbr") else " "
 
 
 def text_of(element: Element) -> str:
@@ -123,6 +125,21 @@ class Reader:
 
     def _by_id(self, element_id: str) -> Element:
         return next(each for each in self.page.iter() if each.get("id") == element_id)
+
+
+def crawl(site: Installation, user: str, *start: str) -> dict[str, str]:
+    """All pages to which links lead. None may be refused. Links that only sort or page are not followed."""
+    pages: dict[str, str] = {}
+    found = set(start)
+    while found:
+        path = found.pop()
+        answer = fetch("GET", site.url + path, user)
+        assert answer.status_code == 200, (path, answer.text)
+        pages[path] = answer.text
+        # Links that sort, filter or export a table lead to the same view.
+        links = map(unescape, re.findall(r'(?:<a [^>]*href|action)="(/[^"#]*)', answer.text))
+        found |= {it for it in links if not re.search("-sort=|export=|type=", it)} - set(pages)
+    return pages
 
 
 def _value(field: Element) -> str | None:

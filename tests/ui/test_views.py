@@ -8,7 +8,6 @@ from base64 import b64decode
 from collections.abc import Iterator
 from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
-from html import unescape
 from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -24,6 +23,7 @@ from tests.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_sh
 from tests.frontproxy.scene import kubeconfig
 from tests.ui.browser import Browser
 from tests.ui.installation import SPONSOR, Installation, fetch, running_ui
+from tests.ui.reader import crawl
 from tests.waiting import until
 
 pytestmark = pytest.mark.integration
@@ -165,21 +165,6 @@ def show(site: Installation, browser: Browser, view: str) -> None:
         browser.press(button)
     elif browser.run("return document.scripts.length"):
         browser.is_live()
-
-
-def crawl(site: Installation, user: str, *start: str) -> dict[str, str]:
-    """All pages to which links lead. None may be refused. Links that only sort or page are not followed."""
-    pages: dict[str, str] = {}
-    found = set(start)
-    while found:
-        path = found.pop()
-        answer = fetch("GET", site.url + path, user)
-        assert answer.status_code == 200, (path, answer.text)
-        pages[path] = answer.text
-        # Links that sort, filter or export a table lead to the same view.
-        links = map(unescape, re.findall(r'(?:<a [^>]*href|action)="(/[^"#]*)', answer.text))
-        found |= {it for it in links if not re.search("-sort=|export=|type=", it)} - set(pages)
-    return pages
 
 
 def test_links_lead_a_sponsor_to_every_view_and_none_is_left_untested(site) -> None:

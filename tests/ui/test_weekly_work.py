@@ -190,7 +190,7 @@ def test_the_bindings_and_requests_of_a_quota_are_sorted_and_exported(site) -> N
     assert [row["Project"] for row in exported("bindings")] == ["web", "vision"]
     (request,) = exported("requests")
     assert [request[it] for it in ("Request", "Requested by", "Asks for", "Decision")] == [
-        *("vision/more", SPONSOR, "gpu: 1", "Pending")
+        *("vision/more", SPONSOR, "1 more GPU", "Pending")
     ]
 
 

@@ -2,9 +2,10 @@
 
 import logging
 import shlex
+from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
 from aiohttp import web
 from jinja2 import Environment, PackageLoader, StrictUndefined
@@ -18,7 +19,7 @@ from apis.garden.v1beta1.secretbindings import secret_of
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.console import reader
-from quotaapi.console.calls import ConsoleError, WriteUnconfirmed
+from quotaapi.console.calls import ConsoleError, WriteUnconfirmed, if_allowed
 from quotaapi.console.display import amounts_words, relative_time, visible, why_not_enforced
 from quotaapi.console.faults import faults
 from quotaapi.console.grant_effects import more_text
@@ -36,7 +37,10 @@ from quotaapi.console.page.models.object_columns import enforcement
 from quotaapi.console.page.models.price_fields import labels_text
 from quotaapi.console.page.models.selections import MAX_NAMED
 from quotaapi.console.page.visit import Screen, ViewFunction, Visit
+from quotaapi.console.reads import ListRead
 from quotaapi.kube.errors import KubeError
+
+T = TypeVar("T")
 
 NOTICE: Final = web.AppKey("notice", str)
 
@@ -52,6 +56,7 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
         visit.sees_meters = await visit.may("list", "meters")
         visit.sees_quotas = visit.everywhere or await visit.may("create", "quotas", visit.home)
         visit.has_profiles = await reader.has_profiles(visit)
+        visit.currency = await _currency(visit)
         # Templates compute, too: they draw the charts, and fill the cells of tables.
         return screen_html(await view(visit), visit, user, live=live)
     except KubeError as error:
@@ -64,6 +69,13 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
         _LOG.exception("Cannot show %s", visit.request.rel_url.raw_path)
         visit.error = ConsoleError("This page has a fault. Its log has the details.", 500)
     return screen_html(Screen("error"), visit, user, live=live)
+
+
+async def _currency(visit: Visit) -> str:
+    """Returns the installation's currency. Any quota's report tells it, so the page need not list and watch all."""
+    one = ListRead(visit.visitor, "quotas", visit.home, limit=1, watched=False)
+    found = await if_allowed(visit.fetch(one))
+    return await reader.currency(visit, quotas=found.items if found else None)
 
 
 def screen_html(screen: Screen, visit: Visit, user: str, *, live: bool) -> str:
@@ -96,6 +108,12 @@ def approver_command(user: str) -> str:
     )
     options = ("--clusterrole=quotaapi:approver", f"--user={user or 'USER'}")
     return shlex.join(("kubectl", "create", *binding, *options))
+
+
+def usual_first(items: Iterable[T], attribute: str = "") -> list[T]:
+    """Puts the metrics that have a word before the others. The items are metrics, or have one as `attribute`."""
+    named = ((getattr(it, attribute) if attribute else str(it), it) for it in items)
+    return [it for _, it in sorted(named, key=lambda pair: metric_title(pair[0]) == pair[0])]
 
 
 def _finalize(value: object) -> object:
@@ -134,6 +152,7 @@ _TEMPLATES.filters.update(
     terms=more_text,
     titled=metric_title,
     urgency=urgency,
+    usual_first=usual_first,
     why_not_enforced=why_not_enforced,
     enforced_condition=enforced_condition,
     enforcement=enforcement,

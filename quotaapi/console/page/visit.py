@@ -44,7 +44,8 @@ class Visit:
     `reads` is set only during live updates; `outdated` then has a task for each list that was read, which
     ends when that list changes. `everywhere` is set if the visitor may list quotas in all namespaces. Otherwise
     `home` is the namespace in which they work, if that is known. Unless `has_profiles` is set, the installation has
-    no CloudProfiles, and the page says nothing about clusters, bindings, cloud accounts and lifetimes.
+    no CloudProfiles, and the page says nothing about clusters, bindings, cloud accounts and lifetimes. `currency`
+    is that of the installation, if it has one and the visitor sees any quota.
     `sees_quotas` and `sees_meters` say whether the navigation leads to those lists.
     """
 
@@ -58,6 +59,7 @@ class Visit:
     everywhere: bool = False
     home: str = ""
     has_profiles: bool = False
+    currency: str = ""
     sees_quotas: bool = False
     sees_meters: bool = False
     _reviews: TTLCache[bytes, Object] = field(

@@ -8,10 +8,12 @@ from apis.garden.v1beta1.amounts import metric_noun
 from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.quota import parent_of
 from apis.garden.v1beta1.secretbindings import secret_of
+from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.console.display import terms_words
+from quotaapi.console.display import time_words
 from quotaapi.console.fullness import Fullness
+from quotaapi.console.grant_effects import more_text
 from quotaapi.console.limits import is_shared
 from quotaapi.console.names import full_name, quota_name_of
 from quotaapi.console.page.models.columns import project_cell
@@ -31,9 +33,14 @@ def _request_name(request: Object) -> Cell:
     return Cell(name, link=f"/requests/{name}", note=text_at(request, "status", "requestedBy"))
 
 
-def _decision(request: Object) -> Cell:
+def _terms(terms: Object, currency: str) -> str:
+    until = f"until {time_words(parse_rfc3339(terms['until']))}" if "until" in terms else ""
+    return ", ".join(filter(None, (more_text(terms, currency), until)))
+
+
+def _decision(request: Object, currency: str) -> Cell:
     phase, granted = request["status"]["phase"], request["status"].get("granted", {})
-    return Cell(phase, note=terms_words(granted), level=_PHASE_LEVELS.get(phase, ""))
+    return Cell(phase, note=_terms(granted, currency), level=_PHASE_LEVELS.get(phase, ""))
 
 
 def _binding_name(binding: Object) -> Cell:
@@ -69,19 +76,28 @@ def _fullest(row: Fullness) -> Cell:
     return Cell(f"{percent}%", Decimal(percent), note=noun, level=level)
 
 
-REQUEST_COLUMNS: Final[Sequence[TableColumn[Object]]] = (
-    TableColumn("name", "Request", _request_name),
-    _exported("Requested by", "status", "requestedBy"),
-    TableColumn("created", "Asked", lambda it: Cell(it["metadata"]["creationTimestamp"]), "time"),
-    TableColumn("quota", "Quota", lambda it: Cell(quota_name_of(it)), shown=False),
-    TableColumn(
-        "terms", "Asks for", lambda it: Cell(terms_words(it["spec"]), note=quota_name_of(it))
-    ),
-    TableColumn("reason", "Reason", lambda it: Cell(it["spec"]["reason"]), "prose"),
-    TableColumn("phase", "Decision", _decision),
-    TableColumn("granted", "Granted", lambda it: Cell(_decision(it).note), shown=False),
-    _exported("Decided by", "status", "decidedBy"),
-)
+def request_columns(currency: str) -> Sequence[TableColumn[Object]]:
+    return (
+        TableColumn("name", "Request", _request_name),
+        _exported("Requested by", "status", "requestedBy"),
+        TableColumn(
+            "created", "Asked", lambda it: Cell(it["metadata"]["creationTimestamp"]), "time"
+        ),
+        TableColumn("quota", "Quota", lambda it: Cell(quota_name_of(it)), shown=False),
+        TableColumn(
+            "terms",
+            "Asks for",
+            lambda it: Cell(_terms(it["spec"], currency), note=quota_name_of(it)),
+        ),
+        TableColumn("reason", "Reason", lambda it: Cell(it["spec"]["reason"]), "prose"),
+        TableColumn("phase", "Decision", lambda it: _decision(it, currency)),
+        TableColumn(
+            "granted", "Granted", lambda it: Cell(_decision(it, currency).note), shown=False
+        ),
+        _exported("Decided by", "status", "decidedBy"),
+    )
+
+
 BINDING_COLUMNS: Final[Sequence[TableColumn[Object]]] = (
     TableColumn("project", "Project", lambda it: project_cell(own_namespace(it))),
     TableColumn("name", "Binding", _binding_name),

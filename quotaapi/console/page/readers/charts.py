@@ -14,7 +14,7 @@ from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import Period, budget_metrics
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import COST, canonical_metric
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST, canonical_metric
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.usagereport import HISTORY
 from apis.meta.types.quantity import nanos_of
@@ -180,6 +180,7 @@ def _metrics(
 ) -> tuple[list[str], str]:
     """Returns the metrics to choose from, and the chosen one. By default, that is the first that was used."""
     used = {metric for history in recent for metric in history.metrics()}
+    used = {it for it in used if it != CLAIM_COUNT and not it.startswith("count/")} or used
     asked = canonical_metric(visit.query.get("metric", ""))
     others = sorted(used | {asked} if asked else used, key=lambda it: (it != COST, it))
     metrics = list(dict.fromkeys((*_restricted(specs), *others))) or [COST]

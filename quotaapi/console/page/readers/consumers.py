@@ -11,7 +11,6 @@ from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import Final
 
-from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.metric_names import COST, measured
 from apis.garden.v1beta1.usagereport import GROUPS, WORKLOAD
 from apis.meta.types.times import next_month, parse_rfc3339
@@ -41,7 +40,6 @@ class Consumers:
     projects: Sequence[ProjectTotal]
     sources: Sequence[tuple[str, str]]
     now: datetime
-    currency: str
     complete: bool
 
     @property
@@ -65,7 +63,6 @@ class Summary:
     `projects` are ranked by their spending if there is any, and otherwise, like `workloads`, by `measure`.
     """
 
-    currency: str
     spent: int
     rate: int
     forecast: int
@@ -105,7 +102,7 @@ async def read(visit: Visit, paths: Mapping[QuotaKey, str], project: str = "") -
         sources += [(path_of[quota], it) for it in ([project] if is_whole else covered[quota])]
     now = max((parse_rfc3339(it["asOf"]) for it in found.items), default=visit.clock())
     complete = len(found.items) == len(paths)
-    return Consumers(totals, sources, now, currency_of(*found.items), complete)
+    return Consumers(totals, sources, now, complete)
 
 
 async def groups(
@@ -136,7 +133,6 @@ async def summary(visit: Visit, consumers: Consumers, *, observing: bool = False
     charged = {it: sum(measured(each.charged, it) for each in projects) for it in _HEADLINE}
     workloads, _ = await groups(visit, consumers, WORKLOAD, measure, _RANKED + 1)
     return Summary(
-        consumers.currency,
         spent,
         rate,
         spent + rate * int((next_month(now) - now).total_seconds()) // 3600,

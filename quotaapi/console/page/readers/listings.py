@@ -5,7 +5,7 @@ from collections.abc import Container, Sequence
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.meta.values import Object
 from quotaapi.console.object_reader import CLUSTERS, ObjectQuery, listing
-from quotaapi.console.page.models.object_columns import REQUEST_COLUMNS
+from quotaapi.console.page.models.object_columns import request_columns
 from quotaapi.console.page.models.tables import Table, table
 from quotaapi.console.page.visit import Visit
 
@@ -34,4 +34,4 @@ def table_of_requests(visit: Visit, requests: Sequence[Object]) -> Table[Object]
         return request["status"]["phase"] == PENDING, request["metadata"]["creationTimestamp"]
 
     rows = sorted(requests, key=order, reverse=True)
-    return table("requests", REQUEST_COLUMNS, rows, visit.query)
+    return table("requests", request_columns(visit.currency), rows, visit.query)

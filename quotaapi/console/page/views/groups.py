@@ -48,7 +48,7 @@ async def grouped(visit: Visit) -> Screen:
     columns = [
         *_naming_columns(by),
         TableColumn[Group]("count", "Objects", _count, "number"),
-        *amount_columns(rows, lambda row: row.charged, found.currency),
+        *amount_columns(rows, lambda row: row.charged, visit.currency),
     ]
     cut_off = "" if complete else _CUT_OFF
     return Screen(

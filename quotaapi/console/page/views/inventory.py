@@ -24,7 +24,7 @@ from quotaapi.console.page.models.columns import (
     main_measure,
     project_columns,
 )
-from quotaapi.console.page.models.object_columns import REQUEST_COLUMNS
+from quotaapi.console.page.models.object_columns import request_columns
 from quotaapi.console.page.models.paging import matching
 from quotaapi.console.page.models.tables import Cell, Table, TableColumn, matching_rows, table
 from quotaapi.console.page.readers import listings
@@ -98,7 +98,7 @@ async def search(visit: Visit) -> Screen:
     clusters = [each for each in objects if each.type == CLUSTER]
     others = [each for each in objects if each.type != CLUSTER]
     owners = Counter(each.owner for each in found.objects if each.type == CLUSTER and each.owner)
-    requests = matching_rows(REQUEST_COLUMNS, await reader.requests(visit), words)
+    requests = matching_rows(request_columns(visit.currency), await reader.requests(visit), words)
     return Screen(
         "search",
         words=words,

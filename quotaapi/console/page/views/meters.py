@@ -6,7 +6,6 @@ from aiohttp import web
 
 from apis.garden.v1beta1.meter_prices import MAX_PRICES
 from apis.meta.values import Object
-from quotaapi.console import reader
 from quotaapi.console.page import confirming
 from quotaapi.console.page.models.price_fields import (
     PriceRow,
@@ -28,7 +27,7 @@ async def detail(visit: Visit) -> Screen:
     return Screen(
         "meter",
         meter=await visit.named("meters"),
-        currency=await reader.currency(visit),
+        currency=visit.currency,
         may_edit=await visit.may("patch", "meters", name=visit.name),
     )
 
@@ -47,7 +46,7 @@ async def prices(visit: Visit) -> Screen:
     return Screen(
         "prices",
         rows=min(max(len(rows), shown) + 1, MAX_PRICES),
-        currency=await reader.currency(visit),
+        currency=visit.currency,
         metrics=await pickers.metrics(visit),
         may_create=await visit.may("create", "quotas"),
         effects=effects,

@@ -22,12 +22,12 @@ from quotaapi.console.page.visit import Screen, Visit
 async def index(visit: Visit) -> Screen:
     quotas = await reader.own_quotas(visit)
     projects = await reader.projects_of(visit, [it for it in quotas if not is_shared(it)])
-    rows = [of_quota(it, projects.get(key_of(it)), visit.clock()) for it in quotas]
+    rows = [of_quota(it, projects.get(key_of(it)), visit.clock(), visit.currency) for it in quotas]
     return Screen(
         "quotas",
         quotas=table("quotas", QUOTA_COLUMNS, rows, visit.query, order="name"),
         trees=[await shown(visit, it) for it in await read_trees(visit, quotas)],
-        currency=await reader.currency(visit, quotas=quotas),
+        currency=visit.currency,
         may_create=await visit.may("create", "quotas", visit.home),
     )
 

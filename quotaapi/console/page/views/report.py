@@ -5,10 +5,12 @@ It has the rows of `kubectl quota report`, and its CSV is the same.
 
 from collections.abc import Iterable
 from datetime import timedelta
+from typing import Final
 
 from admission.quota.history import KEPT_DAYS
 from apis.garden.v1beta1.amounts import PlainUnit, metric_title
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.metric_names import COST
 from quotaapi.console import reader
 from quotaapi.console.bill import bill_of
 from quotaapi.console.names import key_of
@@ -19,6 +21,9 @@ from quotaapi.console.periods import period_of, presets
 from quotaapi.console.project_totals import ProjectTotal
 from quotaapi.console.reads import ReportsRead
 from quotaapi.console.usage_reports import usage_path
+
+_MAX_COLUMNS: Final = 5
+"""The page shows the metrics on which most projects have spent, and the CSV has all."""
 
 
 async def of_all(visit: Visit) -> Screen:
@@ -49,10 +54,9 @@ async def _screen(visit: Visit, subject: str, paths: tuple[str, ...], project: s
     if visit.exports("report"):
         name = f"report-{period.name.replace(' ', '-')}{'-incomplete' if missing else ''}.csv"
         raise await download(name, bill.exported())
-    amounts, total = (
-        [_column(*each, bill.main_units) for each in bill.main_units.items()],
-        bill.total,
-    )
+    units, total = bill.main_units, bill.total
+    common = sorted(units, key=lambda it: (it != COST, -sum(it in row.spent for row in bill.rows)))
+    amounts = [_column(it, units[it], units) for it in common[:_MAX_COLUMNS]]
     columns = [TableColumn[ProjectTotal]("project", "Project", _project_cell), *amounts]
     previous, following = period.neighbours()
     return Screen(
@@ -60,7 +64,7 @@ async def _screen(visit: Visit, subject: str, paths: tuple[str, ...], project: s
         subject=subject,
         bill=bill,
         projects=table(
-            "projects", columns, bill.rows, visit.query, order=f"-{next(iter(bill.main_units), '')}"
+            "projects", columns, bill.rows, visit.query, order=f"-{next(iter(common), '')}"
         ),
         totals=[(column, column.cell(total)) for column in amounts],
         previous=previous if period.kind and period.first > oldest else None,
@@ -69,6 +73,7 @@ async def _screen(visit: Visit, subject: str, paths: tuple[str, ...], project: s
         has_ended=period.last < today,
         kept_from=oldest if period.first < oldest else None,
         missing=missing,
+        has_more=len(bill.units) > len(amounts),
     )
 
 
@@ -89,6 +94,6 @@ def _column(metric: str, unit: PlainUnit, among: Iterable[str]) -> TableColumn[P
         number = unit.number(unit.rounded(nanos))
         return Cell(f"{number:,.2f}" if nanos else "", number)
 
-    if unit.is_money or unit.is_size:
+    if unit.is_money or unit.is_size or metric_title(metric) == metric:
         return TableColumn(metric, metric_title(metric, among), cell, "number", unit.name_over_time)
     return TableColumn(metric, metric_title(metric, among, "hours"), cell, "number")

@@ -65,10 +65,10 @@ async def start(visit: Visit) -> Screen:
         if applied or (applied is not None and not quotas):
             return await _for_member(visit, applied)
     projects = await reader.projects_of(visit, [it for it in quotas if not is_shared(it)])
-    every = (of_quota(it, projects.get(key_of(it)), visit.clock()) for it in quotas)
+    every = (of_quota(it, projects.get(key_of(it)), visit.clock(), visit.currency) for it in quotas)
     cards = excerpt(sorted(every, key=Fullness.urgency), visit.query, "quotas", lambda it: it.name)
     usage_now = await consumers.read(visit, {key_of(it): usage_path(*key_of(it)) for it in quotas})
-    ledgers = [as_whole(it, usage_now.currency) for it in quotas if is_shared(it)]
+    ledgers = [as_whole(it, visit.currency) for it in quotas if is_shared(it)]
     ledgers += (it for each in projects.values() for it in each)
     observing = not any(limited_metrics(it["spec"]) for it in quotas)
     return Screen(

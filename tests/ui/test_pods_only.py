@@ -1,0 +1,124 @@
+"""The page of an installation that has pods and no CloudProfile. Its quotas overlap, and one is divided."""
+
+import re
+from collections.abc import Iterator
+
+import pytest
+
+from quotaapi.console.page.application import FORM_VIEWS, LIVE_VIEWS
+from tests.builders import a_claim, a_meter, a_quota, a_request
+from tests.harness.api import Object
+from tests.ui.installation import SPONSOR, Installation, fetch, installed
+from tests.ui.reader import Reader, crawl
+
+pytestmark = pytest.mark.integration
+
+MEMBER, GPU = "edit@vision", "requests.nvidia.com/gpu"
+LABELS = {
+    "vision": {"department": "research", "gpus": "yes"},
+    "speech": {"department": "research"},
+    "shop": {"gpus": "yes"},
+}
+GARDENER = re.compile(r".{0,60}(shoot|binding|\bbind|cloudprofile|cloud account|lifetime).{0,60}")
+ONLY_WITH_PROFILES = "/clusters/|bind$|/fit$|/end-access$|/new-for-account$"
+
+
+def pod(project: str, name: str, owner: str, gpus: int) -> Object:
+    ref: Object = {"cluster": "6f1c0d2e", "resource": "pods", "namespace": project, "name": name}
+    ref |= {"workload": f"Job/{name.partition('-')[0]}", "labels": {"owner": owner}}
+    metrics = {GPU: str(gpus), "requests.cpu": "2", "pods": "1"}
+    return a_claim(name, metrics, namespace=project, binding=None, objectRef=ref)
+
+
+def team(name: str, selects: dict[str, str], namespace: str = "platform") -> Object:
+    metrics = {GPU: "20"}
+    return a_quota(name=name, namespace=namespace, scope="shared", metrics=metrics, selects=selects)
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
+    with installed(tmp_path_factory.mktemp("ui")) as site:
+        for name, labels in LABELS.items():
+            site.cluster.add_namespace(name, labels=labels)
+        child = team("part", {"gpus": "yes"}, "leads")
+        child["spec"]["parentRef"] = {"namespace": "platform", "name": "research"}
+        request = a_request(name="more", namespace="vision", metrics={GPU: "2"})
+        request["spec"]["quotaRef"] = {"namespace": "platform", "name": "research"}
+        site.have(
+            a_meter(labels=["owner"]),
+            team("research", {"department": "research"}),
+            team("gpus", {"gpus": "yes"}),
+            child,
+            pod("vision", "train-0", "ada", 3),
+            pod("vision", "train-1", "ada", 3),
+            pod("speech", "tune-0", "ben", 4),
+            pod("shop", "rank-0", "ben", 5),
+            request,
+        )
+        site.user(MEMBER)
+        yield site
+
+
+def test_no_view_speaks_of_shoots_bindings_or_cloudprofiles(site) -> None:
+    pages, routes = list[str](), set[str]()
+    for user, start in ((SPONSOR, "/"), (MEMBER, "/?namespace=vision")):
+        found = crawl(site, user, start, "/namespace", "/search?q=train")
+        pages += found.values()
+        pages += (fetch("GET", site.url + it, user).text for it in ("/nowhere", "/quotas/a/b"))
+        for path in found:
+            routes.add(route := route_of(path))
+            if route in FORM_VIEWS and not route.endswith(("/delete", "/withdraw", "/prices")):
+                # Without its fields, a form comes back with errors.
+                answer = fetch("POST", site.url + path, user, headers={"Origin": site.url})
+                pages.append(answer.text)
+
+    every = LIVE_VIEWS | FORM_VIEWS
+    assert routes == {it for it in every if not re.search(ONLY_WITH_PROFILES, it)}
+    assert {found[0] for page in pages for found in GARDENER.finditer(page.lower())} == set()
+
+
+def route_of(path: str) -> str:
+    patterns = {re.sub(r"\{\w+:(.*?)\}", r"\1", it): it for it in LIVE_VIEWS | FORM_VIEWS}
+    return next(it for pattern, it in patterns.items() if re.fullmatch(pattern, path.split("?")[0]))
+
+
+def test_without_money_the_start_page_ranks_by_gpus_and_counts_nothing_twice(site) -> None:
+    text = Reader(site.url, SPONSOR).text()
+
+    assert "GPUs 15 CPUs 8 Pods 4" in text
+    assert "GPUs vision 6 shop 5 speech 4" in text
+    assert "GPUs Job/train in vision 6 Job/rank in shop 5 Job/tune in speech 4" in text
+    assert not re.search("This month|Forecast|spenders", text)
+
+
+@pytest.mark.parametrize(
+    ("user", "query", "expected"),
+    [
+        (SPONSOR, "", [("ben", "2", "9"), ("ada", "2", "6")]),
+        (SPONSOR, "quota=platform/research", [("ada", "2", "6"), ("ben", "1", "4")]),
+        (SPONSOR, "project=shop", [("ben", "1", "5")]),
+        (MEMBER, "project=vision", [("ada", "2", "6")]),
+    ],
+)
+def test_usage_by_label_counts_each_object_once(site, user, query, expected) -> None:
+    page = Reader(site.url, user, "/projects/vision")
+    page.open(f"/usage?{query}")
+
+    page.press("By label owner")
+
+    assert [(it["owner"], it["Objects"], it["GPUs"]) for it in page.rows()] == expected
+
+
+def test_the_usage_of_another_project_is_refused_and_not_shown_as_empty(site) -> None:
+    page = Reader(site.url, MEMBER, "/projects/vision")
+
+    page.open("/usage?project=shop")
+
+    assert page.status == 403
+
+
+def test_a_table_of_pods_has_no_empty_column_and_does_not_name_the_only_cluster(site) -> None:
+    first, *_ = Reader(site.url, SPONSOR, "/inventory").rows()
+
+    assert list(first) == ["Name", "Project", "CPUs", "GPUs"]
+    assert first["Name"].endswith("pod of Job/rank · pending, spends nothing")
