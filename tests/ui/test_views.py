@@ -86,7 +86,6 @@ SUBMITTED = {
     "fit-amounts": ({"cpu": "12"}, "Check"),
 }
 PICTURES = {
-    "edit": ("light", 900, 560),
     "fit": ("dark", 900, 620),
     "decide": ("light", 900, 810),
     "project": ("dark", 360, 620),
