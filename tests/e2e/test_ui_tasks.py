@@ -179,7 +179,7 @@ def test_a_sponsor_sees_the_usage_of_last_week(sponsor, institute) -> None:
 def test_a_sponsor_learns_what_a_project_cost_last_month(sponsor, institute) -> None:
     sponsor.click("Projects")
     sponsor.click("climate")
-    name = sponsor.text("#history a[href*='month=']")
+    name = sponsor.text("#history a[href*='/report?month=']")
     sponsor.click(name)
 
     # A new month may begin during the test.

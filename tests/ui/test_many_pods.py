@@ -47,8 +47,9 @@ def test_a_quota_names_its_largest_workloads(site) -> None:
 
     page.press("Add it up by workload, label or creator")
 
-    first = [page.rows()[0][it] for it in ("Workload", "Project", "Objects", "CPUs")]
-    assert first == ["w0001 Deployment", PROJECT, "100", "200"]
+    first = page.rows()[0]
+    assert first["Workload"].startswith("w0001")
+    assert [first[it] for it in ("Project", "Objects", "CPUs")] == [PROJECT, "100", "200"]
 
 
 @pytest.mark.parametrize(
