@@ -9,10 +9,10 @@ from apis.garden.v1beta1.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.meter_status import clusters_of
 from apis.meta.types.selectors import escape_field_value
 from apis.meta.values import Object
-from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
+from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Conflict, Invalid, NotFound
 from quotaapi.kube.listing import list_all
-from quotaapi.kube.objects import find, remove
+from quotaapi.kube.objects import find
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION, InstallationError
 from quotaapi.meter.keys import CLAIMS, METERS
 
@@ -20,6 +20,9 @@ STILL_RUNNING: Final = "a meter still runs for this cluster: stop it, and uninst
 
 _WORKERS: Final = 16
 _PASSES: Final = 3
+
+_Listed = tuple[str, str]
+"""The path and the resourceVersion of a claim."""
 
 
 async def installed_for(client: KubeClient, path: str) -> str | None:
@@ -37,11 +40,11 @@ async def release_claims(server: KubeClient, cluster: str, namespace: str = "") 
     """
     released = 0
     for _ in range(_PASSES):
-        paths = await _claims(server, cluster, namespace)
-        if not paths:
+        claims = await _claims(server, cluster, namespace)
+        if not claims:
             return released
-        released += len(paths)
-        shared = iter(paths)
+        released += len(claims)
+        shared = iter(claims)
         try:
             async with asyncio.TaskGroup() as tasks:
                 for _ in range(_WORKERS):
@@ -81,27 +84,22 @@ async def _withdraw(server: KubeClient, listed: Object, cluster: str) -> bool:
     raise InstallationError(f"the status of {path} keeps changing")
 
 
-async def _claims(server: KubeClient, cluster: str, namespace: str) -> list[str]:
-    """Returns the paths of the claims that the cluster's meter keeps."""
+async def _claims(server: KubeClient, cluster: str, namespace: str) -> list[_Listed]:
+    """Returns the claims that the cluster's meter keeps."""
     selection = {"fieldSelector": f"spec.objectRef.cluster={escape_field_value(cluster)}"}
-    found, _ = await list_all(server, CLAIMS.path(namespace), selection, _path_if_metered)
+    found, _ = await list_all(server, CLAIMS.path(namespace), selection, _if_metered)
     return list(filter(None, found))
 
 
-def _path_if_metered(claim: Mapping[str, Any]) -> str:
+def _if_metered(claim: Mapping[str, Any]) -> _Listed | None:
     metadata = claim["metadata"]
-    is_metered = METER_FINALIZER in metadata.get("finalizers", ())
-    return f"{CLAIMS.path(metadata['namespace'])}/{metadata['name']}" if is_metered else ""
+    if METER_FINALIZER not in metadata.get("finalizers", ()):
+        return None
+    return f"{CLAIMS.path(metadata['namespace'])}/{metadata['name']}", metadata["resourceVersion"]
 
 
-async def _release(server: KubeClient, paths: Iterator[str]) -> None:
-    """Deletes claims. A claim that changes meanwhile is left for the next pass."""
-    for path in paths:
-        claim = await remove(server, path)
-        metadata = (claim or {}).get("metadata", {})
-        if METER_FINALIZER not in metadata.get("finalizers", ()):
-            continue
-        others = [each for each in metadata["finalizers"] if each != METER_FINALIZER]
-        patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "finalizers": others}}
+async def _release(server: KubeClient, claims: Iterator[_Listed]) -> None:
+    """Deletes claims. The precondition also removes the finalizer, and leaves a changed claim for the next pass."""
+    for path, version in claims:
         with suppress(NotFound, Conflict):
-            await server.request("PATCH", path, patch, content_type=MERGE_PATCH)
+            await server.request("DELETE", path, {"preconditions": {"resourceVersion": version}})
