@@ -103,13 +103,15 @@ async def test_a_namespace_that_joins_with_many_pods_takes_no_quota_over_its_lim
     cluster.apply(a_meter(namespaceSelector={"matchLabels": {"metered": team.name}}))
     metering.wait_ready("pods")
 
-    async def is_withdrawn() -> bool:
-        return not await is_ready(api)
+    async def is_charged(pods: int) -> bool:
+        return int((await api.used(sibling, team.name))["pods"]) >= pods
 
     await asyncio.to_thread(cluster.kubectl, "label", "namespace", joining, f"metered={team.name}")
-    await until(is_withdrawn)
+    # The backlog may end before the Meter's status shows it.
+    await until(lambda: is_charged(1))
     answers = await create_pods(api, sibling, "early", 50)
-    await until(lambda: is_ready(api), seconds=300)
+    await until(lambda: is_charged(300), seconds=300)
+    await until(lambda: is_ready(api))
     answers += await create_pods(api, sibling, "late", 11)
 
     assert Counter(each.status for each in answers) == {201: 10, 403: 51}
