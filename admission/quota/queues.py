@@ -20,7 +20,7 @@ MAX_BATCH_BYTES = 1_000_000
 """The total size of one batch's objects. As base64, and with the ledgers, they fit into etcd's 1.5 MiB."""
 
 _UNDIVIDED = 4
-"""So few waiters always share a batch: a second transaction would cost more than taking turns gains."""
+"""Up to this many waiters always share a batch: a second transaction would cost more than taking turns gains."""
 
 LedgerSet = frozenset[str]
 """The ledgers that all waiters of one queue write."""
@@ -132,7 +132,7 @@ class LedgerQueues:
     def oldest(self, queues: Iterable[LedgerSet], last_batch: int) -> list[Waiter]:
         """Returns the oldest waiters of the queues that fit into one transaction, and at least one.
 
-        They are at most half of those that wait and of the `last_batch` together.
+        Their number is at most (waiters + `last_batch`) / 2, where `last_batch` is the size of the batch before.
         """
         ordered = sorted(
             itertools.chain.from_iterable(self._queues[queue] for queue in queues),

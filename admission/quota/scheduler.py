@@ -9,7 +9,7 @@ needs few batches.
 
 **Even batches.** Clients that wait for their answers fall into two groups: the server reads the requests
 of one while etcd commits the batch of the other. Nothing would even out a split of 1 to 99, at which server
-and etcd wait for each other. So a batch takes at most half of the waiters and the last batch together.
+and etcd wait for each other. So a batch is at most half as large as the queue and the last batch added up.
 
 Changes of bindings and quotas go alone, since their callers hold locks that charged writes need.
 

@@ -13,7 +13,7 @@ node_prices        prices a running pod by the labels of its node
 attribution        the workload and the labels of an object, for reports
 claim_format       the name and the fields of a claim
 claims             reads and writes claims
-informers          cached reads
+batches            sends the requests for claims in batches
 live_reads         consistent reads
 installation       the HTTPS port, its credentials, and the webhook configuration
 """

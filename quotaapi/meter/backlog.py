@@ -18,8 +18,8 @@ While there is a backlog,
 * the controller charges the backlog with workers of its own, taking turns among the namespaces, so that a large backlog
   delays neither a small one nor the release of room.
 
-Its claims are created from the cache, unless the Meter has expressions, which may depend on further caches. A create lowers
-nothing. If the watch is late, an object that has just ended is charged, and spends, until the watch shows that.
+The backlog's claims are created from the cache, since a create lowers nothing. An object that has just ended is thus charged,
+and spends, until the watch shows its end. A Meter with expressions reads each object, since its prices may rest on other caches.
 
 Each replica finds the backlog by itself, and nothing about it is stored.
 """

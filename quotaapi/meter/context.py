@@ -26,7 +26,7 @@ _POLL_SECONDS: Final = 2
 """AppliedQuotas cannot be watched."""
 
 _CONTROLLER_REQUESTS: Final = 64
-"""The controllers of two replicas leave room for reviews in a server's limit of writes in flight."""
+"""The controller's requests in flight. Two replicas stay below a server's limit, and leave room for reviews."""
 
 Labels = Mapping[str, str]
 

@@ -20,10 +20,10 @@ from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.live_reads import Reading, discover, read
 
 WORKERS: Final = 64
-"""Workers mostly wait for a batch, and a batch is at most as large as their number."""
+"""Each worker adds one request to a batch, so few workers would make small batches."""
 
 _BACKLOG_TURN: Final = 24
-"""The objects of a namespace's turn. Two turns at once leave room in the controller's `Batcher` for releases."""
+"""The number of objects that a namespace's turn charges. Two turns at once leave room in the controller's `Batcher` for releases."""
 
 _LIVE_READS: Final = 16
 """The most workers that read from the cluster or the server at once. These reads are not batched."""
@@ -143,7 +143,7 @@ class ClaimController:
     async def _sync(self, key: Key) -> str:
         """Reads the claim, then the object, and writes the claim if it is unchanged. The order matters.
 
-        An object's start or end mostly needs neither read, and nor does a backlog.
+        The caches mostly suffice for an object's start, for its end, and for a backlog.
         """
         inventory = self._inventory
         claim, after = inventory.claims.values.get(key), inventory.without_read(key)
@@ -204,7 +204,7 @@ class ClaimController:
     async def _confirmed(
         self, key: Key, obj: Object, now_seconds: float, claim: Claim, over: set[str]
     ) -> rule.Holding:
-        """Returns what a claim should hold, from live reads alone. Except at its object's end, a claim is lowered only to that."""
+        """Returns what a claim should hold, from live reads alone. Until its object ends, only this lowers a claim."""
         inventory, context = self._inventory, self._context
         present = await context.read_meter(inventory.name), await context.read_shoot()
         if present != (inventory.meter, inventory.shoot):

@@ -31,7 +31,7 @@ Versions are never ordered, only compared for equality, since they go back when 
 **A claim spends only what was seen to run.** No admitted write changes `running`. The controller sets it from
 the same read of the object, under the same comparison. Only the first start needs no read (`start`), and is
 one write, of the status alone. Whatever stops the spending stores the uid, so a lagging watch cannot restart it.
-The one exception is a claim that is created for a `backlog`.
+A claim of the `backlog` is created from the cache, and spends what the cache shows.
 
 **Ended writes may stay in the claim.** Removing the record of a create that landed would double the
 cost of every object and change no amount. It is recognised as ended whenever it matters.

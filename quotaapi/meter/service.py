@@ -28,7 +28,7 @@ _REVIEW: Final = {"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview"
 
 @dataclass(frozen=True, slots=True)
 class MeteredResource:
-    """The parts of a Meter from which its webhook is configured.
+    """The parts of a Meter from which its webhooks are configured.
 
     The cluster may lack the resource or its `subresources`: the webhook's rule does no harm then, and applies as
     soon as they are installed. `scope` is the scope of that rule. `action` is `Observe` for all Meters if the meter
