@@ -95,7 +95,9 @@ async def from_report(asker: Asker, quota: QuotaKey) -> Object | None:
     for report in await reports(asker, [quota], include="projects"):
         totals = [each["status"] for each in applied_in(report) if is_shared(each)]
         metadata = {"namespace": quota[0], "name": quota[1]}
-        return {"metadata": metadata, "spec": report["spec"], "status": next(iter(totals), {})}
+        # With `quotaRef`, the result would pass for an AppliedQuota.
+        spec = {name: value for name, value in report["spec"].items() if name != "quotaRef"}
+        return {"metadata": metadata, "spec": spec, "status": next(iter(totals), {})}
     return None
 
 
