@@ -320,10 +320,11 @@ def _lifetime(obj: Object, _header: Header) -> object:
 
 
 def _used(obj: Object, _header: Header) -> object:
-    """Shows usage and limits. A quota of scope `project` has no usage of its own, only that of its QuotaUsages."""
-    per_project = text_at(obj, "spec", "scope") == Scope.PROJECT
-    used = None if per_project else dict_at(obj, "status", "used")
-    return usage_text(used, dict_at(obj, "spec", "metrics"))
+    """Shows usage, and limits with grants. With scope `project`, only the QuotaUsages have usage and grants."""
+    limits = dict_at(obj, "spec", "metrics")
+    if text_at(obj, "spec", "scope") == Scope.PROJECT:
+        return usage_text(None, limits)
+    return usage_text(dict_at(obj, "status", "used"), dict_at(obj, "status", "hard") or limits)
 
 
 def _selector(obj: Object, _header: Header) -> object:

@@ -155,6 +155,13 @@ def test_a_secret_quota_shows_what_is_used_of_each_metric() -> None:
     }
 
 
+def test_a_shared_quota_shows_its_limits_with_what_was_granted() -> None:
+    quota = a_quota(scope="shared", metrics={"pods": "2"})
+    quota["status"] = {"used": {"pods": "3"}, "hard": {"pods": "4"}}
+
+    assert row(quota)["Used"] == "pods: 3/4"
+
+
 def test_a_project_quota_shows_that_usage_is_each_projects_own() -> None:
     assert row(a_quota(scope="project", metrics={"cpu": "20"}))["Used"] == "cpu: -/20"
 
