@@ -59,8 +59,8 @@ def budget_amounts(doc: str) -> MapOf:
 
 
 BUDGET: Final = Struct(
-    doc="How much may be spent over time. Shoots and plain claims spend what they are charged, and "
-    "metered objects what runs. A spent budget refuses growth of its metric. It evicts nothing, so it can be overdrawn.",
+    doc="How much may be spent over time. Pods and other metered objects spend while they run; other claims and "
+    "Shoots spend what they are charged. A spent budget refuses growth of its metric. It evicts nothing, so it can be overdrawn.",
     fields={
         "metrics": budget_amounts("What may be spent in one period, by metric."),
         "period": String(

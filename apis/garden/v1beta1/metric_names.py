@@ -123,13 +123,13 @@ for _metric in (*METRICS, *_OF_CLAIMS):
 
 
 def describe_metrics() -> str:
-    """Lists the metrics for `kubectl explain`: `cpu (CPUs of all machines), ...`."""
+    """Lists the metrics for `kubectl explain`, those of pods first."""
     of_shoots = ", ".join(f"{metric.name} ({metric.doc})" for metric in METRICS)
     return (
-        f"{of_shoots}, {CLAIM_COUNT} (the number of QuotaClaims), nodes.cpu, nodes.gpu and "
-        "nodes.memory (the capacity of metered nodes), the names of core ResourceQuota "
-        "(such as requests.cpu, pods and count/deployments.apps), and any qualified name (such as "
-        "example.com/licenses)"
+        "the names of a ResourceQuota (such as requests.cpu, pods and count/deployments.apps), any qualified "
+        f"name (such as example.com/licenses), {CLAIM_COUNT} (the number of QuotaClaims), and nodes.cpu, nodes.gpu "
+        "and nodes.memory (the capacity of metered nodes). A Meter's prices add up to cost, per hour. "
+        f"Gardener's clusters are charged {of_shoots}"
     )
 
 

@@ -99,9 +99,9 @@ _SPEC = Struct(
     doc="The limits.",
     fields={
         "scope": String(
-            doc="Who shares the limits. `secret`: all clusters and claims whose bindings refer to this quota, across "
-            "all projects. `shared`: everything in the namespaces that `namespaceSelector` selects. "
-            "`project`: each project separately, whether it is selected or has a binding.",
+            doc="Who shares the limits. `shared`: all namespaces that `namespaceSelector` selects, together. "
+            "`project`: each namespace separately, whether it is selected or has a binding. `secret`, only with "
+            "Gardener: all clusters and claims whose bindings refer to this quota, across all projects.",
             enum=SCOPES,
             immutable=True,
         ),
@@ -119,9 +119,8 @@ _SPEC = Struct(
             f"{MAX_CHILDREN} children, and a tree {MAX_DEPTH} levels."
         ),
         "metrics": metric_quantities(
-            "The maximum that clusters and claims may use together, by metric. A metric that is not listed is "
-            "unlimited; 0 allows none. Clusters count at their maximum number of machines. "
-            f"Metrics: {describe_metrics()}. "
+            "The most that may be used at once, by metric. A metric that is not listed is unlimited; 0 allows none. "
+            f"Metrics: {describe_metrics()}. Clusters count at their maximum number of machines. "
             "null is rejected, except in merge patches, where it removes "
             "the metric. Required unless the quota has a budget."
         ),
