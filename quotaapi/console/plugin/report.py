@@ -43,6 +43,8 @@ async def read_bill(session: Session, period: DayRange, only: Choice) -> Bill:
     if period.last >= today:
         note(f"{period.name} has not ended: this is what was spent until {now}.")
     bill = bill_of(period, reports)
+    if not bill.rows:
+        note(f"Nothing was spent in {period.name}.")
     if bill.caveat:
         note(f"Warning: {bill.caveat} Use --quota NAMESPACE/NAME.")
     return bill
@@ -113,7 +115,6 @@ def print_csv(bill: Bill) -> None:
 def print_table(bill: Bill, view: View) -> None:
     """Prints a row for each project and their total, with the cost and the restricted metrics."""
     if not bill.rows:
-        note(f"Nothing was spent in {bill.period.name}.")
         return
     units, rows = bill.main_units.items(), [*bill.rows, *([bill.total] if bill.rows[1:] else [])]
     several = f"{len(bill.quotas)} quotas, with nothing counted twice,"
