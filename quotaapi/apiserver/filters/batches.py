@@ -61,7 +61,7 @@ def with_batches(inner: Handler, serve_item: Handler) -> Handler:
 
 async def _read(batch: Exchange) -> list[Any]:
     """Returns the items of a batch. Raises 400, and what `read_body` raises."""
-    if "dryRun" in batch.info.query:
+    if "dryRun" in batch.request.query:
         raise errors.bad_request("a batch cannot be a dry run, but each of its items can")
     try:
         items = (await decode(batch, codec.decode_json, await read_body(batch))).value
