@@ -14,7 +14,6 @@ from quotaapi.kube.kube_api import KubeResponse
 T = TypeVar("T")
 
 GROUP_PATH: Final = f"/apis/{GROUP}/{VERSION}"
-TABLE: Final = "application/json;as=Table;g=meta.k8s.io;v=v1"
 
 NAME_RULE: Final = "may have only lower-case letters, digits and “-”, with no “-” at either end"
 

@@ -16,7 +16,6 @@ from quotaapi import __version__
 from quotaapi.cli.kubectl_quota import main
 from quotaapi.cli.kubectl_quota_flags import parse
 from quotaapi.cli.kubectl_quota_help import COMMANDS
-from quotaapi.console.calls import TABLE
 from tests.builders import a_claim, a_meter, a_pod, a_quota
 from tests.harness.api import have
 from tests.harness.server import ServerProcess
@@ -24,6 +23,7 @@ from tests.harness.server import ServerProcess
 pytestmark = pytest.mark.integration
 
 Run = Callable[[str], str]
+TABLE = "application/json;as=Table;g=meta.k8s.io;v=v1"
 CLAIMS = "namespaces/shop/quotaclaims"
 
 

@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import Final
 
 from apis.garden.v1beta1.meter_status import ready_condition
-from apis.group import GARDEN_V1BETA1
 from apis.meta.clock import utc_now
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.demo.story import namespaces, story
 from quotaapi.cli.demo.writes import StoryRequest
 from quotaapi.cli.temporary import configure
+from quotaapi.console.calls import path_of
 from quotaapi.controllers.manager import run_controllers
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.quotaserver.config import QuotaConfig
@@ -96,7 +96,7 @@ async def _until_quotas_are_ready(client: KubeClient) -> None:
     """Waits until the controllers have caught up, so that the first page does not show them at work."""
     async with asyncio.timeout(_TIMEOUT_SECONDS):
         while True:
-            quotas = (await client.request("GET", f"/apis/{GARDEN_V1BETA1}/quotas")).body["items"]
+            quotas = (await client.request("GET", path_of("quotas"))).body["items"]
             selecting = (each for each in quotas if "namespaceSelector" in each["spec"])
             if all(ready_condition(each["status"]).get("status") == "True" for each in selecting):
                 return

@@ -10,6 +10,7 @@ from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GARDEN_V1BETA1
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
+from quotaapi.console.calls import path_of
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claim_format import claim_name
 from quotaapi.meter.keys import ApiResource
@@ -32,18 +33,17 @@ class StoryRequest:
     body: Object | None = None
 
 
-def collection_of(obj: Object) -> str:
-    resource = ApiResource(GARDEN_V1BETA1.group, GARDEN_V1BETA1.version, _PLURALS[obj["kind"]])
-    return resource.path(obj["metadata"].get("namespace", ""))
+def _collection_of(obj: Object) -> str:
+    return path_of(_PLURALS[obj["kind"]], obj["metadata"].get("namespace", ""))
 
 
-def path_of(obj: Object) -> str:
-    return f"{collection_of(obj)}/{obj['metadata']['name']}"
+def _path_of(obj: Object) -> str:
+    return f"{_collection_of(obj)}/{obj['metadata']['name']}"
 
 
 def create(at: datetime, user: str, obj: Object) -> StoryRequest:
     return StoryRequest(
-        at, user, "POST", collection_of(obj), {"apiVersion": str(GARDEN_V1BETA1), **obj}
+        at, user, "POST", _collection_of(obj), {"apiVersion": str(GARDEN_V1BETA1), **obj}
     )
 
 
@@ -53,7 +53,7 @@ def lifetime(
     """Yields the creation of an object and, if it has an end, its deletion."""
     yield create(start, user, obj)
     if end is not None:
-        yield StoryRequest(end, user, "DELETE", path_of(obj))
+        yield StoryRequest(end, user, "DELETE", _path_of(obj))
 
 
 def _object(kind: str, namespace: str, name: str, **fields: object) -> Object:
@@ -99,7 +99,7 @@ def request(project: str, name: str, quota: str, reason: str, **terms: object) -
 
 def decide(at: datetime, user: str, asked: Object, decision: str, message: str) -> StoryRequest:
     body = {"decision": decision, "message": message}
-    return StoryRequest(at, user, "PATCH", f"{path_of(asked)}/approval", body)
+    return StoryRequest(at, user, "PATCH", f"{_path_of(asked)}/approval", body)
 
 
 def metered(resource: ApiResource, key: Key, metrics: Mapping[str, str]) -> Object:
@@ -122,7 +122,7 @@ def run(start: datetime, end: datetime | None, claim: Object) -> Iterator[StoryR
     created, *deleted = lifetime(start, end, _METER_USER, claim)
     status = {"status": {"running": claim["spec"]["metrics"]}}
     yield created
-    yield StoryRequest(start, _METER_USER, "PATCH", f"{path_of(claim)}/status", status)
+    yield StoryRequest(start, _METER_USER, "PATCH", f"{_path_of(claim)}/status", status)
     yield from deleted
 
 
@@ -138,5 +138,5 @@ def report(
         "message": fault or "all objects that exist are charged",
     }
     cluster = {"name": _CLUSTER, "observedGeneration": 1, "conditions": [ready], "objects": objects}
-    path = f"{path_of({'kind': 'Meter', 'metadata': {'name': meter}})}/status"
+    path = f"{path_of('meters', name=meter)}/status"
     return StoryRequest(at, _METER_USER, "PATCH", path, {"status": {"clusters": [cluster]}})

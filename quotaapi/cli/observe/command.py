@@ -24,6 +24,7 @@ from quotaapi.cli.observe import counting, preflight
 from quotaapi.cli.observe.summary import print_summary
 from quotaapi.cli.parser import CommandParser
 from quotaapi.console.display import time_words
+from quotaapi.console.plugin.session import Session
 from quotaapi.console.usage_reports import read_report, usage_path
 from quotaapi.controllers.manager import run_controllers
 from quotaapi.kube.api_client import KubeClient
@@ -123,8 +124,6 @@ async def _show(
 
 
 async def _projects(server: KubeClient) -> list[Object]:
-    async def get(path: str, query: Mapping[str, str]) -> Object:
-        return dict((await server.request("GET", path, query=query)).body)
-
+    get = Session(server, namespace="").read
     report = await read_report(get, usage_path(*counting.QUOTA_KEY), {"include": "projects"})
     return list(report["projects"])

@@ -1,8 +1,10 @@
 """Makes a temporary server count everything in a cluster, and limit nothing.
 
-A ledger sums all metrics, whichever its quota names. So one quota without limits selects all namespaces, and has their
-usage and spending. A meter drops the metrics whose names tenants choose, such as `requests.amd.com/gpu`, unless a quota
-or a price names them. So each device that the meter comes across gets a price: that of a GPU, or else zero.
+A ledger sums all metrics, even those that its quota does not limit. So one quota without limits, which selects all
+namespaces, has their usage and spending.
+
+A meter drops the metrics whose names tenants choose, such as `requests.amd.com/gpu`, unless a quota or a price names
+them. So each device that the meter comes across gets a price: that of a GPU, or else zero.
 """
 
 import asyncio
@@ -20,7 +22,7 @@ from apis.meta.unstructured import list_at
 from apis.meta.values import Object
 from quotaapi.cli.observe.preflight import NOUNS
 from quotaapi.cli.temporary import CURRENCY
-from quotaapi.console.calls import path_of
+from quotaapi.console.calls import new_object, path_of
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import METERS
@@ -51,15 +53,12 @@ async def create_objects(server: KubeClient, versions: Mapping[str, str]) -> Non
     """Creates the quota, and a Meter for each name in `versions`. Raises KubeError."""
     namespace, name = QUOTA_KEY
     spec: Object = {"scope": "shared", "namespaceSelector": {}, "metrics": {}}
-    await server.request("POST", path_of(QUOTA.plural, namespace), _object(QUOTA.kind, name, spec))
+    quota = new_object(QUOTA.kind, name=name, spec=spec)
+    await server.request("POST", path_of(QUOTA.plural, namespace), quota)
     for name, version in versions.items():
         spec = {"version": version, "action": OBSERVE, "namespaceSelector": {}, "labels": _LABELS}
         spec["prices"] = _PRICES.get(name, [])
-        await server.request("POST", METERS.path(), _object(METER.kind, name, spec))
-
-
-def _object(kind: str, name: str, spec: Object) -> Object:
-    return {"apiVersion": QUOTA.api_version, "kind": kind, "metadata": {"name": name}, "spec": spec}
+        await server.request("POST", METERS.path(), new_object(METER.kind, name=name, spec=spec))
 
 
 async def price_new_devices(server: KubeClient, service: MeterService) -> bool:

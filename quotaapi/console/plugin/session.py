@@ -73,7 +73,7 @@ class Session:
         return await self._request(method, path, obj, query={"dryRun": "All"})
 
     async def create(self, plural: str, obj: Object) -> Object:
-        return await self._request("POST", self._path(plural), obj)
+        return await self._request("POST", path_of(plural, self.namespace), obj)
 
     async def decide(self, name: str, decision: Object) -> Object:
         return await self._request("PUT", self._approval(name), decision)
@@ -104,9 +104,6 @@ class Session:
 
     def _approval(self, name: str) -> str:
         return f"{path_of('quotarequests', self.namespace, name)}/approval"
-
-    def _path(self, plural: str) -> str:
-        return path_of(plural, self.namespace)
 
     async def _request(self, method: str, path: str, body: object = None, **options: Any) -> Object:
         response = await call(self.client, method, path, body, **options)
