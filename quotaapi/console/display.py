@@ -78,9 +78,13 @@ def amounts_words(amounts: Mapping[str, str], currency: str = "") -> str:
 
 def terms_words(terms: Object) -> str:
     """Formats what is requested or granted: `gpu: 2, +14d, until 2027-03-31`."""
-    shown = terms | {"metrics": worded(dict_at(terms, "metrics"))}
+    return with_end(terms_text(terms | {"metrics": worded(dict_at(terms, "metrics"))}), terms)
+
+
+def with_end(text: str, terms: Object) -> str:
+    """Appends `until 2027-03-31` to the text of what is requested or granted, if that has an end."""
     until = f"until {time_words(parse_rfc3339(terms['until']))}" if "until" in terms else ""
-    return ", ".join(filter(None, (terms_text(shown), until)))
+    return ", ".join(filter(None, (text, until)))
 
 
 def relative_time(text: str, now: datetime) -> str:

@@ -8,10 +8,9 @@ from apis.garden.v1beta1.amounts import metric_noun
 from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.quota import parent_of
 from apis.garden.v1beta1.secretbindings import secret_of
-from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.console.display import time_words
+from quotaapi.console.display import with_end
 from quotaapi.console.fullness import Fullness
 from quotaapi.console.grant_effects import more_text
 from quotaapi.console.limits import is_shared
@@ -34,8 +33,7 @@ def _request_name(request: Object) -> Cell:
 
 
 def _terms(terms: Object, currency: str) -> str:
-    until = f"until {time_words(parse_rfc3339(terms['until']))}" if "until" in terms else ""
-    return ", ".join(filter(None, (more_text(terms, currency), until)))
+    return with_end(more_text(terms, currency), terms)
 
 
 def _decision(request: Object, currency: str) -> Cell:

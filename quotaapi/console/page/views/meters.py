@@ -27,7 +27,6 @@ async def detail(visit: Visit) -> Screen:
     return Screen(
         "meter",
         meter=await visit.named("meters"),
-        currency=visit.currency,
         may_edit=await visit.may("patch", "meters", name=visit.name),
     )
 
@@ -46,7 +45,6 @@ async def prices(visit: Visit) -> Screen:
     return Screen(
         "prices",
         rows=min(max(len(rows), shown) + 1, MAX_PRICES),
-        currency=visit.currency,
         metrics=await pickers.metrics(visit),
         may_create=await visit.may("create", "quotas"),
         effects=effects,

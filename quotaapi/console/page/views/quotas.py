@@ -27,7 +27,6 @@ async def index(visit: Visit) -> Screen:
         "quotas",
         quotas=table("quotas", QUOTA_COLUMNS, rows, visit.query, order="name"),
         trees=[await shown(visit, it) for it in await read_trees(visit, quotas)],
-        currency=visit.currency,
         may_create=await visit.may("create", "quotas", visit.home),
     )
 

@@ -75,7 +75,6 @@ async def start(visit: Visit) -> Screen:
         "overview",
         namespace=namespace,
         summary=await consumers.summary(visit, usage_now, observing=observing),
-        observing=observing,
         attention=await _for_sponsor(visit, quotas, ledgers, everything=not namespace),
         quotas=cards,
         trends=await charts.trends(visit, (card.source for card in cards.rows)),
