@@ -161,7 +161,7 @@ async def _why(session: Session, options: Options) -> int:
 
 
 async def _review(session: Session, obj: Object) -> Object:
-    """Returns a QuotaReview, or for other kinds than Shoot an object with a status like its own."""
+    """Returns a QuotaReview for a Shoot. For any other kind, it returns only a `status` of the same form."""
     kind = obj["kind"] if text_at(obj, "apiVersion").partition("/")[0] in ("", GROUP) else ""
     if kind == "Shoot":
         return await session.create("quotareviews", new_object("QuotaReview", spec={"shoot": obj}))

@@ -68,10 +68,8 @@ async def serving_page(
 
 async def _mark_if_authenticated(request: web.Request, response: web.StreamResponse) -> None:
     """Exempts a connection from the limit for strangers once it gets a page that needs a valid token."""
-    if (response.status, response.content_type) == (
-        200,
-        "text/html",
-    ) and request.path != "/sign-in":
+    is_page = response.status == 200 and response.content_type == "text/html"
+    if is_page and request.path != "/sign-in":
         mark_authenticated(request)
 
 

@@ -1,6 +1,7 @@
 """Clients for people: the web page (`quotaapi ui`) and the plugin (`kubectl quota`).
 
 Both show one model, which lives here and does no I/O: `limits` (a limit or budget with its usage), `allowances` (what a
-project has left), `fullness` (how full a quota is), `charged` (the objects), `usage_reports` (spending) and
-`grant_effects`. Both get it from `reader` and `object_reader`. `page` and `plugin` only present it, and write.
+project has left), `fullness` (how full a quota is), `charged` (the objects), `usage_reports` (spending),
+`project_totals` and `bill` (sums by project), and `grant_effects`. Both get it from `reader`, `object_reader` and
+`division` (the trees of divided quotas). `page` and `plugin` only present it, and write.
 """

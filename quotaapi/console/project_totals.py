@@ -26,7 +26,7 @@ class ProjectTotal:
     `spent_is_exact` also considers that quotas may have counted different days: one is new, or no longer applies.
     `charged` leaves out what pods request inside the project's clusters, since their machines are charged already.
     `fullest` has the per cent and the name of the limit or budget that is nearest to its end. The name says if it is shared.
-    `rate` is what it spends now. The quotas in `covering` count each of its objects at most once, and as many as possible.
+    `rate` is what it spends now. Together, the quotas in `covering` count as many of its objects as possible, and none twice.
     """
 
     name: str

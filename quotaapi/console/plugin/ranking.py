@@ -20,10 +20,7 @@ from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.charged import nanos_by_metric
 from quotaapi.console.limits import AppliedLimit, applied_limits
-from quotaapi.console.names import (
-    metric_named,
-    metric_word,
-)
+from quotaapi.console.names import metric_named, metric_word
 from quotaapi.console.plugin.view import Row, View
 from quotaapi.console.plugin.words import nearest, suggestion
 
@@ -31,7 +28,7 @@ NAME: Final = "name"
 """The value of `--sort-by` that is not a metric."""
 
 _LEADING: Final = (COST, "cpu", "gpu", "memory")
-"""The metrics that come first, each with those that count as it."""
+"""The metrics whose columns come first. `cpu` also stands for `requests.cpu`, and so on."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,9 +116,10 @@ def print_rankings(view: View, rankings: Sequence[Ranking], first: str = "") -> 
 
 
 def _distinct(metrics: set[str], wanted: set[str]) -> set[str]:
-    """Returns the metrics, but of twins such as `pods` and `count/pods` only one, unless both are `wanted`.
+    """Leaves out the metrics that would repeat another column, unless they are `wanted`.
 
-    The number of claims, of which each metered object has one, is also left out unless it is wanted or alone.
+    Of twins such as `pods` and `count/pods`, one stays. The number of claims repeats that of metered objects, so it
+    stays only if nothing else does.
     """
     for name in [it for it in metrics if f"count/{it}" in metrics]:
         metrics -= {f"count/{name}"} if f"count/{name}" not in wanted else {name} - wanted

@@ -23,7 +23,7 @@ ALL_OBJECTS: Final = (
 
 
 Choice = QuotaKey | LabelSelector | None
-"""The quotas that a command is confined to: one, those with certain labels, or no particular ones."""
+"""The value of `--quota` or of `-l`, or None if the user gave neither."""
 
 
 def choice_words(only: QuotaKey | LabelSelector) -> str:

@@ -8,11 +8,7 @@ from typing import Final
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import (
-    COST,
-    canonical_metric,
-    format_of,
-)
+from apis.garden.v1beta1.metric_names import COST, canonical_metric, format_of
 from apis.garden.v1beta1.quota import parent_of
 from apis.garden.v1beta1.usagereport import GROUPS, LABEL_PREFIX
 from apis.meta.types.quantity import text_of
@@ -23,12 +19,7 @@ from quotaapi.console.allowances import bindings_of
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject, of_report_item
 from quotaapi.console.limits import applied_limits
-from quotaapi.console.names import (
-    key_of,
-    metric_named,
-    metric_word,
-    quota_name_of,
-)
+from quotaapi.console.names import key_of, metric_named, metric_word, quota_name_of
 from quotaapi.console.plugin.overview import elsewhere, place, warn_of_unenforced
 from quotaapi.console.plugin.ranking import NAME, Consumer, Ranking, leading
 from quotaapi.console.plugin.scope import Choice, charged_here, chosen_quotas, warn_of_unread
@@ -107,14 +98,14 @@ def _paths(applied: Iterable[Object]) -> dict[reader.QuotaKey, str]:
 
 
 def _covering(applied: Iterable[Object]) -> dict[reader.QuotaKey, str]:
-    """Returns the report of the first quota that selects the namespace, if any. It has all objects there."""
+    """Returns the path of one report that has all of the namespace's objects: that of any quota that selects it."""
     return _paths([it for it in applied if not bindings_of(it)][:1])
 
 
 async def read_rankings(session: Session, only: Choice, largest: Largest) -> list[Ranking]:
     """Reads the objects in the session's namespace, and the projects of the quotas in it, or `only` of the chosen ones.
 
-    Unless the objects are sorted by name or no quota selects the namespace, only the `largest` are read.
+    Only the `largest` objects are read. If they are sorted by name, or no quota selects the namespace, all are.
     """
     quotas = await chosen_quotas(session, only)
     applied, rankings = [] if only else await _applied(session), None

@@ -1,4 +1,4 @@
-"""The plugin's words for metrics and times, which it also reads as it prints them, and its hints at misspellings."""
+"""The plugin's words for counts and times, its parser of times, and its hints at misspellings."""
 
 import re
 from collections.abc import Iterable
