@@ -29,7 +29,7 @@ class ScriptedApi:
 
     async def _handle(self, request: web.BaseRequest) -> web.Response:
         await request.read()
-        if request.path.endswith("/cloudprofiles"):
+        if request.method == "GET" and request.path.endswith(("/cloudprofiles", "quotas")):
             return web.json_response({"metadata": {"resourceVersion": "1"}, "items": []})
         step = "200" if "selfsubject" in request.path else self.script.pop(0)
         if step == "close" and request.transport:
