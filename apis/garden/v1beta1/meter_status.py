@@ -150,10 +150,11 @@ def _verdict(clusters: Sequence[object]) -> tuple[str, str, str]:
     if not behind:
         return "True", "AllClustersReady", "every cluster that reports is ready"
     named = "; ".join(
-        f"{text_at(each, 'name')[:CLUSTER_LENGTH]}: {_complaint(each)}"
+        f"cluster {text_at(each, 'name')[:CLUSTER_LENGTH]}: {_complaint(each)}"
         for each in behind[:_NAMED_CLUSTERS]
     )
-    return "False", "ClusterNotReady", f"not ready in {len(behind)} of {len(clusters)}: {named}"
+    more = len(behind[_NAMED_CLUSTERS:])
+    return "False", "ClusterNotReady", f"{named}; and {more} more" if more else named
 
 
 def _complaint(cluster: object) -> str:

@@ -71,7 +71,7 @@ async def test_a_meter_is_ready_if_all_clusters_that_report_are(api: Api) -> Non
     assert created.body["status"]["conditions"][0]["reason"] == "NoCluster"
     assert first["conditions"][0]["status"] == "True"
     assert [each["name"] for each in both["clusters"]] == ["east", "west"]
-    assert both["conditions"][0]["message"] == "not ready in 1 of 2: west: still listing"
+    assert both["conditions"][0]["message"] == "cluster west: still listing"
     assert withdrawn == first
 
 
