@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from apis.garden.v1beta1.amounts import in_one_unit
+from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import Period
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quota import Scope, parent_of
@@ -65,10 +66,11 @@ class Branch:
 
 @dataclass(frozen=True, slots=True)
 class Tree:
-    """A Quota, and the `descendants` of its UsageReport."""
+    """A Quota, and the `descendants` and `currency` of its UsageReport."""
 
     root: Object
     descendants: Sequence[Object]
+    currency: str = ""
 
     def branches(self, now: datetime) -> list[Branch]:
         """Returns all quotas, each followed by its descendants."""
@@ -99,7 +101,7 @@ async def read_trees(asker: reader.Asker, quotas: Sequence[Object]) -> list[Tree
     found = {quota_of(each): each[DESCENDANTS] for each in reports if each.get(DESCENDANTS)}
     below = {key_of(each) for descendants in found.values() for each in descendants}
     return [
-        Tree(root, descendants)
+        Tree(root, descendants, currency_of(*reports))
         for key, descendants in found.items()
         if key not in below and (root := known.get(key) or await reader.from_report(asker, key))
     ]
@@ -109,7 +111,7 @@ async def read_tree(asker: reader.Asker, key: reader.QuotaKey) -> Tree | None:
     """Returns the tree of one quota, even without children, or None if it may not be read. Raises KubeError."""
     for report in await reader.reports(asker, [key], include=DESCENDANTS):
         if root := await reader.from_report(asker, key):
-            return Tree(root, report.get(DESCENDANTS, ()))
+            return Tree(root, report.get(DESCENDANTS, ()), currency_of(report))
     return None
 
 

@@ -89,6 +89,7 @@ def test_show_has_one_quota_in_full(quota: Run, which: str) -> None:
     for line in ("Selects <all>", "Enforced False: no Meter", "Contact ada@", "requests.cpu 8 10 "):
         assert line in shown
     assert re.search("^Namespaces .*shop, warehouse", shown, re.MULTILINE)
+    assert "Currency EUR\n" in shown
 
 
 def test_a_selector_chooses_quotas(quota: Run) -> None:

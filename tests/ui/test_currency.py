@@ -1,10 +1,11 @@
 """The server's `--currency` in the API, on the page and in the plugin."""
 
+from functools import partial
 from pathlib import Path
 
 import pytest
 
-from tests.builders import a_binding, a_priced_profile, a_quota, a_shoot
+from tests.builders import a_binding, a_priced_profile, a_quota, a_request, a_shoot
 from tests.ui.installation import SPONSOR, installed
 from tests.ui.reader import Reader
 
@@ -45,3 +46,19 @@ def test_clients_learn_the_currency_from_the_api(
         assert "The cost is in EUR per hour." in capsys.readouterr().err
         assert site.plugin(SPONSOR, "-n", "blue") == 0
         assert "/5000.00 EUR" in capsys.readouterr().out
+
+        site.have(
+            a_quota(name="share", scope="project", metrics={"cost": "10"}),
+            a_binding(name="other", namespace="blue", quotas=["share"]),
+            a_request(namespace="blue", quota="share", metrics={"cost": "1"}),
+        )
+        assert site.plugin(SPONSOR, "approve", "blue/request", "--yes") == 0
+        assert "Currency EUR" in " ".join(capsys.readouterr().err.split())
+
+        whole = partial(a_quota, scope="shared", metrics={"cost": "10"}, selects={"team": "typo"})
+        site.have(whole(name="all"), whole(namespace="blue", parent="garden-trial/all"))
+        assert site.plugin(SPONSOR, "show", "garden-trial/all") == 0
+        shown = " ".join("".join(capsys.readouterr()).split())
+        assert "Namespaces <none>: the quota selects no namespace" in shown
+        assert "Currency EUR" in shown
+        assert "The cost is in EUR per hour, and its budget in EUR." in shown

@@ -5,6 +5,9 @@ import sys
 
 from rich.console import Console
 
+from apis.garden.v1beta1.appliedquota import currency_of
+from apis.garden.v1beta1.budget import limited_metrics
+from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotadecision import granted_terms
 from apis.meta.values import Object
 from quotaapi.console import reader
@@ -24,6 +27,8 @@ async def confirm(session: Session, request: Object, decision: Object, *, ask: b
     terms = granted_terms(decision, request)
     quotas = await reader.quotas_for_decision(session, request)
     fields = [*request_row(request).items(), ("To grant", terms_words(terms))]
+    if COST in limited_metrics(request["spec"]):
+        fields.append(("Currency", currency_of(*quotas.applied)))
     for effect in increases(request, terms, quotas.applied):
         fields.append(("Effect", f"{effect.subject}: {effect.text}"))
         fields += [("" if room.enough else "Warning", room.text) for room in effect.rooms]

@@ -1,6 +1,9 @@
 """Shows one quota in full, for `kubectl quota show NAME`."""
 
+from apis.garden.v1beta1.appliedquota import currency_of
+from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.common import enforced_condition, quota_of
+from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quota import parent_of, selector_of
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import own_namespace
@@ -15,7 +18,7 @@ from quotaapi.console.plugin.overview import elsewhere, place, read_sponsored
 from quotaapi.console.plugin.request_view import request_row
 from quotaapi.console.plugin.scope import chosen_quotas
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.sponsor_view import print_quotas
+from quotaapi.console.plugin.sponsor_view import Sponsored, print_quotas
 from quotaapi.console.plugin.tree import print_tree
 from quotaapi.console.plugin.view import View
 from quotaapi.console.plugin.words import suggestion
@@ -53,14 +56,13 @@ async def describe(session: Session, view: View, quota: Object) -> None:
     if "quotaRef" in quota["spec"]:
         key, listed = quota_of(quota), await if_allowed(session.list("quotarequests"))
         requests = [it for it in listed or () if quota_of(it) == key]
-        _print_facts(view, key, quota, [])
+        _print_facts(view, key, quota, "", currency_of(quota))
         print_each_limit(view, applied_limits([quota]), [quota])
     else:
         (sponsored,) = await read_sponsored(session, [quota])
         requests = list(sponsored.requests)
-        _print_facts(
-            view, key_of(quota), quota, sorted(map(own_namespace, sponsored.projects or ()))
-        )
+        currency = await reader.currency(session, quotas=[quota])
+        _print_facts(view, key_of(quota), quota, _namespaces(view, sponsored), currency)
         print_quotas(view, [sponsored])
         for tree in await read_trees(session, [quota]):
             print_tree(view, tree, session.clock())
@@ -72,19 +74,29 @@ async def describe(session: Session, view: View, quota: Object) -> None:
         )
 
 
-def _print_facts(view: View, key: tuple[str, str], quota: Object, namespaces: list[str]) -> None:
+def _namespaces(view: View, sponsored: Sponsored) -> str:
+    names = sorted(map(own_namespace, sponsored.projects or ()))
+    if not names and sponsored.projects is not None and selector_of(sponsored.quota) is not None:
+        return "<none>: the quota selects no namespace"
+    if view.is_terminal and (more := names[_MAX_NAMESPACES:]):
+        names = [*names[:_MAX_NAMESPACES], f"and {len(more)} more"]
+    return ", ".join(names)
+
+
+def _print_facts(
+    view: View, key: tuple[str, str], quota: Object, namespaces: str, currency: str
+) -> None:
     spec, selector, enforced = quota["spec"], selector_of(quota), enforced_condition(quota)
-    if view.is_terminal and (more := namespaces[_MAX_NAMESPACES:]):
-        namespaces = [*namespaces[:_MAX_NAMESPACES], f"and {len(more)} more"]
     fields = {
         "Name": "/".join(key),
         "Scope": f"{spec['scope']}: {SHARED_BY[spec['scope']]}",
         "Part of": "/".join(parent_of(quota) or ()),
         "Selects": "" if selector is None else str(LabelSelector.of_object(selector)) or "<all>",
-        "Namespaces": ", ".join(namespaces),
+        "Namespaces": namespaces,
         "Machine types": ", ".join(spec.get("machineTypes", ())),
         "Enforced": f"{enforced['status']}: {enforced['message']}" if enforced else "",
         "Contact": spec.get("contact", ""),
+        "Currency": currency if COST in limited_metrics(spec) else "",
     }
     view.fields([(name, text) for name, text in fields.items() if text])
     view.line("")

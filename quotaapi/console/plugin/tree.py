@@ -3,10 +3,11 @@
 from collections.abc import Iterator
 from datetime import datetime
 
+from apis.garden.v1beta1.metric_names import COST
 from quotaapi.console.division import Allotment, Branch, Tree
 from quotaapi.console.limits import is_shared
 from quotaapi.console.names import full_name, metric_word
-from quotaapi.console.plugin.view import Row, View
+from quotaapi.console.plugin.view import Row, View, note
 
 _NOTHING = Allotment("<none>", "", 0, None, lambda _: "-")
 
@@ -15,6 +16,8 @@ def print_tree(view: View, tree: Tree, now: datetime) -> None:
     view.line(f"\nHow {full_name(tree.root)} is divided:")
     rows = [row for branch in tree.branches(now) for row in _rows(branch)]
     view.narrowed(rows, keep=3, ranked=("Limit", "Given away", "Too much"))
+    if tree.currency and any(row["Metric"] in (COST, f"budget:{COST}") for row in rows):
+        note(f"The cost is in {tree.currency} per hour, and its budget in {tree.currency}.")
 
 
 def _rows(branch: Branch) -> Iterator[Row]:
