@@ -9,7 +9,7 @@ image:
 # Number of servers. All of them serve; one of them also runs the controllers.
 replicas: 2
 
-# Requests and limits of each server. The defaults suffice for one core and 20,000 shoots.
+# Requests and limits of each server. The defaults suffice for [40,000 pods](operations.md#sizing).
 resources:
   requests:
     cpu: 250m
@@ -22,7 +22,7 @@ etcd:
   members: 0
   # StorageClass of its volumes, which should be SSDs. Empty: the cluster's default. Cannot be changed later.
   storageClass: ""
-  # Size in GiB at which its database is [full](operations.md#etcd-is-full). A member's memory is limited to the same size.
+  # Size in GiB at which its database is [full](operations.md#etcd-is-full). A member's memory is limited to the same size. The default suffices for 80,000 pods.
   quotaGiB: 2
   # Size of each volume in GiB: at least four times `quotaGiB`, so that a restore fits. Cannot be changed later.
   volumeGiB: 8
@@ -78,7 +78,7 @@ meter:
   enabled: false
   # Number of replicas. While none runs, Meters with the action `Deny` refuse the writes that they guard, unless their `failurePolicy` is `Ignore`.
   replicas: 2
-  # Requests and limits of each replica.
+  # Requests and limits of each replica. The defaults suffice for [100,000 pods](operations.md#sizing).
   resources:
     requests:
       cpu: 100m
