@@ -27,7 +27,7 @@ from quotaapi.console.plugin.words import nearest, suggestion
 NAME: Final = "name"
 """The value of `--sort-by` that is not a metric."""
 
-_LEADING: Final = (COST, "cpu", "gpu", "memory")
+_LEADING: Final = (COST, "gpu", "cpu", "memory")
 """The metrics whose columns come first. `cpu` also stands for `requests.cpu`, and so on."""
 
 
