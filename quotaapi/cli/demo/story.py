@@ -66,8 +66,8 @@ def _ago(now: datetime, days: float) -> datetime:
 
 
 def _daily_jobs(now: datetime) -> Iterator[Workload]:
-    """Yields the builds and evaluations that start at 7:00 on each working day."""
-    for days in range(DAYS - 1):
+    """Yields the builds and evaluations that started at 7:00 on each earlier working day. All have ended."""
+    for days in range(1, DAYS - 1):
         start = _ago(now, days).replace(hour=7, minute=0, second=0)
         if start.weekday() > _FRIDAY:
             continue
@@ -96,7 +96,7 @@ def _pods(now: datetime, workload: Workload, prices: MeterPrices) -> Iterator[St
             "workload": workload.name,
             "labels": {"owner": workload.owner},
         }
-        yield from writes.run(start, end if end and end <= now else None, claim)
+        yield from writes.run(start, end, claim)
 
 
 def _databases(now: datetime) -> Iterator[StoryRequest]:

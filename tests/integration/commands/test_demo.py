@@ -44,7 +44,7 @@ async def read_demo(directory: Path, now: datetime) -> dict[str, Object]:
 @pytest.mark.parametrize(
     "now",
     [
-        datetime(2026, 6, 1, 0, 0, 30, tzinfo=UTC),
+        datetime(2026, 6, 1, 10, 0, 30, tzinfo=UTC),
         pytest.param(datetime(2025, 8, 31, 23, 59, tzinfo=UTC), marks=pytest.mark.slow),
     ],
     ids=["a Monday that begins a month", "a Sunday that ends the longest two months"],
@@ -61,7 +61,7 @@ async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now:
     assert phases == {"Pending": 2, "Granted": 1, "Denied": 1}
     status = {each["metadata"]["name"]: each.get("status", {}) for each in quotas}
     assert status["speech"]["used"][GPU] == status["speech"]["hard"][GPU]
-    assert int(status["language"]["used"][GPU]) > 10
+    assert (status["language"]["used"][GPU], status["vision"]["used"][GPU]) == ("12", "10")
     assert [
         name
         for name, each in status.items()
