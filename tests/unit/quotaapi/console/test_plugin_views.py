@@ -152,7 +152,7 @@ def test_top_sorts_by_amount_and_keeps_names_whole_and_a_column_in_one_unit() ->
 @pytest.mark.parametrize(
     ("fullness", "heading"),
     [
-        ({}, "PROJECT COST REQUESTS.CPU REQUESTS.NVIDIA.COM/GPU PODS"),
+        ({}, "PROJECT COST REQUESTS.NVIDIA.COM/GPU REQUESTS.CPU PODS"),
         (
             {"requests.storage": 95, "requests.cpu": 9},
             "PROJECT COST REQUESTS.CPU PODS REQUESTS.STORAGE",
