@@ -146,7 +146,7 @@ async def test_amounts_are_shown_in_the_format_of_their_limit(
         ({LICENSES: "1e300"}, "must be less than or equal to 9223372036854775807"),
         ({LICENSES: "many"}, "quantities must match"),
         ({"count/pods": "500m"}, "must be an integer"),
-        ({"licenses": "1"}, '"<domain>/<name>"'),
+        ({"licenses": "1"}, "a name with a domain"),
         ({"shoots": "1"}, "the server counts these objects itself"),
         ({"cpu": "1", "cpus": "1"}, "is the same metric"),
         ({f"example.com/{'x' * 5000}": "1"}, "no more than 317 characters"),
@@ -210,7 +210,7 @@ async def test_a_table_shows_the_charge_and_the_object(api: Api) -> None:
     (row,) = (await api.request("GET", CLAIM, headers=accept)).body["rows"]
 
     assert row["cells"][1] == f"{LICENSES}: 1"
-    assert row["cells"][3:6] == ["deployments.apps/web", "", "2999-01-01T00:00:00Z"]
+    assert row["cells"][2:5] == ["deployments.apps/web", "", "2999-01-01T00:00:00Z"]
 
 
 async def test_a_grant_raises_the_limit_of_a_qualified_metric(api: Api) -> None:
