@@ -2,7 +2,7 @@
 
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.common import enforced_condition, quota_of
+from apis.garden.v1beta1.common import enforced_condition, quota_of, some_names
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quota import parent_of, selector_of
 from apis.meta.types.selectors import LabelSelector
@@ -78,9 +78,7 @@ def _namespaces(view: View, sponsored: Sponsored) -> str:
     names = sorted(map(own_namespace, sponsored.projects or ()))
     if not names and sponsored.projects is not None and selector_of(sponsored.quota) is not None:
         return "<none>: the quota selects no namespace"
-    if view.is_terminal and (more := names[_MAX_NAMESPACES:]):
-        names = [*names[:_MAX_NAMESPACES], f"and {len(more)} more"]
-    return ", ".join(names)
+    return some_names(names, _MAX_NAMESPACES if view.is_terminal else len(names))
 
 
 def _print_facts(

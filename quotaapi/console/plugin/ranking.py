@@ -105,7 +105,9 @@ def print_rankings(view: View, rankings: Sequence[Ranking], first: str = "") -> 
         consumers, limits = ranking.consumers, {it.metric: it for it in by_percent}
         metrics = in_order(_distinct(ranking.metrics(), {first, *limits}), first)
         further = [name for name in consumers[0].cells if any(it.cells[name] for it in consumers)]
-        columns = {ranking.noun: [each.name for each in consumers]}
+        # The key of a label may also be the name of a metric.
+        noun = NAME if ranking.noun in map(metric_word, metrics) else ranking.noun
+        columns = {noun: [each.name for each in consumers]}
         columns |= {name: [each.cells[name] or "-" for each in consumers] for name in further}
         columns |= {metric_word(it): _column(it, consumers, limits.get(it)) for it in metrics}
         rows = [

@@ -173,6 +173,14 @@ def test_a_narrow_top_keeps_the_metrics_nearest_to_their_limits(fullness, headin
     assert "-o wide shows all" in capsys.readouterr().err
 
 
+def test_a_label_that_is_named_like_a_metric_keeps_its_column() -> None:
+    table = ranking.Ranking("cost", [ranking.Consumer("sales", {"cost": "2"}, {})])
+
+    lines = shown(lambda view: ranking.print_rankings(view, [table]), 80)
+
+    assert lines == ["NAME COST", "sales 2.00"]
+
+
 def test_a_metered_object_is_shown_under_its_own_name_and_with_its_cluster_if_there_are_several() -> (
     None
 ):
