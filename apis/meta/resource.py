@@ -55,6 +55,7 @@ class Resource:
     * `released_finalizer` is removed by a delete that has the object's resourceVersion as a precondition. So the
       controller that owns the finalizer can delete an object in one write.
     * `watch_instead` tells a client what to watch if the kind can be listed but not watched.
+    * `list_parameters` has the OpenAPI type and the description of each query parameter that only this kind's lists take.
     * `stable_part` returns an object without the fields that change when other objects are written. Every write
       computes those fields anew.
     * `defaults` fills in, in place, the defaults that depend on other fields.
@@ -84,6 +85,7 @@ class Resource:
     in_use_finalizer: str = ""
     released_finalizer: str = ""
     watch_instead: str = ""
+    list_parameters: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     stable_part: Callable[[Object], Object] | None = None
     defaults: Callable[[Object], None] = lambda _obj: None
     rules: Callable[[Object, Object | None], list[FieldError]] = lambda _new, _old: []

@@ -1,0 +1,240 @@
+"""Bill: the spending of namespaces over a range of days. It is computed for each request, and never stored.
+
+There are three ways to ask for one, and they differ only in the right that they need and in what they may show:
+
+    bills                                         all namespaces
+    namespaces/NS/bills                           one namespace, since it was created
+    namespaces/NS/quotas/NAME/usage?include=bill  the days that belong to one quota
+"""
+
+from enum import StrEnum
+from typing import Final
+
+from apis.garden.v1beta1.amounts import is_size
+from apis.garden.v1beta1.budget import UNITS_DOC
+from apis.garden.v1beta1.metric_names import COST
+from apis.group import GARDEN_V1BETA1
+from apis.meta.columns import text_cell
+from apis.meta.resource import Column, Resource
+from apis.meta.schema.schema import Schema
+from apis.meta.schema.structural import Format, ListOf, MapOf, String, Struct
+from apis.meta.storage.record import Header
+from apis.meta.types.names import label_key
+from apis.meta.unstructured import list_at, text_at
+from apis.meta.values import Object
+
+BY_NAMESPACE: Final = "namespace"
+BY_QUOTA: Final = "quota"
+LABEL_PREFIX: Final = "label:"
+"""The values of the parameter `groupBy`. The key of a label follows the prefix."""
+
+DAY: Final = "day"
+"""The only value of the parameter `interval`."""
+
+PAGE_ROWS: Final = 20_000
+"""With `interval=day`, a page ends after the day that takes it past this number of rows."""
+
+
+class Unit(StrEnum):
+    """The values of `units`, which tell a client how to format the amounts of a metric."""
+
+    MONEY = "Money"
+    BYTES = "Bytes"
+    PLAIN = "Plain"
+
+
+def unit_of(metric: str) -> Unit:
+    """Returns the unit of a metric, as far as its name tells."""
+    if metric == COST:
+        return Unit.MONEY
+    return Unit.BYTES if is_size(metric) else Unit.PLAIN
+
+
+def is_bill_grouping(text: str) -> bool:
+    """Reports whether a text is a valid value of a bill's parameter `groupBy`."""
+    if text.startswith(LABEL_PREFIX):
+        return not label_key(text.removeprefix(LABEL_PREFIX))
+    return text in (BY_NAMESPACE, BY_QUOTA)
+
+
+PARAMETERS: Final = {
+    "from": (
+        "string",
+        "The first day in UTC, such as `2026-11-09`. Defaults to the first day of the month of `to`.",
+    ),
+    "to": ("string", "The last day in UTC, which is included. Defaults to today."),
+    "quota": (
+        "string",
+        "Bill only the days that belong to a quota of this name, as `NAMESPACE/NAME`. The quota may have "
+        "been deleted.",
+    ),
+    "namespace": ("string", "Bill only this namespace. It may have been deleted."),
+    "groupBy": (
+        "string",
+        f"What each row stands for: `{BY_NAMESPACE}` (the default), `{LABEL_PREFIX}KEY` or `{BY_QUOTA}`.",
+    ),
+    "interval": (
+        "string",
+        f"With `{DAY}`, each day has rows of its own. By default, a row is the sum of all days.",
+    ),
+    "metrics": ("string", "Return only these metrics, separated by commas."),
+}
+"""The query parameters of a list, each with its type and description."""
+
+
+def _amounts(doc: str) -> MapOf:
+    return MapOf(doc=doc, values=String(doc="An exact decimal number, such as `12.5` or `-3`."))
+
+
+def _names(doc: str, item: str) -> ListOf:
+    return ListOf(doc=doc, items=String(doc=item))
+
+
+_ROW_NAME = String(
+    doc="The namespace, the value of the label, or the quota as `NAMESPACE/NAME`. It is empty for "
+    "spending without the label or without a quota."
+)
+
+_CORRECTION = Struct(
+    doc="Present if this row is a Correction. It follows the row that it corrects.",
+    fields={
+        "name": String(doc="The name of the Correction."),
+        "namespace": String(doc="The namespace whose spending it corrects."),
+        "date": String(doc="The day whose spending it corrects."),
+        "reason": String(doc="Why it was made."),
+        "createdBy": String(doc="The user who made it."),
+    },
+)
+
+_ROW = Struct(
+    doc="The spending of one group, or one Correction of that group.",
+    fields={
+        "name": _ROW_NAME,
+        "date": String(doc=f"The day. Present only with `interval={DAY}`."),
+        "spent": _amounts(f"The spending, by metric. {UNITS_DOC}"),
+        "roundedCost": String(
+            doc="The cost with two decimals, rounded so that the rows add up to `total.roundedCost` "
+            "exactly. Absent if the row has no cost."
+        ),
+        "net": _amounts("`spent` plus the group's corrections. Absent if it has none."),
+        "labels": MapOf(
+            doc="The namespace's billing labels on the last day of this row. Present only with "
+            f"`groupBy={BY_NAMESPACE}`.",
+            values=String(doc="The value of the label."),
+        ),
+        "correction": _CORRECTION,
+    },
+)
+
+_PRESENT = {
+    "charged": _amounts("The amounts that are in use, whether running or pending."),
+    "running": _amounts("The part of `charged` that is running, and so is being billed."),
+    "pending": _amounts("The part of `charged` that is still waiting, and so is not being billed."),
+}
+
+_IN_USE = Struct(
+    doc="The usage at `asOf`, grouped like `rows`. Present only if `to` is today or later.",
+    fields={
+        "rows": ListOf(
+            doc="The groups, ordered by name.",
+            items=Struct(
+                doc="The usage of one group.",
+                fields={
+                    "name": _ROW_NAME,
+                    **_PRESENT,
+                    "quotas": _names(
+                        "The quotas that select the namespace, as far as this bill may name them. "
+                        f"Present only with `groupBy={BY_NAMESPACE}`.",
+                        "A quota, as `NAMESPACE/NAME`.",
+                    ),
+                },
+            ),
+        ),
+        "total": Struct(
+            doc=f"The sum of the rows. Absent with `groupBy={BY_QUOTA}`.", fields=_PRESENT
+        ),
+    },
+)
+
+BILL_FIELDS: Final = {
+    "from": String(doc="The first day that this bill covers, in UTC."),
+    "to": String(doc="The last day that this bill covers, in UTC."),
+    "asOf": String(doc="The time until which spending is counted.", format=Format.DATE_TIME),
+    "currency": String(
+        doc="The currency of `cost`. It is the server's `--currency`, if that is set."
+    ),
+    "groupBy": String(doc="What each row stands for, as in the parameter of the same name."),
+    "billingLabels": _names(
+        "The labels of namespaces that are recorded with each day: the server's `--billing-labels`.",
+        "The key of a label.",
+    ),
+    "units": MapOf(
+        doc="The unit of every metric in this bill.",
+        values=String(doc="How to format the metric's amounts.", enum=tuple(map(str, Unit))),
+    ),
+    "restricted": _names(
+        "The metrics that have a limit or a budget in an existing quota that this bill may name.",
+        "The name of a metric.",
+    ),
+    "warnings": _names("Reasons why this bill may not be what you expect.", "A sentence."),
+    "rows": ListOf(
+        doc="The groups and their corrections, ordered by date and name. They add up to `total`.",
+        items=_ROW,
+    ),
+    "total": Struct(
+        doc=f"The sum of all rows. Absent with `groupBy={BY_QUOTA}`, because several quotas can "
+        "cover the same spending.",
+        fields={
+            "spent": _amounts("The spending including corrections, by metric."),
+            "roundedCost": String(doc="The cost with two decimals. Absent if no row has a cost."),
+        },
+    ),
+    "days": ListOf(
+        doc=f"The total of each day on which something was spent. Absent with `groupBy={BY_QUOTA}`.",
+        items=Struct(
+            doc="The total of one day.",
+            fields={
+                "date": String(doc="The day in UTC."),
+                "spent": _amounts("The spending including corrections, by metric."),
+            },
+        ),
+    ),
+    "inUse": _IN_USE,
+}
+"""The fields of a Bill, which a UsageReport has under `bill`."""
+
+
+def _cost(obj: Object, _header: Header) -> object:
+    cost = text_at(obj, "total", "roundedCost")
+    return f"{cost} {text_at(obj, 'currency')}".rstrip() if cost else None
+
+
+def _corrections(obj: Object, _header: Header) -> object:
+    return len({row["correction"]["name"] for row in list_at(obj, "rows") if "correction" in row})
+
+
+BILL: Final = Resource(
+    GARDEN_V1BETA1,
+    kind="Bill",
+    plural="bills",
+    singular="bill",
+    schema=Schema(
+        Struct(
+            doc="The spending of one namespace or of all namespaces, by default in the current month. "
+            "A list always has exactly one Bill, which the server computes from the query parameters "
+            f"{', '.join(PARAMETERS)}. `kubectl quota report` shows its rows.",
+            fields=BILL_FIELDS,
+        )
+    ),
+    columns=(
+        Column("From", text_cell("from"), description="The first day."),
+        Column("To", text_cell("to"), description="The last day."),
+        Column("Cost", _cost, description="The total cost, including corrections."),
+        Column(
+            "Corrections", _corrections, type="integer", description="The number of corrections."
+        ),
+    ),
+    verbs=("list",),
+    watch_instead="they are computed for each request and cannot be watched. List them again instead",
+    list_parameters=PARAMETERS,
+)
