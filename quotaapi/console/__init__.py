@@ -2,6 +2,6 @@
 
 Both show one model, which lives here and does no I/O: `limits` (a limit or budget with its usage), `allowances` (what a
 project has left), `fullness` (how full a quota is), `charged` (the objects), `usage_reports` (spending),
-`project_totals` and `bill` (sums by project), and `grant_effects`. Both get it from `reader`, `object_reader` and
+`bill_values` (the bill), and `grant_effects`. Both get it from `reader`, `object_reader`, `bills` and
 `division` (the trees of divided quotas). `page` and `plugin` only present it, and write.
 """

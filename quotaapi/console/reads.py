@@ -1,4 +1,4 @@
-"""The two kinds of reads: lists, and UsageReports. Each is a value, so the page can use it as a key of its cache."""
+"""The kinds of reads: lists, UsageReports and bills. Each is a value, so the web UI can use it as a key of its cache."""
 
 import asyncio
 from collections.abc import Mapping
@@ -29,11 +29,15 @@ class Caller(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """The result of a read. It is not `complete` if a limit has ended it. `version` is a list's resourceVersion."""
+    """The result of a read. It is not `complete` if a limit has ended it. `version` is a list's resourceVersion.
+
+    `next_page` is the token with which a bill continues.
+    """
 
     items: list[Object]
     complete: bool = True
     version: str = ""
+    next_page: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,4 +113,24 @@ class ReportsRead:
         return body
 
 
-Read = ListRead | ReportsRead
+@dataclass(frozen=True, slots=True)
+class BillRead:
+    """A request for one page of a bill, from the resource `bills` or from a UsageReport. Its one item is the Bill.
+
+    A bill about the `past` is kept for as long as possible.
+    """
+
+    visitor: Caller
+    path: str
+    parameters: tuple[tuple[str, str], ...]
+    past: bool = False
+
+    async def send(self) -> Listing:
+        """Raises KubeError."""
+        body = (await call(self.visitor.client, "GET", self.path, query=dict(self.parameters))).body
+        if "bill" in body:
+            return Listing([body["bill"]], next_page=body.get("continue", ""))
+        return Listing(body["items"], next_page=body["metadata"].get("continue", ""))
+
+
+Read = ListRead | ReportsRead | BillRead

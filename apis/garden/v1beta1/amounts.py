@@ -131,7 +131,9 @@ def shown_amount(metric: str, nanos: int, form: Format | None = None) -> str:
 
 
 def decimal_text(nanos: int, *, is_money: bool = False) -> str:
-    """Formats an amount of at least 0 as an exact quantity without a suffix: `1500` or `1.5`, or `1.50` for money."""
+    """Formats an amount as an exact quantity without a suffix: `1500` or `-1.5`, or `1.50` for money."""
+    if nanos < 0:
+        return f"-{decimal_text(-nanos, is_money=is_money)}"
     whole, rest = divmod(nanos, NANOS)
     decimals = f"{rest:09d}".rstrip("0").ljust(2 if is_money else 0, "0")
     return f"{whole}.{decimals}" if decimals else str(whole)
@@ -195,7 +197,7 @@ class PlainUnit:
         return NANOS * (GIBI if self.is_size else 1)
 
     def number(self, nanos: int) -> Decimal:
-        """Returns an amount of at least 0 with up to nine decimals, for files and for sorting."""
+        """Returns an amount with up to nine decimals, for files and for sorting."""
         return Decimal(decimal_text(nanos * NANOS // self.nanos))
 
     def rounded(self, nanos: int) -> int:

@@ -19,7 +19,7 @@ from apis.garden.v1beta1.register import BY_PLURAL
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.page.visitors import Visitor
-from quotaapi.console.reads import CORE, Listing, ListRead, Read, ReportsRead
+from quotaapi.console.reads import CORE, Listing, ListRead, Read
 from quotaapi.kube.errors import Forbidden, KubeError
 from quotaapi.kube.kube_api import METADATA_ONLY
 
@@ -69,7 +69,7 @@ class WatchedReads:
         # Whatever goes wrong here, the pages read again and report it. It must not end the process.
         with suppress(Exception):
             async with asyncio.timeout(KEEP_SECONDS):
-                if isinstance(read, ReportsRead) and read.past:
+                if not isinstance(read, ListRead) and read.past:
                     await asyncio.sleep(KEEP_SECONDS)
                 elif not (isinstance(read, ListRead) and read.watched):
                     await asyncio.sleep(REFRESH_SECONDS)

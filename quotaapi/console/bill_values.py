@@ -1,0 +1,173 @@
+"""The server's bill as typed values. `bills` reads it.
+
+Spending is in nanos of a metric times hours, and is negative in a credit. Usage is in nanos of a metric.
+Every sum comes from the server, so that the plugin and the web UI cannot disagree with it or with each other.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import date, datetime
+
+from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.metric_names import COST
+from apis.meta.types.quantity import nanos_of
+from apis.meta.types.times import parse_rfc3339
+from apis.meta.values import Object
+from quotaapi.console.periods import DayRange
+
+Amounts = Mapping[str, int]
+
+
+@dataclass(frozen=True, slots=True)
+class Correction:
+    """The Correction that a row of the bill stands for."""
+
+    name: str
+    namespace: str
+    day: date
+    reason: str
+    created_by: str
+
+
+@dataclass(frozen=True, slots=True)
+class BillRow:
+    """The spending of one group, or one correction to it.
+
+    `name` is a namespace, a label's value (empty if the label is missing) or a quota's `namespace/name`.
+    `rounded_cost` is in whole cents, chosen so that the rows add up to the total. `net` is the group's spending after
+    its corrections. `day` is set only in a bill by day, and `labels` only in a bill by namespace.
+    """
+
+    name: str
+    spent: Amounts
+    rounded_cost: int
+    net: Amounts
+    labels: Mapping[str, str]
+    day: date | None = None
+    correction: Correction | None = None
+
+    def shown(self, metric: str) -> int:
+        """Returns the amount to show for a metric: the rounded cost, or the exact amount of any other metric."""
+        return self.rounded_cost if metric == COST else self.spent.get(metric, 0)
+
+
+@dataclass(frozen=True, slots=True)
+class InUse:
+    """The present usage of one group. `quotas` are those that apply to it, if the group is a namespace."""
+
+    name: str
+    charged: Amounts
+    running: Amounts
+    pending: Amounts
+    quotas: Sequence[str] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Bill:
+    """The spending in the days of `period`, as the server computed it at the time `as_of`.
+
+    `quota` (as `namespace/name`) and `namespace` say what the bill is limited to, and are empty otherwise.
+    `units` has every metric that was spent, with the cost first. `restricted` has the metrics with a limit or a budget.
+    Rows by quota overlap, so such a bill has no `total`, no `days` and no `in_use_total`.
+    `in_use` is empty unless the period includes today. `next_page` is a token if a bill by day continues.
+    """
+
+    period: DayRange
+    as_of: datetime
+    currency: str
+    group_by: str
+    billing_labels: Sequence[str]
+    units: Mapping[str, PlainUnit]
+    restricted: frozenset[str]
+    warnings: Sequence[str]
+    rows: Sequence[BillRow]
+    total: BillRow | None
+    days: Mapping[date, Amounts]
+    in_use: Sequence[InUse]
+    in_use_total: InUse | None
+    quota: str = ""
+    namespace: str = ""
+    next_page: str = ""
+
+    @property
+    def today(self) -> date:
+        """The server's date, in UTC."""
+        return self.as_of.date()
+
+    @property
+    def main_units(self) -> Mapping[str, PlainUnit]:
+        """The columns of a table for people: the cost and the restricted metrics, or else all metrics."""
+        wanted = {COST, *self.restricted}
+        main = {metric: unit for metric, unit in self.units.items() if metric in wanted}
+        return main or self.units
+
+
+def parse_bill(body: Object, *, quota: str = "", namespace: str = "", next_page: str = "") -> Bill:
+    """Converts a Bill of the API to typed values. The keyword arguments say how it was requested."""
+    currency = body.get("currency", "")
+    in_use = body.get("inUse", {})
+    units = {
+        metric: PlainUnit.of(metric, in_bytes=unit == "Bytes", currency=currency)
+        for metric, unit in sorted(body.get("units", {}).items(), key=_cost_first)
+    }
+    return Bill(
+        period=DayRange(date.fromisoformat(body["from"]), date.fromisoformat(body["to"])),
+        as_of=parse_rfc3339(body["asOf"]),
+        currency=currency,
+        group_by=body["groupBy"],
+        billing_labels=body.get("billingLabels", ()),
+        units=units,
+        restricted=frozenset(body.get("restricted", ())),
+        warnings=body.get("warnings", ()),
+        rows=[_row(row) for row in body.get("rows", ())],
+        total=_row(body["total"]) if "total" in body else None,
+        days={
+            date.fromisoformat(day["date"]): _nanos(day, "spent") for day in body.get("days", ())
+        },
+        in_use=[_in_use(row) for row in in_use.get("rows", ())],
+        in_use_total=_in_use(in_use["total"]) if "total" in in_use else None,
+        quota=quota,
+        namespace=namespace,
+        next_page=next_page,
+    )
+
+
+def _cost_first(item: tuple[str, str]) -> tuple[bool, str]:
+    return item[0] != COST, item[0]
+
+
+def _row(row: Object) -> BillRow:
+    spent = _nanos(row, "spent")
+    return BillRow(
+        name=row.get("name", ""),
+        spent=spent,
+        rounded_cost=nanos_of(row.get("roundedCost", "0")),
+        net=_nanos(row, "net") if "net" in row else spent,
+        labels=row.get("labels", {}),
+        day=date.fromisoformat(row["date"]) if "date" in row else None,
+        correction=_correction(row["correction"]) if "correction" in row else None,
+    )
+
+
+def _correction(fields: Object) -> Correction:
+    return Correction(
+        name=fields["name"],
+        namespace=fields["namespace"],
+        day=date.fromisoformat(fields["date"]),
+        reason=fields.get("reason", ""),
+        created_by=fields.get("createdBy", ""),
+    )
+
+
+def _in_use(row: Object) -> InUse:
+    return InUse(
+        name=row.get("name", ""),
+        charged=_nanos(row, "charged"),
+        running=_nanos(row, "running"),
+        pending=_nanos(row, "pending"),
+        quotas=row.get("quotas", ()),
+    )
+
+
+def _nanos(parent: Object, field: str) -> dict[str, int]:
+    return {metric: nanos_of(text) for metric, text in parent.get(field, {}).items()}

@@ -1,0 +1,153 @@
+"""Reads the bill for the plugin and the web UI, by whichever way a person's rights allow.
+
+The server gives the same answer in three places, each with a right of its own:
+
+    bills                                   the whole bill, including deleted namespaces and quotas
+    namespaces/NS/bills                     one namespace, from the day on which it was created
+    namespaces/NS/quotas/NAME/usage         the spending under one existing quota
+
+A query tries them from the widest to the narrowest. Someone who may only read some quotas gets one bill for each of
+the top-most ones. Those bills may overlap, so clients show them one after the other and never add them up.
+"""
+
+from collections.abc import AsyncIterator, Iterator
+from dataclasses import dataclass, replace
+from typing import Final
+
+from apis.garden.v1beta1.quota import parent_of
+from quotaapi.console.bill_values import Bill, parse_bill
+from quotaapi.console.calls import if_allowed, if_readable, path_of
+from quotaapi.console.names import key_of
+from quotaapi.console.periods import DayRange
+from quotaapi.console.reader import Asker, QuotaKey, own_quotas
+from quotaapi.console.reads import BillRead
+from quotaapi.console.usage_reports import usage_path
+from quotaapi.kube.errors import Forbidden
+
+BY_NAMESPACE: Final = "namespace"
+BY_QUOTA: Final = "quota"
+BY_LABEL: Final = "label:"
+"""The prefix of a grouping by a billing label, as in `label:team`."""
+
+_PLURAL: Final = "bills"
+
+
+@dataclass(frozen=True, slots=True)
+class BillQuery:
+    """A request for the bill. Without a `period`, it covers the server's present month until today.
+
+    `quota` and `namespace` limit the bill, and so do `metrics` unless they are empty.
+    """
+
+    period: DayRange | None = None
+    group_by: str = BY_NAMESPACE
+    quota: QuotaKey | None = None
+    namespace: str = ""
+    by_day: bool = False
+    metrics: tuple[str, ...] = ()
+
+
+async def read_bill(asker: Asker, query: BillQuery, *, past: bool = False) -> Bill:
+    """Returns the bill. A long bill by day has further pages, which `later_pages` reads.
+
+    Set `past` if the web UI may cache the answer for as long as possible.
+    Raises Forbidden if the person has no right that covers the query, and KubeError for other failures.
+    """
+    return await _first_allowed(asker, query, {}, past)
+
+
+async def later_pages(asker: Asker, query: BillQuery, first: Bill) -> AsyncIterator[Bill]:
+    """Yields the pages that follow `first`, which may be any of the bills that were returned for the query."""
+    namespace, _, name = first.quota.partition("/")
+    query = replace(query, quota=(namespace, name) if name else None, namespace=first.namespace)
+    page = first
+    while page.next_page:
+        page = await _first_allowed(asker, query, {"continue": page.next_page}, past=True)
+        yield page
+
+
+async def read_bill_pages(asker: Asker, query: BillQuery) -> AsyncIterator[Bill]:
+    """Yields all pages of a bill. Each is a complete bill for its own days. Raises like `read_bill`."""
+    first = await read_bill(asker, query)
+    yield first
+    async for page in later_pages(asker, query, first):
+        yield page
+
+
+async def read_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> list[Bill]:
+    """Returns the one bill that answers the query or, if that is forbidden, the parts that the person may read.
+
+    Those are the bills of their top-most quotas, and that of their own namespace. Raises Forbidden if there is none.
+    """
+    try:
+        return [await read_bill(asker, query, past=past)]
+    except Forbidden:
+        if query.quota:
+            raise
+        bills = await read_quota_bills(asker, query, past=past)
+        if asker.home and not query.namespace:
+            at_home = replace(query, namespace=asker.home)
+            own = await if_allowed(read_bill(asker, at_home, past=past))
+            if own is not None and (own.rows or own.in_use or not bills):
+                bills.append(own)
+        if not bills:
+            raise
+        return bills
+
+
+async def read_quota_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> list[Bill]:
+    """Returns a bill for each of the person's own quotas that is not below another quota that they may read.
+
+    A department admin cannot list the quota that she divides, but may read its usage. So parents are tried first.
+    """
+    parents = {key_of(quota): parent_of(quota) for quota in await own_quotas(asker)}
+    outside = {parent for parent in parents.values() if parent and parent not in parents}
+    waiting = sorted({*outside, *(key for key, parent in parents.items() if not parent)})
+    bills = []
+    while waiting:
+        key = waiting.pop(0)
+        bill = await if_readable(read_bill(asker, replace(query, quota=key), past=past))
+        if bill is None:
+            waiting += sorted(child for child, parent in parents.items() if parent == key)
+        else:
+            bills.append(bill)
+    return bills
+
+
+async def _first_allowed(asker: Asker, query: BillQuery, extra: dict[str, str], past: bool) -> Bill:
+    """Sends the query to each place in turn. If all are forbidden, it raises the error for the quota or namespace."""
+    refusals = []
+    for path, scope, namespace in _places(query, asker.home):
+        parameters = _common_parameters(query) | scope | extra
+        given = tuple((name, value) for name, value in parameters.items() if value)
+        try:
+            listing = await asker.fetch(BillRead(asker.visitor, path, given, past))
+        except Forbidden as error:
+            refusals.append(error)
+            continue
+        quota = "/".join(query.quota or ())
+        return parse_bill(
+            listing.items[0], quota=quota, namespace=namespace, next_page=listing.next_page
+        )
+    raise refusals[:2][-1]
+
+
+def _places(query: BillQuery, home: str) -> Iterator[tuple[str, dict[str, str], str]]:
+    """Yields each path that can answer the query, its own parameters, and the namespace that limits its answer."""
+    quota = "/".join(query.quota or ())
+    yield path_of(_PLURAL), {"quota": quota, "namespace": query.namespace}, query.namespace
+    if query.quota:
+        scope = {"include": "bill", "project": query.namespace}
+        yield usage_path(*query.quota), scope, query.namespace
+    # A team member who names a quota gets the share of their own namespace.
+    if namespace := query.namespace or (home if query.quota else ""):
+        yield path_of(_PLURAL, namespace), {"quota": quota}, namespace
+
+
+def _common_parameters(query: BillQuery) -> dict[str, str]:
+    return {
+        **(query.period.parameters if query.period else {}),
+        "groupBy": query.group_by,
+        "interval": "day" if query.by_day else "",
+        "metrics": ",".join(query.metrics),
+    }
