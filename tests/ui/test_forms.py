@@ -71,6 +71,8 @@ def unchanged(site: Installation) -> tuple[str, str]:
     """A sponsor's namespace and a project with a pending request, for tests that store nothing."""
     home = a_home(site)
     project = a_project(site, home)
+    # The form for a new quota asks for a parent only if there is a quota that can be divided.
+    site.have(a_quota(name="divisible", namespace=home, scope="shared", selects={"team": home}))
     ask(site, project, home, metrics={"cpu": "8"})
     return home, project
 
