@@ -234,10 +234,19 @@ class Backend(Protocol):
         ...
 
     async def range(
-        self, prefix: str, *, start_after: str = "", limit: int = 0, revision: int = 0
+        self,
+        prefix: str,
+        *,
+        start_after: str = "",
+        end_before: str = "",
+        limit: int = 0,
+        revision: int = 0,
     ) -> RawPage:
         """Returns the keys under `prefix` in order: at a past revision, or linearizably if `revision`
         is 0.
+
+        `start_after` and `end_before` narrow the range, and are not part of it. etcd counts the whole range whatever
+        the `limit`, so read a long one with `storage.paging.read_pages`.
 
         Raises Expired (compacted), TooLargeResourceVersion (future), Unavailable.
         """

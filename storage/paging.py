@@ -1,10 +1,17 @@
-"""Reads ranges in pages of about the same size in bytes.
+"""Reads long ranges in pages, with bounded memory and in about linear time.
 
-etcd limits a range only by its number of keys, and decoding an answer takes about ten times the memory of its records.
-So the number of keys follows the size of the records that were read last.
+**Memory.** etcd limits a range only by its number of keys, and decoding an answer takes about ten times the memory of
+its records. So the number of keys in a page follows the size of the records that were read last.
+
+**Time.** Whatever the limit, etcd counts all keys up to the end of the range that it is asked for. If every request
+reached to the end of a long range, reading it would take quadratic time. So requests get a nearer end. Keys are paths,
+and when a whole page shares a prefix, more keys with that prefix usually follow. The reader finishes that prefix
+before it returns to the wider range, like a walk through a directory tree. A wide range is then counted about twice
+for each of its branches, of which there are at most as many as there are characters, instead of once for each page.
 """
 
 from collections.abc import AsyncIterator, Sequence
+from os.path import commonprefix
 from typing import Final
 
 from apis.meta.storage.record import Record
@@ -13,8 +20,14 @@ from storage.interface import Backend
 FIRST_PAGE_KEYS: Final = 16
 """The number of keys in the first range request, which shows how large the records are."""
 
+MAX_PAGE_KEYS: Final = 200
+"""The default for the most keys in one range request."""
+
 PAGE_BYTES: Final = 4 * 1024 * 1024
 """The approximate size of the records in one range request."""
+
+_SHORT_RANGE_PAGES: Final = 10
+"""A range of up to this many pages is not narrowed, because the extra requests would cost more than the counting."""
 
 
 def next_page_keys(records: Sequence[Record], max_keys: int) -> int:
@@ -24,16 +37,35 @@ def next_page_keys(records: Sequence[Record], max_keys: int) -> int:
 
 
 async def read_pages(
-    backend: Backend, prefix: str, *, revision: int, max_keys: int
+    backend: Backend,
+    prefix: str,
+    *,
+    revision: int,
+    end_before: str = "",
+    max_keys: int = MAX_PAGE_KEYS,
 ) -> AsyncIterator[Sequence[Record]]:
-    """Yields the records under a prefix, page by page. Raises the errors of `Backend.range`.
+    """Yields the records under a prefix in key order, in pages that are never empty.
 
-    `max_keys` bounds the one page in which large records follow small ones.
+    If `end_before` is given, keys from there on are neither read nor counted. `max_keys` bounds the one page in which
+    large records follow small ones. Raises the errors of `Backend.range`.
     """
-    start_after, keys = "", min(FIRST_PAGE_KEYS, max_keys)
-    while True:
-        page = await backend.range(prefix, start_after=start_after, limit=keys, revision=revision)
+    ends = [end_before]  # of the ranges that are being read, from the widest to the narrowest
+    start_after = ""
+    limit = min(FIRST_PAGE_KEYS, max_keys)
+    while ends:
+        page = await backend.range(
+            prefix, start_after=start_after, end_before=ends[-1], limit=limit, revision=revision
+        )
+        if not page.records:
+            ends.pop()
+            continue
         yield page.records
-        if not page.more or not page.records:
-            return
-        start_after, keys = page.records[-1].key, next_page_keys(page.records, max_keys)
+        shared = commonprefix([start_after, page.records[-1].key])  # noqa: RUF071 (not a file path)
+        if not page.more:
+            ends.pop()
+        elif page.count > _SHORT_RANGE_PAGES * max_keys and len(shared) > len(prefix):
+            nearer_end = shared[:-1] + chr(ord(shared[-1]) + 1)
+            if not ends[-1] or nearer_end < ends[-1]:
+                ends.append(nearer_end)
+        start_after = page.records[-1].key
+        limit = next_page_keys(page.records, max_keys)

@@ -38,8 +38,6 @@ from storage.paging import read_pages
 
 _log = logging.getLogger(__name__)
 
-PAGE_KEYS: Final = 50
-"""The most records in one range request."""
 COMPARED_LEDGERS: Final = 100
 """A round yields to the event loop after it has compared this many ledgers."""
 PASSES: Final = 5
@@ -86,8 +84,7 @@ async def _recount(context: ControllerContext) -> Sequence[LedgerDiscrepancy]:
     recount = Recount(context.evaluator.kinds, context.evaluator.views)
     revision = await context.backend.current_revision()
     for prefix in (LEDGERS, f"{GROUP}/"):
-        pages = read_pages(context.backend, prefix, revision=revision, max_keys=PAGE_KEYS)
-        async for page in pages:
+        async for page in read_pages(context.backend, prefix, revision=revision):
             async for records in in_parts(page):
                 recount.add(records)
     found: list[LedgerDiscrepancy] = []

@@ -39,7 +39,7 @@ from storage.interface import (
     StorageError,
     TooLargeResourceVersion,
 )
-from storage.paging import read_pages
+from storage.paging import MAX_PAGE_KEYS, read_pages
 from storage.restore_detection import check_revision
 
 _log = logging.getLogger(__name__)
@@ -60,7 +60,7 @@ class ReflectorSettings:
     how long the watch may be silent before it is checked. The delays are the pauses after failures.
     """
 
-    page_keys: int = 200
+    page_keys: int = MAX_PAGE_KEYS
     slice_events: int = 200
     slice_bytes: int = 512 * 1024
     silence_seconds: float = 30.0
@@ -187,10 +187,10 @@ class Reflector:
         revision = await self._backend.current_revision()
         snapshot = self._cache.new_snapshot()
         max_keys = self._settings.page_keys
-        async for records in read_pages(self._backend, "", revision=revision, max_keys=max_keys):
+        async for records in read_pages(
+            self._backend, "", revision=revision, end_before=UNCACHED, max_keys=max_keys
+        ):
             await self._add(snapshot, records)
-            if records and records[-1].key >= UNCACHED:
-                break
         self._fanout.expire_all()
         self._on_reloaded()
         self._cache.replace(revision, snapshot)

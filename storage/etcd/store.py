@@ -130,10 +130,18 @@ class EtcdStore:
         return records.decode(key, revision, value)
 
     async def range(
-        self, prefix: str, *, start_after: str = "", limit: int = 0, revision: int = 0
+        self,
+        prefix: str,
+        *,
+        start_after: str = "",
+        end_before: str = "",
+        limit: int = 0,
+        revision: int = 0,
     ) -> RawPage:
         first = start_after + "\0" if start_after else prefix
         end = wire.range_end(self.full_key(prefix))
+        if end_before:
+            end = min(end, self.full_key(end_before))
         total = -1
         at = revision
         if not prefix and not start_after:

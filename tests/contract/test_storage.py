@@ -186,6 +186,18 @@ async def test_a_range_continues_after_a_key(stack: Stack) -> None:
     assert (first.count, rest.count) == (3, 1)
 
 
+@pytest.mark.parametrize(
+    ("end", "expected"),
+    [("p/c", ["p/a", "p/b"]), ("z", ["p/a", "p/b", "p/c"]), ("p/a", []), ("a", [])],
+)
+async def test_a_range_ends_before_a_key(stack: Stack, end: str, expected: list[str]) -> None:
+    for key in ("p/a", "p/b", "p/c", "q/a"):
+        await put(stack, key)
+    page = await stack.backend.range("p/", end_before=end, limit=3)
+    assert [record.key for record in page.records] == expected
+    assert (page.count, page.more) == (len(expected), False)
+
+
 async def test_a_range_at_a_past_revision_shows_that_revision(stack: Stack) -> None:
     first = await put(stack, "p/a", "1")
     await put(stack, "p/a", "2", revision=first.revision)

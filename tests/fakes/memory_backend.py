@@ -41,6 +41,8 @@ class MemoryBackend:
         self.commits = 0
         self.reads = 0
         self.ranges = 0
+        self.counted_keys = 0
+        """The keys in all ranges so far, including those beyond a limit, which etcd has to count too."""
         self.replays = 0
         self._history: list[tuple[int, list[RawEvent]]] = []
         self._values: dict[str, list[tuple[int, Record | None]]] = {}
@@ -96,7 +98,13 @@ class MemoryBackend:
         return self.revision, {key: self._snapshot(key) for key in keys}
 
     async def range(
-        self, prefix: str, *, start_after: str = "", limit: int = 0, revision: int = 0
+        self,
+        prefix: str,
+        *,
+        start_after: str = "",
+        end_before: str = "",
+        limit: int = 0,
+        revision: int = 0,
     ) -> RawPage:
         await self._request()
         self.ranges += 1
@@ -112,8 +120,10 @@ class MemoryBackend:
             for key in sorted(self._values)
             if key.startswith(prefix)
             and key > start_after
+            and (not end_before or key < end_before)
             and (record := self._value(key, at)) is not None
         ]
+        self.counted_keys += len(found)
         cut = found[:limit] if limit else found
         return RawPage(cut, at, len(cut) < len(found), len(found))
 
