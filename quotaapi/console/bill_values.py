@@ -7,8 +7,10 @@ Every sum comes from the server, so that the plugin and the web UI cannot disagr
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
+from typing import Final
 
 from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.bill import LABEL_PREFIX, Unit
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import parse_rfc3339
@@ -16,6 +18,8 @@ from apis.meta.values import Object
 from quotaapi.console.periods import DayRange
 
 Amounts = Mapping[str, int]
+
+_CORRECTION_TITLES: Final = ("correction", "corrected day", "reason", "created by")
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +74,7 @@ class Bill:
     `units` has every metric that was spent, with the cost first. `restricted` has the metrics with a limit or a budget.
     Rows by quota overlap, so such a bill has no `total`, no `days` and no `in_use_total`.
     `in_use` is empty unless the period includes today. `next_page` is a token if a bill by day continues.
+    `body` is the Bill as the API returned it.
     """
 
     period: DayRange
@@ -85,6 +90,7 @@ class Bill:
     days: Mapping[date, Amounts]
     in_use: Sequence[InUse]
     in_use_total: InUse | None
+    body: Object
     quota: str = ""
     namespace: str = ""
     next_page: str = ""
@@ -101,13 +107,42 @@ class Bill:
         main = {metric: unit for metric, unit in self.units.items() if metric in wanted}
         return main or self.units
 
+    @property
+    def group_noun(self) -> str:
+        """What a row stands for: `namespace`, `quota`, or the key of a label."""
+        return self.group_by.removeprefix(LABEL_PREFIX)
+
+    def exported(self) -> list[list[str]]:
+        """Returns a header and the rows for a spreadsheet, with a column of plain numbers for each metric.
+
+        There is no row for the total, so that a column can be summed. The plugin and the web UI export the same file.
+        """
+        units = self.units.items()
+        titles = [f"{metric} {unit.name_over_time}".strip() for metric, unit in units]
+        lines = [["from", "to", self.group_by, *titles, *_CORRECTION_TITLES]]
+        for row in self.rows:
+            period = DayRange(row.day, row.day) if row.day else self.period
+            amounts = [
+                format(unit.number(row.shown(metric)), ".2f" if unit.is_money else "f")
+                for metric, unit in units
+            ]
+            days = period.parameters.values()
+            lines.append([*days, row.name, *amounts, *_correction_cells(row.correction)])
+        return lines
+
+
+def _correction_cells(correction: Correction | None) -> list[str]:
+    if correction is None:
+        return [""] * len(_CORRECTION_TITLES)
+    return [correction.name, correction.day.isoformat(), correction.reason, correction.created_by]
+
 
 def parse_bill(body: Object, *, quota: str = "", namespace: str = "", next_page: str = "") -> Bill:
     """Converts a Bill of the API to typed values. The keyword arguments say how it was requested."""
     currency = body.get("currency", "")
     in_use = body.get("inUse", {})
     units = {
-        metric: PlainUnit.of(metric, in_bytes=unit == "Bytes", currency=currency)
+        metric: PlainUnit.of(metric, in_bytes=unit == Unit.BYTES, currency=currency)
         for metric, unit in sorted(body.get("units", {}).items(), key=_cost_first)
     }
     return Bill(
@@ -126,6 +161,7 @@ def parse_bill(body: Object, *, quota: str = "", namespace: str = "", next_page:
         },
         in_use=[_in_use(row) for row in in_use.get("rows", ())],
         in_use_total=_in_use(in_use["total"]) if "total" in in_use else None,
+        body=body,
         quota=quota,
         namespace=namespace,
         next_page=next_page,

@@ -12,8 +12,8 @@ the top-most ones. Those bills may overlap, so clients show them one after the o
 
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass, replace
-from typing import Final
 
+from apis.garden.v1beta1.bill import BILL, BY_NAMESPACE, DAY
 from apis.garden.v1beta1.quota import parent_of
 from quotaapi.console.bill_values import Bill, parse_bill
 from quotaapi.console.calls import if_allowed, if_readable, path_of
@@ -23,13 +23,6 @@ from quotaapi.console.reader import Asker, QuotaKey, own_quotas
 from quotaapi.console.reads import BillRead
 from quotaapi.console.usage_reports import usage_path
 from quotaapi.kube.errors import Forbidden
-
-BY_NAMESPACE: Final = "namespace"
-BY_QUOTA: Final = "quota"
-BY_LABEL: Final = "label:"
-"""The prefix of a grouping by a billing label, as in `label:team`."""
-
-_PLURAL: Final = "bills"
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,19 +128,19 @@ async def _first_allowed(asker: Asker, query: BillQuery, extra: dict[str, str], 
 def _places(query: BillQuery, home: str) -> Iterator[tuple[str, dict[str, str], str]]:
     """Yields each path that can answer the query, its own parameters, and the namespace that limits its answer."""
     quota = "/".join(query.quota or ())
-    yield path_of(_PLURAL), {"quota": quota, "namespace": query.namespace}, query.namespace
+    yield path_of(BILL.plural), {"quota": quota, "namespace": query.namespace}, query.namespace
     if query.quota:
         scope = {"include": "bill", "project": query.namespace}
         yield usage_path(*query.quota), scope, query.namespace
     # A team member who names a quota gets the share of their own namespace.
     if namespace := query.namespace or (home if query.quota else ""):
-        yield path_of(_PLURAL, namespace), {"quota": quota}, namespace
+        yield path_of(BILL.plural, namespace), {"quota": quota}, namespace
 
 
 def _common_parameters(query: BillQuery) -> dict[str, str]:
     return {
         **(query.period.parameters if query.period else {}),
         "groupBy": query.group_by,
-        "interval": "day" if query.by_day else "",
+        "interval": DAY if query.by_day else "",
         "metrics": ",".join(query.metrics),
     }
