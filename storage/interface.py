@@ -31,6 +31,19 @@ Predicate = Callable[[Facts], bool]
 """A compiled label and field selector."""
 
 
+@dataclass(frozen=True, slots=True, eq=False)
+class HiddenIndex:
+    """An index of the hidden records under `prefix`; see `Reader.by_hidden_index`. Declare it as a constant.
+
+    `values` returns the values under which a record is found. Hidden records can change thousands of times a second,
+    so it is only called if the result of `source` has changed, which must be cheap. Neither function may raise.
+    """
+
+    prefix: str
+    source: Callable[[Record], object]
+    values: Callable[[Record], Collection[str]]
+
+
 @dataclass(slots=True)
 class Event:
     """One change of one key, as watchers of the whole prefix see it.
@@ -166,6 +179,13 @@ class Reader(Protocol):
         """Returns at most `limit` of the cache's records with an index value, in key order.
 
         They may be stale: use them for messages and reports, never for decisions.
+        """
+        ...
+
+    def by_hidden_index(self, index: HiddenIndex, value: str) -> Sequence[Record]:
+        """Returns the cache's hidden records with an index value, in key order. They may be stale.
+
+        The first call with an index builds it, and the cache keeps it up to date from then on.
         """
         ...
 

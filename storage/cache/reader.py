@@ -23,6 +23,7 @@ from storage.interface import (
     Backend,
     Expired,
     Extract,
+    HiddenIndex,
     ListOptions,
     Page,
     Predicate,
@@ -71,6 +72,9 @@ class CacheReader:
         self, resource: str, index: str, value: str, *, limit: int = 0
     ) -> Sequence[Record]:
         return self._cache.by_index(resource, index, value, limit=limit)
+
+    def by_hidden_index(self, index: HiddenIndex, value: str) -> Sequence[Record]:
+        return self._cache.by_hidden_index(index, value)
 
     def index_values(self, resource: str, index: str) -> Sequence[str]:
         return self._cache.index_values(resource, index)

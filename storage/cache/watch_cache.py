@@ -12,16 +12,14 @@ writers need their newest value, but never sent to watches. Keys under `UNCACHED
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from itertools import takewhile
 from operator import attrgetter
-
-from sortedcontainers import SortedDict
 
 from apis.meta.storage.keys import UNCACHED, group_resource_of, resource_prefix_of
 from apis.meta.storage.record import Record
+from storage.cache.hidden_store import HiddenStore
 from storage.cache.resource_store import CachedObject, ResourceStore
 from storage.cache.window import Window
-from storage.interface import Event, Extract, Facts, Predicate, RawEvent
+from storage.interface import Event, Extract, Facts, HiddenIndex, Predicate, RawEvent
 from storage.versioner import list_version
 
 WINDOW_EVENTS = 10_000
@@ -47,7 +45,7 @@ class WatchCache:
         self._window_size = window
         self._window_bytes = max(window * BYTES_PER_EVENT, _MIN_WINDOW_BYTES)
         self.revision = 0
-        self._hidden: SortedDict[str, Record] = SortedDict()
+        self._hidden = HiddenStore({})
         self._stores = {prefix: ResourceStore(of) for prefix, of in self._extracts.items()}
         self._windows = {prefix: Window(window, 0) for prefix in self._extracts}
 
@@ -62,7 +60,7 @@ class WatchCache:
     def replace(self, revision: int, snapshot: "SnapshotBuilder") -> None:
         """Like `load`, but with records that were added page by page."""
         self._stores, hidden = snapshot.build()
-        self._hidden = SortedDict(hidden)
+        self._hidden = HiddenStore(hidden)
         floor = list_version(revision)
         self._windows = {prefix: Window(self._window_size, floor) for prefix in self._extracts}
         self.revision = revision
@@ -99,9 +97,9 @@ class WatchCache:
 
     def _apply_hidden(self, raw: RawEvent) -> None:
         if raw.record is None:
-            self._hidden.pop(raw.key, None)
+            self._hidden.remove(raw.key)
         elif not raw.key.startswith(UNCACHED):
-            self._hidden[raw.key] = raw.record
+            self._hidden.put(raw.record)
 
     @staticmethod
     def _apply_object(store: ResourceStore, raw: RawEvent) -> Event | None:
@@ -142,12 +140,15 @@ class WatchCache:
         store = self._stores.get(resource_prefix_of(prefix))
         if store is not None:
             return store.under(prefix, start_after) if store.entries else []
-        keys = takewhile(lambda key: key.startswith(prefix), self._hidden.irange(prefix))
-        return [CachedObject(self._hidden[key], _NO_FACTS) for key in keys if key > start_after]
+        records = self._hidden.under(prefix)
+        return [CachedObject(record, _NO_FACTS) for record in records if record.key > start_after]
 
     def by_index(self, resource: str, index: str, value: str, *, limit: int = 0) -> list[Record]:
         store = self._stores.get(self._prefixes.get(resource, ""))
         return store.by_index(index, value, limit=limit) if store is not None else []
+
+    def by_hidden_index(self, index: HiddenIndex, value: str) -> list[Record]:
+        return self._hidden.by_index(index, value)
 
     def index_values(self, resource: str, index: str) -> list[str]:
         store = self._stores.get(self._prefixes.get(resource, ""))
