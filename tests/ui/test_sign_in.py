@@ -124,6 +124,17 @@ def test_strangers_cannot_fill_the_pages_memory_nor_close_a_members_connection(s
         assert visit() == 200
 
 
+def test_a_form_is_not_read_before_its_token_is_accepted(page) -> None:
+    headers = ORIGIN | {"Cookie": "__Host-quotaapi-token-0=made-up", "Content-Length": "1000000"}
+
+    with closing(HTTPConnection("127.0.0.1", urlsplit(page).port, timeout=30)) as stranger:
+        stranger.request("POST", "/quotas/new", headers=headers)  # The body never follows.
+        response = stranger.getresponse()
+
+    assert response.status == 303
+    assert response.headers["Location"].startswith("/sign-in?")
+
+
 @pytest.mark.slow
 def test_a_member_signs_in_with_a_large_token_until_it_expires_and_signs_out(site, browser) -> None:
     large = a_token(site, MAX_TOKEN_LENGTH)

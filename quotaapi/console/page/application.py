@@ -94,10 +94,10 @@ def application(
         if live and request.headers.get("Accept") == EVENT_STREAM:
             with streams.slot(visitor):
                 return await stream(view, Visit(request, visitor, clock=clock, reads=reads))
-        visit = Visit(
-            request, visitor, await _form(request) if request.method == "POST" else {}, clock
-        )
-        if "export" in request.query and not visit.posted:
+        visit = Visit(request, visitor, clock=clock)
+        if visit.posted:
+            view = partial(_with_form, view)
+        elif "export" in request.query:
             view = partial(_export, view)
         try:
             page = await render(view, visit, live=live)
@@ -136,6 +136,16 @@ async def _export(view: ViewFunction, visit: Visit) -> Screen:
 
 async def _not_found(visit: Visit) -> Screen:
     raise ConsoleError(f'There is no page "{visit.request.path}".', 404)
+
+
+async def _with_form(view: ViewFunction, visit: Visit) -> Screen:
+    """Reads the posted form, and runs the view.
+
+    Parsing a form is expensive, and anyone can make up a token. `render` calls this only after the API server has
+    accepted the visitor's token.
+    """
+    visit.form = await _form(visit.request)
+    return await view(visit)
 
 
 async def _form(request: web.Request) -> dict[str, str]:

@@ -6,7 +6,7 @@ token, which the API server checks with each request. Forms are safe from other 
 
 import re
 from typing import Final, NoReturn
-from urllib.parse import parse_qsl, urlencode
+from urllib.parse import urlencode
 
 from aiohttp import web
 
@@ -23,6 +23,7 @@ _COOKIES: Final = tuple(f"__Host-quotaapi-token-{part}" for part in range(4))
 
 MAX_TOKEN_LENGTH: Final = _COOKIE_LENGTH * len(_COOKIES)
 _TOKEN: Final = re.compile(rf"[\w.~+/=:-]{{1,{MAX_TOKEN_LENGTH}}}", re.ASCII)
+_TOKEN_FIELD: Final = re.compile(r"(?:^|&)token=([^&]*)")
 _OWN_PATH: Final = re.compile(r"/(?![/\\])[!-~]*")
 
 
@@ -49,9 +50,7 @@ class TokenLogin(Login):
 
     async def _sign_in(self, request: web.Request) -> web.Response:
         self._check_sender(request)
-        # Anybody may send this form, so parsing is bounded. An escape has three bytes.
-        body = (await request.read())[: 4 * MAX_TOKEN_LENGTH].decode("latin-1")
-        token = dict(parse_qsl(body)).get("token", "").strip()
+        token = _posted_token(await request.read())
         try:
             await self._check_token(request, token)
         except KubeError as error:
@@ -73,6 +72,19 @@ class TokenLogin(Login):
         visit = Visit(request, Visitor("", self.client), error=error)
         page = screen_html(Screen("sign_in"), visit, "", live=False)
         return web.Response(text=page, status=visit.status, content_type="text/html")
+
+
+def _posted_token(body: bytes) -> str:
+    """Returns the token from the sign-in form, or an empty string.
+
+    Anyone can send this form. A general parser is slow on malformed escapes, so only the escapes that a token needs
+    are decoded. Any other escape makes the token invalid.
+    """
+    field = _TOKEN_FIELD.search(body[: 4 * MAX_TOKEN_LENGTH].decode("latin-1"))
+    token = field[1].replace("+", " ") if field else ""
+    for character in "+/=:~ \t\r\n":
+        token = token.replace(f"%{ord(character):02X}", character)
+    return token.strip()
 
 
 def _form_address(request: web.Request, **parameters: str) -> str:
