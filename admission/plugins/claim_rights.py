@@ -7,7 +7,7 @@ from apis.garden.v1beta1.claim_owners import METERED_PREFIX
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, charged_of
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import at, text_at
 
 _STATUS = f"{QUOTA_CLAIM.plural}/status"
 
@@ -19,8 +19,8 @@ class ClaimRights:
     owners, expiration or Shoot, and each of them could end the charge of an object that still exists.
 
     In a terminating namespace, the right to delete suffices: the namespace controller has no other.
-    A claim that must outlast that needs a finalizer, which only an observer can remove. A delete with a
-    resourceVersion as its precondition removes the meter's finalizer, so that is for observers, too.
+    A claim that must outlast that needs a finalizer, which only an observer can remove. A delete with
+    `releaseFinalizer=true` removes the meter's finalizer, so only observers may use that option.
     """
 
     def __init__(self, rights: Rights, namespaces: NamespaceLookup) -> None:
@@ -58,6 +58,6 @@ class ClaimRights:
 
     async def _empties_namespace(self, attributes: Attributes) -> bool:
         options = attributes.options and attributes.options.to_object(attributes.operation)
-        if attributes.obj is not None or text_at(options, "preconditions", "resourceVersion"):
+        if attributes.obj is not None or at(options, "releaseFinalizer"):
             return False
         return await self._namespaces.phase(attributes.namespace) is NamespacePhase.TERMINATING

@@ -52,7 +52,7 @@ class Resource:
     * `server_status` names the top-level fields of `status` that only the server writes.
     * `initial_status` returns the status of a new object, given its creator's name and its creationTimestamp.
     * `in_use_finalizer` keeps a deleted object for as long as the final admission raises `InUseError` for it.
-    * `released_finalizer` is removed by a delete that has the object's resourceVersion as a precondition. So the
+    * `released_finalizer` is removed by a delete with the query parameter `releaseFinalizer=true`, so that the
       controller that owns the finalizer can delete an object in one write.
     * `watch_instead` tells a client what to watch if the kind can be listed but not watched.
     * `list_parameters` has the OpenAPI type and the description of each query parameter that only this kind's lists take.

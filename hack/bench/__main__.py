@@ -80,7 +80,9 @@ def _of_claims(options: argparse.Namespace, running: ExitStack) -> ClaimComparis
 
 def _of_meter(options: argparse.Namespace, running: ExitStack) -> MeterComparison:
     checkouts = {"meter": _ROOT} | ({"other checkout": options.against} if options.against else {})
-    scale = MeterScale(options.meter, options.replicas, options.rounds, options.seconds)
+    scale = MeterScale(
+        options.meter, options.replicas, options.rounds, options.seconds, options.rates
+    )
     return MeterComparison(checkouts, scale, running)
 
 
@@ -123,6 +125,14 @@ def _parser() -> argparse.ArgumentParser:
         const=400,
         metavar="N",
         help="measure pods instead: creates, and the whole life of N of them (default %(const)s)",
+    )
+    add(
+        "--rates",
+        type=int,
+        nargs="*",
+        default=[2, 8],
+        metavar="N",
+        help="with --meter: also measure pods that arrive at N per second (default 2 8)",
     )
     variant(
         "--existing",

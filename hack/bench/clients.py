@@ -81,6 +81,22 @@ async def send(
             tasks.create_task(work(session, remaining))
 
 
+async def send_paced(
+    server: Server, lives: Iterable[Sequence[Write]], per_second: float, pause_seconds: float
+) -> None:
+    """Begins `per_second` sequences of writes in each second, and pauses between the writes of each sequence."""
+
+    async def live(session: aiohttp.ClientSession, writes: Sequence[Write]) -> None:
+        for number, write in enumerate(writes):
+            await asyncio.sleep(pause_seconds if number else 0)
+            await _request(session, write.method, write.path, write.body)
+
+    async with _session(server) as session, asyncio.TaskGroup() as tasks:
+        for writes in lives:
+            tasks.create_task(live(session, writes))
+            await asyncio.sleep(1 / per_second)
+
+
 async def request(
     server: Server | Etcd, method: str, path: str, body: Object | None = None
 ) -> Object:

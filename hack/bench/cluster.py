@@ -28,8 +28,8 @@ _HOLD = "5s"
 
 _WAIT_SECONDS = 60
 _POLL_SECONDS = 0.25
-_QUIET_SECONDS = 0.75
-"""Longer than the meter's controller waits after an event."""
+_QUIET_SECONDS = 1.75
+"""Longer than the longest tick of the meter's controller."""
 
 _QUIET_CORES = 0.15
 

@@ -2,10 +2,11 @@
 
 import asyncio
 import uuid
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Self
 
@@ -17,6 +18,10 @@ from hack.bench.workloads import Workload
 
 _CONNECTIONS = 20
 
+_ARRIVAL_SECONDS = 30
+_STAGE_SECONDS = 2
+"""The time between two stages of a pod that arrives by itself. It is longer than a tick, so the meter sees every stage."""
+
 
 @dataclass(frozen=True, slots=True)
 class MeterScale:
@@ -26,6 +31,7 @@ class MeterScale:
     replicas: int
     rounds: int
     seconds: int
+    rates: Sequence[int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +69,17 @@ class _Contender:
             self.cluster.wait_quiet()
             yield stage
 
+    def arrivals(self, per_second: int) -> int:
+        """Takes pods that arrive one by one through their life, and returns their number."""
+        prefix = uuid.uuid4().hex[:6]
+        stages = pods.life(self.pods.collection, self.pods.build).values()
+        names = [f"{prefix}-{number}" for number in range(per_second * _ARRIVAL_SECONDS)]
+        lives = ([write(name) for write in stages] for name in names)
+        asyncio.run(clients.send_paced(self.cluster.api, lives, per_second, _STAGE_SECONDS))
+        if self.pods is pods.UNDER_METER:
+            wait("the claims are gone", lambda: not self.existing(pods.CLAIMS))
+        return len(names)
+
     def warmed_up(self) -> Self:
         """Lets the processes open their connections and fill their caches."""
         list(self.lives(_CONNECTIONS))
@@ -97,6 +114,10 @@ class MeterComparison:
         life = self._table("CPU time for a pod's life, ms")
         self._turns(self._contenders, self._lives, life)
         yield life
+        for rate in self._scale.rates:
+            paced = self._table(f"CPU time for a pod's life at {rate} pods/s, ms")
+            self._turns(self._contenders, partial(self._arrivals, rate), paced)
+            yield paced
         creates = self._table(f"pod creates, {_CONNECTIONS} connections")
         for number in range(self._scale.rounds):
             self._turns(self._contenders[:: -1 if number % 2 else 1], self._creates, creates)
@@ -148,6 +169,15 @@ class MeterComparison:
         say(f"{contender.name}: {spent['all']:.1f} ms for a pod's life")
         for part, ms in spent.items():
             table.add(f"whole life: {part}", contender.name, ms)
+
+    def _arrivals(self, per_second: int, contender: _Contender, table: Table) -> None:
+        contender.cluster.wait_quiet()
+        before = contender.cluster.cpu_seconds()
+        count = contender.arrivals(per_second)
+        spent = _ms_each(before, contender.cluster.cpu_seconds(), count)
+        say(f"{contender.name}: {spent['all']:.1f} ms for a pod's life at {per_second} pods/s")
+        for part, ms in spent.items():
+            table.add(part, contender.name, ms)
 
     def _creates(self, contender: _Contender, table: Table) -> None:
         cluster, workload = contender.cluster, contender.pods

@@ -84,8 +84,8 @@ def _is_owner(record: Record | None, owner: Owner) -> bool:
 
 
 async def _release(context: ControllerContext, claim: Record) -> None:
-    """Deletes a claim. The precondition also removes the meter's finalizer."""
-    unchanged = DeleteOptions(resource_version=str(claim.resource_version))
+    """Deletes a claim and removes the meter's finalizer, unless the claim has changed."""
+    unchanged = DeleteOptions(resource_version=str(claim.resource_version), release_finalizer=True)
     await context.delete(USER, claim.key, unchanged)
     _CLAIMS_RELEASED.inc()
 

@@ -17,7 +17,7 @@ from apis.meta.types.selectors import escape_field_value
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import MERGE_PATCH
-from quotaapi.kube.errors import Conflict, Forbidden, NotFound, NotServed, Refused
+from quotaapi.kube.errors import Conflict, Forbidden, NotFound, Refused
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.attribution import Attribution
@@ -30,7 +30,7 @@ from quotaapi.meter.claim_format import (
     parse_claim,
     writes_annotation,
 )
-from quotaapi.meter.keys import CLAIMS, ApiResource
+from quotaapi.meter.keys import CLAIMS, RELEASE_FINALIZER, ApiResource
 from quotaapi.meter.rule import NOTHING, Holding
 from quotaapi.meter.settings import MeterSettings
 
@@ -121,7 +121,7 @@ class ClaimStore:
         return warnings
 
     async def release(self, key: Key, claim: Claim) -> None:
-        """Deletes a claim. The precondition also removes the meter's finalizer."""
+        """Deletes a claim and removes the meter's finalizer, unless the claim has changed since it was read."""
         version = claim.resource_version
         if set(claim.finalizers) - {METER_FINALIZER}:  # It stays, but nothing runs or is pending.
             metadata = {"resourceVersion": version, "annotations": {PENDING_WRITES: None}}
@@ -130,7 +130,7 @@ class ClaimStore:
             stopped = replace(claim.holding, running={})
             version = await self._write_status(key, version, claim.holding, stopped)
         options = {"preconditions": {"resourceVersion": version}}
-        await self._send(key, "DELETE", self._path(key), options)
+        await self._send(key, "DELETE", self._path(key), options, query=RELEASE_FINALIZER)
 
     async def _refuse_unprotected(self, key: Key, claim: Claim) -> NoReturn:
         """Refuses to hold room in a claim that can go at any moment, since it cannot get the meter's finalizer."""
@@ -237,7 +237,9 @@ def _meaning(error: Refused, namespace: str) -> Outdated | ClaimRefused:
             f'the quota server has no namespace "{error.details["name"]}", in which objects of '
             "this namespace are charged: create it there"
         )
-    if isinstance(error, Conflict | NotFound) and not isinstance(error, NotServed):
+    # An admission webhook or policy can deny a write with any status code. Trying again would not help then.
+    is_about_claim = error.details.get("kind") in (QUOTA_CLAIM.plural, QUOTA_CLAIM.kind)
+    if isinstance(error, Conflict | NotFound) and is_about_claim:
         return Outdated()
     why = refusal_message(shortages_of(error.causes), objections_of(error.causes), namespace)
     why = why or f"the quota server refuses its QuotaClaim: {error.message}"

@@ -8,7 +8,7 @@ from typing import Final
 from apis.meta import metrics
 from apis.meta.backoff import Backoff
 from apis.meta.values import Object
-from quotaapi.kube.controller_loop import Again, ControllerLoop
+from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS, Again, ControllerLoop
 from quotaapi.kube.errors import KubeError, NotFound
 from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
@@ -18,6 +18,7 @@ from quotaapi.meter.claims import ClaimRefused, Outdated
 from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.live_reads import Reading, discover, read
+from quotaapi.meter.tick import Tick
 
 WORKERS: Final = 64
 """Each worker adds one request to a batch, so few workers would make small batches."""
@@ -27,9 +28,6 @@ _BACKLOG_TURN: Final = 24
 
 _LIVE_READS: Final = 16
 """The most workers that read from the cluster or the server at once. These reads are not batched."""
-
-SETTLE_SECONDS: Final = 0.5
-"""The wait after an event. An object and its claim arrive by two watches, and mostly agree by then."""
 
 LONGEST_PAUSE_SECONDS: Final = 15.0
 
@@ -67,12 +65,14 @@ class ClaimController:
         self._retries: dict[Key, Backoff] = {}
         """The back-off of each key that was synced, but whose cached claim and object still disagree."""
         self.refused: dict[Key, str] = {}
-        inventory.enqueue = lambda key: self._loop.add(key, SETTLE_SECONDS)
+        self._tick = Tick(self._loop.add)
+        inventory.enqueue = self._tick.add
         inventory.enqueue_backlog = self._backlog_loop.add
 
     async def run(self) -> None:
         await self._inventory.objects.synced.wait()
         async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._tick.run())
             tasks.create_task(self._loop.run())
             tasks.create_task(self._backlog_loop.run())
 
@@ -82,7 +82,10 @@ class ClaimController:
         for outcome in await asyncio.gather(*map(self._charge, keys), return_exceptions=True):
             if isinstance(outcome, BaseException):
                 raise outcome
-        return 0 if keys else None
+        if not keys:
+            return None
+        has_progressed = any(key not in self._inventory.backlog for key in keys)
+        return 0 if has_progressed else FIRST_RETRY_SECONDS
 
     async def _charge(self, key: Key) -> None:
         with suppress(ClaimRefused):  # `_reconcile` tries again, and reports it.
@@ -120,7 +123,7 @@ class ClaimController:
             raise
         finally:
             _SYNCS.labels(self._inventory.name, result).inc()
-            self._retries.setdefault(key, Backoff(SETTLE_SECONDS, LONGEST_PAUSE_SECONDS))
+            self._retries.setdefault(key, Backoff(FIRST_RETRY_SECONDS, LONGEST_PAUSE_SECONDS))
         return result
 
     def _forget(self, key: Key) -> Again:
@@ -131,7 +134,7 @@ class ClaimController:
         found = self._inventory.objects.values.get(key)
         if found and found.price.changes_at is not None and self._inventory.is_selected(key):
             left = found.price.changes_at - self._context.settings.unix_time()
-            return max(left, 0) + SETTLE_SECONDS
+            return max(left, 0) + FIRST_RETRY_SECONDS
         return None
 
     def _follow(self, key: Key, claim: Claim | None) -> rule.Holds:

@@ -22,3 +22,6 @@ class ApiResource(NamedTuple):
 
 METERS: Final = ApiResource(GROUP, VERSION, METER.plural)
 CLAIMS: Final = METERS._replace(plural="quotaclaims")
+
+RELEASE_FINALIZER: Final = {"releaseFinalizer": "true"}
+"""The query with which the delete of a claim also removes the meter's finalizer."""

@@ -5,6 +5,7 @@ Before that, a review may wait for a `backlog` to end, and for earlier creates o
 
 import asyncio
 import contextlib
+import random
 import secrets
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -262,6 +263,7 @@ async def _record(
     """
     claim = inventory.claims.values.get(key)
     is_outdated, pauses = False, Backoff(_FIRST_RESEND_SECONDS, DEADLINE_SECONDS)
+    conflict_pauses = Backoff(_POLL_SECONDS, 1, jitter=random.random)
     while True:
         try:
             if is_outdated:
@@ -272,6 +274,8 @@ async def _record(
                 key, claim, after, attribution, dry_run=dry_run
             )
         except Outdated:
+            if is_outdated:  # Even a claim that was just read has met a conflict.
+                await asyncio.sleep(conflict_pauses.next())
             is_outdated = True
         except TooManyRequests:
             await asyncio.sleep(_BUSY_SECONDS)

@@ -103,7 +103,7 @@ async def _commit(
     finalizers = finalizers_after(
         attributes.old["metadata"].get("finalizers", ()), options.propagation
     )
-    if options.resource_version is not None:
+    if options.release_finalizer:
         finalizers = [f for f in finalizers if f != store.resource.released_finalizer]
     protection = store.resource.in_use_finalizer
     try:

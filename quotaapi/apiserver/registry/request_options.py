@@ -34,7 +34,7 @@ class DeleteOptions:
 
     `propagation` is empty, Background, Foreground or Orphan. `uid`, `resource_version` and `condition` are optional
     preconditions. Only controllers set `condition`: it must hold for the object that is deleted, however often that
-    is written meanwhile.
+    is written meanwhile. `release_finalizer` also removes the resource's `released_finalizer`.
     """
 
     dry_run: bool = False
@@ -42,12 +42,17 @@ class DeleteOptions:
     resource_version: str | None = None
     propagation: str = ""
     condition: Callable[[Object], bool] | None = None
+    release_finalizer: bool = False
 
     def to_object(self, operation: str) -> Object:
         """See `admission.attributes.OperationOptions`."""
         preconditions = {"uid": self.uid, "resourceVersion": self.resource_version}
         given = {name: value for name, value in preconditions.items() if value is not None}
-        fields = {"propagationPolicy": self.propagation, "preconditions": given}
+        fields = {
+            "propagationPolicy": self.propagation,
+            "preconditions": given,
+            "releaseFinalizer": self.release_finalizer,
+        }
         return _options_object(operation, self.dry_run, fields)
 
 

@@ -14,7 +14,7 @@ from quotaapi.kube.errors import Conflict, Invalid, NotFound
 from quotaapi.kube.listing import list_all
 from quotaapi.kube.objects import find
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION, InstallationError
-from quotaapi.meter.keys import CLAIMS, METERS
+from quotaapi.meter.keys import CLAIMS, METERS, RELEASE_FINALIZER
 
 STILL_RUNNING: Final = "a meter still runs for this cluster: stop it, and uninstall again"
 
@@ -99,7 +99,8 @@ def _if_metered(claim: Mapping[str, Any]) -> _Listed | None:
 
 
 async def _release(server: KubeClient, claims: Iterator[_Listed]) -> None:
-    """Deletes claims. The precondition also removes the finalizer, and leaves a changed claim for the next pass."""
+    """Deletes claims and removes their finalizer. A claim that has changed is left for the next pass."""
     for path, version in claims:
         with suppress(NotFound, Conflict):
-            await server.request("DELETE", path, {"preconditions": {"resourceVersion": version}})
+            options = {"preconditions": {"resourceVersion": version}}
+            await server.request("DELETE", path, options, query=RELEASE_FINALIZER)

@@ -215,7 +215,7 @@ async def test_a_steady_stream_of_new_pods_does_not_keep_a_meter_from_becoming_r
 
     async with asyncio.TaskGroup() as tasks:
         ready = tasks.create_task(metered.until_reason("Charged"))
-        while not ready.done():  # Without a webhook, each pod is uncharged for half a second.
+        while not ready.done():  # Without a webhook, each pod is uncharged until the next tick.
             await metered.create_pod(uuid4().hex, team)
             await asyncio.wait([ready], timeout=0.1)
 

@@ -1,7 +1,8 @@
 """DeleteOptions, from the body or the query of a DELETE.
 
 As in kube-apiserver, the query is ignored if there is a body. Unlike there it is validated all the same, so that a
-request with an invalid part deletes nothing; and a dry run may be requested by either.
+request with an invalid part deletes nothing; and a dry run may be requested by either. `releaseFinalizer` is not a
+field of Kubernetes' DeleteOptions, so it is only read from the query.
 """
 
 from collections.abc import Mapping, Sequence
@@ -26,7 +27,8 @@ _POLICIES: Final = ("Foreground", "Background", "Orphan")
 
 def delete_options(text: str, body: Any = ABSENT) -> DeleteOptions:
     """Returns the options, given the query and the decoded body or ABSENT. Raises 400 and 422."""
-    asked = [_of_query(parse(text))]
+    query = parse(text)
+    asked = [_of_query(query)]
     if body is not ABSENT:
         asked.append(_of_body(body))
     for options in asked:
@@ -40,6 +42,7 @@ def delete_options(text: str, body: Any = ABSENT) -> DeleteOptions:
         uid=given["preconditions"].get("uid"),
         resource_version=given["preconditions"].get("resourceVersion"),
         propagation=policy,
+        release_finalizer=bool(boolean(query, "releaseFinalizer")),
     )
 
 

@@ -85,7 +85,9 @@ async def test_a_terminating_namespace_can_be_emptied_but_finalizers_stay_protec
     await validate(lookups, write(CLAIMANT, None, OF_CLUSTER))
     with pytest.raises(StatusError, match="quotaclaims/status"):
         await validate(lookups, write(CLAIMANT, OF_CLUSTER, OF_CLUSTER))
-    release = DeleteOptions(resource_version="7")
+    unchanged = DeleteOptions(resource_version="7")
+    await validate(lookups, replace(write(CLAIMANT, None, OF_CLUSTER), options=unchanged))
+    release = DeleteOptions(release_finalizer=True)
     await validate(lookups, replace(write(OBSERVER, None, OF_CLUSTER), options=release))
     with pytest.raises(StatusError, match="quotaclaims/status"):
         await validate(lookups, replace(write(CLAIMANT, None, OF_CLUSTER), options=release))

@@ -1,0 +1,42 @@
+"""Collects the keys that have changed, and hands them to the controller together, at random intervals.
+
+Every replica of the meter sees every event. If they all reacted after the same delay, each would send the same write,
+and all but one would fail. With random ticks, one replica nearly always comes first, and the others see its write
+before their own tick. The keys of one tick also share a batch, which is much cheaper than a request for each.
+
+The ticks don't depend on the events. The start and the end of a pod therefore wait equally long on average, and the
+two delays cancel out in the bill.
+"""
+
+import asyncio
+import random
+from collections.abc import Callable
+from typing import Final, NoReturn
+
+from quotaapi.kube.keys import Key
+
+SHORTEST_SECONDS: Final = 0.25
+LONGEST_SECONDS: Final = 1.5
+
+_SETTLE_SECONDS: Final = 0.05
+"""The shortest time that a key waits. An object and its claim arrive through two watches, which usually agree by then."""
+
+
+class Tick:
+    """Calls `deliver` once for each key that was added since the previous tick. It holds each key only once."""
+
+    def __init__(self, deliver: Callable[[Key], None]) -> None:
+        self._deliver = deliver
+        self._keys: set[Key] = set()
+
+    def add(self, key: Key) -> None:
+        self._keys.add(key)
+
+    async def run(self) -> NoReturn:
+        while True:
+            await asyncio.sleep(random.uniform(SHORTEST_SECONDS, LONGEST_SECONDS) - _SETTLE_SECONDS)
+            due = self._keys
+            self._keys = set()
+            await asyncio.sleep(_SETTLE_SECONDS)
+            for key in due:
+                self._deliver(key)

@@ -1,0 +1,229 @@
+"""The real controller of claims, with watches that lag and a server that refuses.
+
+The controller runs in the test's process, so that a test decides when each of its watches stops.
+"""
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Coroutine, Iterator
+from contextlib import AsyncExitStack, contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
+from apis.meta import errors
+from apis.meta.values import Object
+from quotaapi.cli.meter.preflight import connect
+from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS
+from quotaapi.kube.keys import Key
+from quotaapi.meter.context import MeterContext, identity_and_spec
+from quotaapi.meter.controller import ClaimController
+from quotaapi.meter.inventory import Inventory
+from quotaapi.meter.settings import MeterSettings
+from quotaapi.meter.webhook import Webhook
+from tests.builders import a_meter, a_metered_claim, a_pod
+from tests.fakes import kube_apiserver
+from tests.harness.api import path_of
+from tests.harness.metered_cluster import MeteredCluster
+from tests.harness.metrics import Counted
+from tests.harness.server import ServerProcess
+from tests.waiting import until
+
+SYNCS = "quotaapi_meter_syncs_total"
+MERGE = {"Content-Type": "application/merge-patch+json"}
+
+
+class RestorableCluster(kube_apiserver.FakeKubeApiserver):
+    @contextmanager
+    def undone(self) -> Iterator[None]:
+        """Undoes the changes in the block without any event, like a restore of etcd."""
+        backup = dict(self._objects)
+        yield
+        self._objects = backup
+
+
+class Scene:
+    """A namespace, and the parts of a meter whose watches run. Its controller starts only when the test says so."""
+
+    def __init__(self, metered: MeteredCluster, team: str, inventory: Inventory) -> None:
+        self.metered = metered
+        self.team = team
+        self.inventory = inventory
+        self.context = inventory.context
+        self.key = Key(team, "web-0")
+        self.controller = ClaimController(inventory)
+        self.tasks: list[asyncio.Task[None]] = []
+        self.start(self.context.review_batcher.run())
+        self.start(self.context.controller_batcher.run())
+        self.context_watches = [self.start(informer.run()) for informer in self.context.informers]
+
+    def start(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
+        self.tasks.append(asyncio.ensure_future(work))
+        return self.tasks[-1]
+
+    async def watch_pods(self) -> "asyncio.Task[None]":
+        await until(lambda: self.context.labels(self.team))
+        watches = self.start(self.inventory.run())
+        await until(lambda: self.inventory.objects.is_watching)
+        return watches
+
+    async def review_create(self) -> Object:
+        """Sends the webhook a new pod `web-0`, which is never stored, and returns the response."""
+        pod = a_pod("web-0", self.team, {"cpu": "1"})
+        pod["metadata"]["uid"] = "the-next-pod"
+        request = {"resource": {"version": "v1", "resource": "pods"}, "operation": "CREATE"}
+        webhook = Webhook(self.context, {"pods": self.inventory})
+        return await webhook.respond(request | {"object": pod})
+
+    async def charge_a_pod(self) -> None:
+        """Creates the pod `web-0`, and lets a controller charge it."""
+        running = self.start(self.controller.run())
+        await self.metered.create_pod("web-0", self.team)
+        await until(lambda: self.key in self.inventory.claims.values)
+        await until(lambda: self.key not in self.inventory.unsettled())
+        await stop(running)
+        self.controller = ClaimController(self.inventory)
+
+    async def delete_the_pod(self) -> None:
+        await self.metered.delete_pod("web-0", self.team)
+        await until(lambda: self.key not in self.inventory.objects.values)
+
+    async def first_result(self) -> str:
+        """Starts the controller, and returns the result of its first comparison."""
+        counted = Counted()
+        self.start(self.controller.run())
+        await until(lambda: counted(SYNCS))
+        return "released" if counted(SYNCS, result="released") else "kept"
+
+    def deny_claims(self, status: Object, monkeypatch: pytest.MonkeyPatch) -> list[float]:
+        """Makes the server answer every write of a claim with `status`. Returns the list of their times."""
+        times: list[float] = []
+        send = self.context.server.request
+
+        async def request(method: str, path: str, body: Any = None, **options: Any) -> Any:
+            if "on_line" not in options or body[0]["method"] == "GET":
+                return await send(method, path, body, **options)
+            times.append(time.monotonic())
+            return options["on_line"]({"index": 0, "code": status["code"], "body": status})
+
+        monkeypatch.setattr(self.context.server, "request", request)
+        return times
+
+
+async def stop(*tasks: "asyncio.Task[None]") -> None:
+    for task in tasks:
+        task.cancel()
+    await asyncio.wait(tasks)
+
+
+@pytest.fixture
+def fake(tmp_path: Path) -> RestorableCluster:
+    return RestorableCluster(tmp_path)
+
+
+@pytest.fixture
+async def scene(
+    metered: MeteredCluster, fake: RestorableCluster, server: ServerProcess
+) -> AsyncIterator[Scene]:
+    team = await metered.namespace({"pods": "5"})
+    selector = {"matchExpressions": [{"key": "exempt", "operator": "DoesNotExist"}]}
+    meter = (await metered.api.create(a_meter(namespaceSelector=selector))).body
+    async with AsyncExitStack() as stack:
+        context = MeterContext(
+            await connect(stack, fake.kubeconfig),
+            await connect(stack, server.data_dir / "admin.kubeconfig"),
+            MeterSettings("east"),
+            relabelled=lambda namespace: inventory.relabelled(namespace),
+            limits_changed=lambda: None,
+            shoot_changed=lambda: None,
+        )
+        inventory: Inventory = Inventory(identity_and_spec(meter), context)
+        scene = Scene(metered, team, inventory)
+        yield scene
+        await stop(*scene.tasks)
+
+
+async def test_a_claim_is_not_lowered_on_the_word_of_a_cache(scene: Scene) -> None:
+    async def label(exempt: str | None) -> None:
+        patch = {"metadata": {"labels": {"exempt": exempt}}}
+        path = f"/api/v1/namespaces/{scene.team}"
+        assert (await scene.metered.kube.request("PATCH", path, patch, headers=MERGE)).status == 200
+
+    await scene.watch_pods()
+    await scene.charge_a_pod()
+    await label("true")
+    await until(lambda: not scene.inventory.is_selected(scene.key))
+    await stop(*scene.context_watches)
+    await label(None)
+
+    assert await scene.first_result() == "kept"
+    assert await scene.metered.used(scene.team) == {"pods": "1"}
+
+
+async def test_a_release_spares_a_claim_that_has_just_admitted_the_next_pod(scene: Scene) -> None:
+    await scene.watch_pods()
+    await scene.charge_a_pod()
+    await scene.delete_the_pod()
+    judged = scene.inventory.claims.values[scene.key]
+    assert (await scene.review_create())["allowed"]
+    await until(lambda: scene.inventory.claims.values[scene.key] != judged)
+    scene.inventory.claims.values[scene.key] = judged  # The watch of claims lags.
+
+    assert await scene.first_result() == "kept"
+    assert await scene.metered.used(scene.team) == {"pods": "1"}
+
+
+async def test_the_end_of_a_pod_is_not_trusted_once_the_watch_has_broken(
+    scene: Scene, fake: RestorableCluster
+) -> None:
+    watches = await scene.watch_pods()
+    await scene.charge_a_pod()
+    with fake.undone():
+        await scene.delete_the_pod()
+        await stop(watches)
+
+    assert await scene.first_result() == "kept"
+    assert await scene.metered.used(scene.team) == {"pods": "1"}
+
+
+async def test_a_denial_with_the_code_409_is_a_refusal(
+    scene: Scene, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await scene.watch_pods()
+    writes = scene.deny_claims({"code": 409, "message": "denied by a webhook"}, monkeypatch)
+
+    response = await scene.review_create()
+
+    assert (response["status"]["code"], len(writes)) == (403, 1)
+
+
+async def test_the_backlog_pauses_between_conflicts(
+    scene: Scene, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await scene.metered.create_pod("web-0", scene.team)
+    await scene.watch_pods()
+    writes = scene.deny_claims(errors.conflict(QUOTA_CLAIM, "claim").status(), monkeypatch)
+
+    scene.start(scene.controller.run())
+
+    await until(lambda: len(writes) >= 2)
+    assert writes[1] - writes[0] > FIRST_RETRY_SECONDS / 2
+
+
+async def test_only_an_explicit_option_removes_the_finalizer(metered: MeteredCluster) -> None:
+    api = metered.api
+    team = await metered.namespace({"pods": "5"})
+    await api.have(a_meter())
+    new = a_metered_claim()
+    new["metadata"]["namespace"] = team
+    new["spec"] = {"objectRef": new["spec"]["objectRef"], "metrics": {"pods": "1"}}
+    claim = (await api.create(new)).body
+    path = f"{path_of(claim)}/claim"
+    unchanged = {"preconditions": {"resourceVersion": claim["metadata"]["resourceVersion"]}}
+
+    await api.request("DELETE", path, unchanged)
+    assert (await api.request("GET", path)).status == 200
+    await api.request("DELETE", path, params={"releaseFinalizer": "true"})
+    assert (await api.request("GET", path)).status == 404
