@@ -17,11 +17,12 @@ from apis.meta.values import Object, valueclass
 @valueclass
 class Facts:
     """The values of an object that selectors and indexes use, like the result of GetAttrs in
-    Kubernetes."""
+    Kubernetes. `generation` is 0 if the object has none."""
 
     labels: Mapping[str, str] = field(default_factory=dict)
     fields: Mapping[str, str] = field(default_factory=dict)
     indexes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    generation: int = 0
 
 
 Extract = Callable[[str, Object], Facts]
@@ -69,6 +70,10 @@ class Event:
         """The size of the largest value that a watcher can get for this event."""
         size, previous = len(self.record.body), self.previous_record
         return size if previous is None else max(size, len(previous.body))
+
+
+EventFilter = Callable[[Event], bool]
+"""Decides whether a watch gets an event."""
 
 
 @valueclass
@@ -159,9 +164,16 @@ class Reader(Protocol):
         ...
 
     def watch(
-        self, prefix: str, since: int, predicate: Predicate | None
+        self,
+        prefix: str,
+        since: int,
+        predicate: Predicate | None,
+        *,
+        spec_changes_only: bool = False,
     ) -> AbstractAsyncContextManager[Subscription]:
         """Opens a watch of every event after version `since`, or from now on if it is 0.
+
+        With `spec_changes_only`, it leaves out updates that keep an object's generation.
 
         Raises on entry: TooLargeResourceVersion, Unavailable. If the version is compacted, `next`
         raises Expired. Leaving the block ends the watch.

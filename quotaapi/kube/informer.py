@@ -8,7 +8,7 @@ policies off nor release claims. Callbacks are synchronous, so other tasks see o
 import asyncio
 import logging
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import aclosing
 from typing import TYPE_CHECKING, Final, Generic, TypeVar
 
@@ -70,7 +70,7 @@ class Informer(Generic[T]):
 
     `selector` is a field selector. Objects for which `key` returns None are left out. An `optional`
     collection is empty until the cluster first serves it. `relist_seconds` has it listed that often in any case,
-    which is all that happens without `watch`.
+    which is all that happens without `watch`. `watch_query` has further parameters for its watches.
 
     `synced` is set by the first list, and `tried` by each list or failure. `error` is the failure since the last list.
     `is_watching` is false from the end of a watch that needs a new list until that list has been read.
@@ -90,12 +90,14 @@ class Informer(Generic[T]):
         optional: bool = False,
         relist_seconds: int = 0,
         watch: bool = True,
+        watch_query: Mapping[str, str] | None = None,
     ) -> None:
         self._client, self.path = client, path
         self._convert, self._key = convert, key
         self._changed, self._listed, self._updated = changed, listed, updated
         self._selection = {"fieldSelector": selector} if selector else {}
         self._optional, self._relist_seconds, self._watches = optional, relist_seconds, watch
+        self._watch_query = {**self._selection, **(watch_query or {})}
         self._retry = RetryPauses(path)
         self.values: dict[Key, T] = {}
         self.synced, self.tried = asyncio.Event(), asyncio.Event()
@@ -176,7 +178,7 @@ class Informer(Generic[T]):
         """
         seconds = self._relist_seconds or WATCH_SECONDS
         earliest_end = time.monotonic() + seconds - PAUSE_SECONDS
-        query = {**self._selection, "resourceVersion": version, "allowWatchBookmarks": "true"}
+        query = {**self._watch_query, "resourceVersion": version, "allowWatchBookmarks": "true"}
         events = self._client.watch(self.path, query=query, seconds=seconds)
         async with aclosing(events):
             async for event in events:

@@ -95,6 +95,8 @@ class MeterContext:
             _parse_quota,
             self._quota_changed,
             watch=not settings.shoot,
+            # A shared quota's status changes with every pod, and `_parse_quota` reads only the spec.
+            watch_query={"specChangesOnly": "true"},
             relist_seconds=_POLL_SECONDS if settings.shoot else 0,
         )
         self._namespaces = Informer(

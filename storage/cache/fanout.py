@@ -19,8 +19,8 @@ from collections.abc import Iterable, Sequence
 
 from apis.meta.storage.keys import namespace_prefix_of, resource_prefix_of
 from apis.meta.storage.transaction import Unavailable
-from storage.cache.watch_cache import WatchCache, matches
-from storage.interface import Event, Expired, Predicate, StorageError
+from storage.cache.watch_cache import WatchCache
+from storage.interface import Event, EventFilter, Expired, StorageError
 
 QUEUE_EVENTS = 1_000
 HAND_OUT_EVENTS = 500
@@ -41,14 +41,14 @@ class CacheWatcher:
         cache: WatchCache,
         *,
         since: int,
-        predicate: Predicate | None,
+        wanted: EventFilter | None,
         backlog: Iterable[Event],
         bound: int,
     ) -> None:
         self._cache = cache
         self._joined_at = since
         self._reached = since
-        self._predicate = predicate
+        self._wanted = wanted
         self._backlog = deque(backlog)
         self._queue: deque[Event] = deque()
         self._bound = bound
@@ -88,7 +88,7 @@ class CacheWatcher:
         before it."""
         if self._failure is not None or event.record.resource_version <= self._joined_at:
             return
-        if self._predicate is not None and not matches(event, self._predicate):
+        if self._wanted is not None and not self._wanted(event):
             return
         if len(self._queue) < self._bound:
             self._queue.append(event)
@@ -134,19 +134,19 @@ class Fanout:
         self._watchers: dict[str, set[CacheWatcher]] = {}
         self._floors = cache.floors()
 
-    def join(self, prefix: str, since: int, predicate: Predicate | None) -> CacheWatcher:
+    def join(self, prefix: str, since: int, wanted: EventFilter | None) -> CacheWatcher:
         """Adds a watcher of a resource's or namespace's `prefix`, from version `since`. End it with
         `leave`.
 
         `since` may be later than the cache: events up to it are skipped. Raises Expired.
         """
-        backlog = self._cache.events_after(prefix, since, predicate)
+        backlog = self._cache.events_after(prefix, since, wanted)
         if backlog is None:
             raise Expired(f"too old resource version: {since} ({self._cache.version})")
         watcher = CacheWatcher(
             self._cache,
             since=since,
-            predicate=predicate,
+            wanted=wanted,
             backlog=backlog,
             bound=self._queue_events,
         )

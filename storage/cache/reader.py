@@ -18,9 +18,10 @@ from storage.cache.lists import CachedLists, EtcdLists
 from storage.cache.reflector import Reflector
 from storage.cache.replay import Replay
 from storage.cache.subscription import CacheSubscription
-from storage.cache.watch_cache import WatchCache
+from storage.cache.watch_cache import WatchCache, event_filter
 from storage.interface import (
     Backend,
+    EventFilter,
     Expired,
     Extract,
     HiddenIndex,
@@ -120,16 +121,22 @@ class CacheReader:
 
     @asynccontextmanager
     async def watch(
-        self, prefix: str, since: int, predicate: Predicate | None
+        self,
+        prefix: str,
+        since: int,
+        predicate: Predicate | None,
+        *,
+        spec_changes_only: bool = False,
     ) -> AsyncIterator[CacheSubscription]:
-        subscription = await self._resume(prefix, since, predicate)
+        wanted = event_filter(predicate, spec_changes_only=spec_changes_only)
+        subscription = await self._resume(prefix, since, wanted)
         try:
             yield subscription
         finally:
             subscription.close()
 
     async def _resume(
-        self, prefix: str, since: int, predicate: Predicate | None
+        self, prefix: str, since: int, wanted: EventFilter | None
     ) -> CacheSubscription:
         """Starts a watch after `since`, once etcd has reached that version."""
         if not await self._freshness.wait_until_synced():
@@ -149,7 +156,7 @@ class CacheReader:
             replay=self._replay,
             prefix=prefix,
             since=since or self._cache.version,
-            predicate=predicate,
+            wanted=wanted,
             check_synced=self._check_synced,
         )
 

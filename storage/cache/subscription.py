@@ -25,7 +25,7 @@ from storage.cache.fanout import HAND_OUT_BYTES, CacheWatcher, Fanout, QueueFull
 from storage.cache.lists import YIELD_OBJECTS
 from storage.cache.replay import RETRY_SECONDS, Replay
 from storage.cache.watch_cache import WatchCache, concerns
-from storage.interface import Event, Expired, Predicate
+from storage.interface import Event, EventFilter, Expired
 from storage.versioner import list_version, revision_of
 
 HAND_OUT_EVENTS: Final = 128
@@ -47,7 +47,7 @@ class CacheSubscription:
         replay: Replay,
         prefix: str,
         since: int,
-        predicate: Predicate | None,
+        wanted: EventFilter | None,
         check_synced: Callable[[], None],
     ) -> None:
         """Starts after version `since`. `check_synced` raises Unavailable while the cache must not be
@@ -58,7 +58,7 @@ class CacheSubscription:
         self._generation = replay.generation
         self._prefix = prefix
         self._reached = since
-        self._predicate = predicate
+        self._wanted = wanted
         self._check_synced = check_synced
         self._watcher: CacheWatcher | None = None
         self._has_replayed = False
@@ -126,7 +126,7 @@ class CacheSubscription:
         ahead = self._cache.later(self._prefix, self._reached, JOIN_EVENTS + 1)
         if ahead is None or len(ahead) > JOIN_EVENTS:
             return False
-        self._watcher = self._fanout.join(self._prefix, self._reached, self._predicate)
+        self._watcher = self._fanout.join(self._prefix, self._reached, self._wanted)
         return True
 
     def _check_history(self) -> None:
@@ -158,7 +158,7 @@ class CacheSubscription:
         events: list[Event] = []
         size = 0
         for number, event in enumerate(found, 1):
-            if concerns(event, self._prefix, self._predicate):
+            if concerns(event, self._prefix, self._wanted):
                 events.append(event)
                 size += event.shown_bytes
                 if len(events) == HAND_OUT_EVENTS or size >= HAND_OUT_BYTES:

@@ -19,7 +19,7 @@ from apis.meta.storage.record import Record
 from storage.cache.hidden_store import HiddenStore
 from storage.cache.resource_store import CachedObject, ResourceStore
 from storage.cache.window import Window
-from storage.interface import Event, Extract, Facts, HiddenIndex, Predicate, RawEvent
+from storage.interface import Event, EventFilter, Extract, Facts, HiddenIndex, Predicate, RawEvent
 from storage.versioner import list_version
 
 WINDOW_EVENTS = 10_000
@@ -155,7 +155,7 @@ class WatchCache:
         return store.index_values(index) if store is not None else []
 
     def events_after(
-        self, prefix: str, since: int, predicate: Predicate | None = None
+        self, prefix: str, since: int, wanted: EventFilter | None = None
     ) -> list[Event] | None:
         """Returns the events under `prefix` after version `since`; None if the window has dropped
         some."""
@@ -165,7 +165,7 @@ class WatchCache:
         events = window.after(since)
         if events is None:
             return None
-        return [event for event in events if concerns(event, prefix, predicate)]
+        return [event for event in events if concerns(event, prefix, wanted)]
 
     def later(self, prefix: str, since: int, most: int) -> list[Event] | None:
         """Returns the first `most` events after version `since` of the whole resource that `prefix`
@@ -197,19 +197,31 @@ def deletion(raw: RawEvent, last: Record, facts: Facts) -> Event:
     return Event(record, None, facts, last)
 
 
-def concerns(event: Event, prefix: str, predicate: Predicate | None) -> bool:
+def concerns(event: Event, prefix: str, wanted: EventFilter | None) -> bool:
     """Returns whether a watch of `prefix` gets `event`."""
-    if not event.record.key.startswith(prefix):
-        return False
-    return predicate is None or matches(event, predicate)
+    return event.record.key.startswith(prefix) and (wanted is None or wanted(event))
 
 
-def matches(event: Event, predicate: Predicate) -> bool:
-    """Returns whether the object matched before or after the change. A watch also learns of objects
-    that stop matching."""
-    return (event.facts is not None and predicate(event.facts)) or (
-        event.previous_facts is not None and predicate(event.previous_facts)
-    )
+def event_filter(
+    predicate: Predicate | None, *, spec_changes_only: bool = False
+) -> EventFilter | None:
+    """Returns the filter for a watch's events, or None if it gets them all.
+
+    A watch always learns when an object starts or stops matching its selector.
+    """
+    if predicate is None and not spec_changes_only:
+        return None
+
+    def is_wanted(event: Event) -> bool:
+        before = event.previous_facts
+        after = event.facts
+        matched = before is not None and (predicate is None or predicate(before))
+        matches = after is not None and (predicate is None or predicate(after))
+        if spec_changes_only and before and after and 0 < before.generation == after.generation:
+            return matched != matches
+        return matched or matches
+
+    return is_wanted
 
 
 class SnapshotBuilder:

@@ -10,7 +10,7 @@ from apis.garden.storage_keys import quota_references_key, resource_prefix
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Delete, Transaction
 from quotaapi.apiserver.endpoints.watch.encoder import event_type
-from storage.cache.watch_cache import WatchCache
+from storage.cache.watch_cache import WatchCache, event_filter
 from storage.interface import Event, Expired, ListOptions, Predicate, RawEvent
 from storage.stack import CacheLimits, Stack
 from storage.versioner import list_version, revision_of
@@ -101,7 +101,7 @@ def test_a_watch_resumes_at_every_version_with_exactly_the_later_events(
     lists = {list_version(number) for number in range(start, start + len(after) + 1)}
     for since in sorted(seen_versions | lists):
         for prefix in PREFIXES:
-            events = cache.events_after(prefix, since, _by_team(team))
+            events = cache.events_after(prefix, since, event_filter(_by_team(team)))
             assert _seen(events) == model.later(prefix, since, team)
 
 

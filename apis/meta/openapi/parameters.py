@@ -50,6 +50,10 @@ _WATCHING: Final[Table] = {
         _BOOLEAN,
         "Send BOOKMARK events, which only contain a resourceVersion.",
     ),
+    "specChangesOnly": (
+        _BOOLEAN,
+        "Leave out a watch's MODIFIED events unless `metadata.generation` has changed.",
+    ),
 }
 
 _DRY_RUN: Final[Table] = {

@@ -54,7 +54,12 @@ async def watch(
     store: StoreOptions, namespace: str, query: ListQuery, since: int
 ) -> AsyncIterator[Subscription]:
     """Opens a subscription that raises StatusError, on entry and later."""
-    events = store.reader.watch(_prefix(store, namespace), since, selection.predicate(query))
+    events = store.reader.watch(
+        _prefix(store, namespace),
+        since,
+        selection.predicate(query),
+        spec_changes_only=query.spec_changes_only,
+    )
     try:
         async with events as subscription:
             yield _Translated(subscription)

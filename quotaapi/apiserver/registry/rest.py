@@ -29,6 +29,8 @@ class ListQuery:
     match: str = ""
     limit: int = 0
     continue_token: str = ""
+    spec_changes_only: bool = False
+    """Whether a watch leaves out updates that keep the object's generation."""
 
 
 @dataclass(slots=True)

@@ -35,7 +35,9 @@ def extract(resource: Resource) -> Extract:
         labels = metadata.get("labels") or {}
         if len(labels) <= _FEW_LABELS:
             labels = _shared_labels(*labels.items())
-        return Facts(labels, {NAME: metadata["name"], **selectable}, indexes)
+        return Facts(
+            labels, {NAME: metadata["name"], **selectable}, indexes, metadata.get("generation", 0)
+        )
 
     return facts
 

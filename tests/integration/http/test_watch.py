@@ -50,6 +50,30 @@ async def test_events_come_as_they_happen(server) -> None:
     answer.close()
 
 
+@pytest.mark.parametrize("is_live", [True, False], ids=["live", "resumed"])
+async def test_a_watch_can_ask_for_changes_of_the_spec_only(server, is_live) -> None:
+    query = {"resourceVersion": "1999", "specChangesOnly": "true", "labelSelector": "team=a"}
+    live = await open_watch(server, **query)
+    for generation, labels in [
+        (1, {"team": "a"}),
+        (1, {"team": "a", "unseen": "yes"}),
+        (2, {"team": "a"}),
+        (2, {"team": "b"}),
+        (2, {"team": "a"}),
+    ]:
+        quota = a_quota(name="a", namespace="ns")
+        quota["metadata"] |= {"generation": generation, "labels": labels}
+        await server.quotas.storage.put(quota)
+    await server.quotas.storage.write(Delete(object_key("quotas", "ns", "a")))
+    answer = live if is_live else await open_watch(server, **query)
+
+    kinds = [kind for kind, _ in await events(answer, 5)]
+
+    assert kinds == ["ADDED", "MODIFIED", "DELETED", "ADDED", "DELETED"]
+    live.close()
+    answer.close()
+
+
 async def test_a_watch_does_not_keep_its_initial_state(server, monkeypatch) -> None:
     pages, read = [], server.quotas.store.list
 

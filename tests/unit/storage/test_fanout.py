@@ -6,7 +6,7 @@ from collections.abc import Sequence
 import pytest
 
 from storage.cache.fanout import HAND_OUT_BYTES, HAND_OUT_EVENTS, Fanout, QueueFull
-from storage.cache.watch_cache import WatchCache
+from storage.cache.watch_cache import WatchCache, event_filter
 from storage.interface import Expired, Facts, RawEvent
 from tests.storage_kit import EXTRACTS, QUOTAS, SHOOTS, put_event, removal, shoot_key, versions
 
@@ -63,7 +63,7 @@ async def test_hidden_keys_move_positions_and_are_not_delivered() -> None:
 
 async def test_a_selective_watcher_sees_objects_enter_and_leave_its_selection() -> None:
     fed = Fed()
-    watcher = fed.fanout.join(SHOOTS, 1999, _red)
+    watcher = fed.fanout.join(SHOOTS, 1999, event_filter(_red))
     fed.revision(2, [put_event(A, 2, labels={"team": "blue"})])
     fed.revision(3, [put_event(A, 3, labels={"team": "red"})])
     fed.revision(4, [put_event(A, 4, labels={"team": "blue"})])
@@ -104,7 +104,10 @@ async def test_a_full_queue_returns_what_it_has_and_then_fails() -> None:
 
 async def test_a_queue_keeps_no_event_that_the_window_has_dropped() -> None:
     fed = Fed(window=2)
-    watcher, idle = fed.fanout.join(SHOOTS, 1999, _red), fed.fanout.join(QUOTAS, 1999, None)
+    watcher, idle = (
+        fed.fanout.join(SHOOTS, 1999, event_filter(_red)),
+        fed.fanout.join(QUOTAS, 1999, None),
+    )
     for revision in range(2, 40):
         key, team = (A, "red") if revision == 7 else (B, "blue")
         fed.revision(revision, [put_event(key, revision, labels={"team": team})])
@@ -165,7 +168,7 @@ async def test_a_version_older_than_the_window_has_expired() -> None:
 
 async def test_progress_moves_on_without_a_matching_event() -> None:
     fed = Fed()
-    watcher = fed.fanout.join(SHOOTS, 1999, _red)
+    watcher = fed.fanout.join(SHOOTS, 1999, event_filter(_red))
     fed.revision(2, [put_event(A, 2)])
     fed.revision(7)
     assert await watcher.next(0) == []

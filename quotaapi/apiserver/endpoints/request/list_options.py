@@ -66,7 +66,12 @@ def watch_query(resource: Resource, text: str) -> WatchQuery:
     parameters.refuse("ListOptions", _watch_faults(query))
     version = parameters.resource_version(parameters.first(query, "resourceVersion"))
     return WatchQuery(
-        ListQuery(labels, _fields(resource, query), resource_version=version),
+        ListQuery(
+            labels,
+            _fields(resource, query),
+            resource_version=version,
+            spec_changes_only=bool(parameters.boolean(query, "specChangesOnly")),
+        ),
         bookmarks=bool(parameters.boolean(query, "allowWatchBookmarks")),
         initial_events=parameters.boolean(query, "sendInitialEvents"),
         timeout_seconds=timeout,
