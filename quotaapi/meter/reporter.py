@@ -38,6 +38,9 @@ ROUND_SECONDS: Final = 0.5
 QUIET_SECONDS: Final = 3.0
 """The time between two counts of all objects, unless the readiness changes."""
 
+COUNTED_AT_ONCE: Final = 1000
+"""The number of objects that are counted before other tasks run. They take about 1.5 ms."""
+
 PATIENCE_SECONDS: Final = 15.0
 """The time for which a replica that is not ready itself trusts a stored `Ready`, unless it finds a backlog."""
 
@@ -115,7 +118,7 @@ class Reporter:
                     continue
                 if readiness != last or instant >= quiet_until:
                     last, quiet_until = readiness, instant + QUIET_SECONDS
-                    await self._write(self._entry(readiness))
+                    await self._write(await self._entry(readiness))
         finally:
             for gauge in (_READY, _OBJECTS, _PENDING):
                 gauge.remove_by_labels({"meter": self._inventory.name})
@@ -157,7 +160,7 @@ class Reporter:
         is_current = stored.get("observedGeneration") == self._generation
         return is_current and ready_condition(stored).get("reason") == self._ready.reason
 
-    def _entry(self, readiness: Readiness) -> Object:
+    async def _entry(self, readiness: Readiness) -> Object:
         status, before = str(readiness.ready), ready_condition(self._stored())
         since = before.get("lastTransitionTime") if before.get("status") == status else None
         condition = {
@@ -168,7 +171,7 @@ class Reporter:
             "reason": readiness.reason,
             "message": readiness.message,
         }
-        count, unpriced = self._count_objects()
+        count, unpriced = await count_objects(self._inventory)
         name = self._inventory.name
         _READY.labels(name).set(readiness.ready)
         _OBJECTS.labels(name, "priced").set(count - len(unpriced))
@@ -193,19 +196,6 @@ class Reporter:
             }
         return entry
 
-    def _count_objects(self) -> tuple[int, dict[Key, str]]:
-        """Returns the number of metered objects, and the problem of each object that has no price."""
-        inventory, count, unpriced = self._inventory, 0, {}
-        selected: dict[str, bool] = {}
-        for key, found in inventory.objects.values.items():
-            if key.namespace not in selected:
-                selected[key.namespace] = inventory.is_selected(key)
-            if selected[key.namespace]:
-                count += 1
-                if isinstance(why := found.amounts(inventory.context.limited), str):
-                    unpriced[key] = why
-        return count, unpriced
-
     async def _write(self, entry: Object) -> None:
         if entry == self._stored() or (self._settings.shoot and not self._inventory.shoot):
             return
@@ -229,3 +219,23 @@ class Reporter:
         if failure and failure != self._failure:
             _log.warning("cannot write the status of the Meter %s, retrying: %s", name, failure)
         self._failure = failure
+
+
+async def count_objects(inventory: Inventory) -> tuple[int, dict[Key, str]]:
+    """Returns the number of metered objects, and the problem of each object that has no price.
+
+    It counts a copy, and lets other tasks run in between, so that a large cluster does not delay reviews.
+    """
+    count = 0
+    unpriced: dict[Key, str] = {}
+    selected: dict[str, bool] = {}
+    for number, (key, found) in enumerate(inventory.objects.values.copy().items(), 1):
+        if key.namespace not in selected:
+            selected[key.namespace] = inventory.is_selected(key)
+        if selected[key.namespace]:
+            count += 1
+            if isinstance(why := found.amounts(inventory.context.limited), str):
+                unpriced[key] = why
+        if number % COUNTED_AT_ONCE == 0:
+            await asyncio.sleep(0)
+    return count, unpriced

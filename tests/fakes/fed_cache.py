@@ -6,7 +6,7 @@ from apis.meta.storage.transaction import Delete, Put, Transaction, Unavailable
 from storage.cache.fanout import QUEUE_EVENTS, Fanout
 from storage.cache.replay import Replay
 from storage.cache.subscription import CacheSubscription
-from storage.cache.watch_cache import WINDOW_EVENTS, WatchCache
+from storage.cache.watch_cache import WINDOW_EVENTS, WatchCache, event_filter
 from storage.interface import Event, Predicate
 from tests.fakes.memory_backend import MemoryBackend
 from tests.storage_kit import EXTRACTS, SHOOTS, a_put, shoot_key
@@ -48,7 +48,7 @@ class FedCache:
             replay=self._replay,
             prefix=prefix,
             since=self.cache.version if since is None else since,
-            predicate=predicate,
+            wanted=event_filter(predicate),
             check_synced=self._check_synced,
         )
 
