@@ -10,9 +10,8 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from admission.quota.usage import Usage
-from apis.garden.v1beta1.meter_prices import nanos_in
+from apis.garden.v1beta1.meter_prices import rate_of_price
 from apis.garden.v1beta1.metric_names import canonical_metric
-from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import Object
 
@@ -34,11 +33,8 @@ class MeterPrices:
     def __init__(self, spec: Object) -> None:
         self._entries: dict[str, list[_Entry]] = {}
         for price in list_at(spec, "prices"):
-            rate = Fraction(
-                nanos_in(price, "perHour") or 0, nanos_in(price, "per") or nanos_of("1")
-            )
             entries = self._entries.setdefault(canonical_metric(price["metric"]) or "", [])
-            entries.append(_Entry(dict_at(price, "nodeLabels"), rate))
+            entries.append(_Entry(dict_at(price, "nodeLabels"), rate_of_price(price)))
         self.metrics = frozenset(self._entries)
         self.keys = sorted({k for each in self._entries.values() for it in each for k in it.labels})
         # The search is quadratic in the entries, and most pods have one of a few selectors.

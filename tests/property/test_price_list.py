@@ -7,6 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.meter_pricing.price_list import MeterPrices, cost_of
+from apis.garden.v1beta1.meter_prices import increase_errors
 from apis.meta.values import Object
 
 KEYS, VALUES, METRICS = "abc", ("x", "y"), ("requests.cpu", "pods")
@@ -49,3 +50,18 @@ def test_the_cost_is_the_sum_of_the_first_entries_that_match(prices, node, usage
     cost = cost_of(usage, MeterPrices({"prices": prices}).on_node(node))
 
     assert exact <= cost < exact + len(METRICS)
+
+
+@given(price_lists(), price_lists())
+def test_a_confirmation_is_needed_exactly_if_a_rate_rises_steeply_on_some_node(old, new) -> None:
+    before = MeterPrices({"prices": old})
+    after = MeterPrices({"prices": new})
+    is_steep = any(
+        after.on_node(node)[metric] > 10 * before.on_node(node)[metric]
+        for node in NODES
+        for metric in METRICS
+    )
+
+    errors = increase_errors({"spec": {"prices": new}}, {"spec": {"prices": old}})
+
+    assert bool(list(errors)) == is_steep

@@ -8,6 +8,7 @@ import pytest
 from admission.quota.selection import MAX_QUOTAS
 from quotaapi.console.page.models.attention import not_ready
 from quotaapi.console.page.models.object_columns import enforcement
+from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
 from tests.builders import a_claim, a_meter, a_quota
 from tests.harness.api import Object
 from tests.ui.installation import OPERATOR, SPONSOR, Installation
@@ -182,15 +183,40 @@ def test_a_doubtful_price_must_be_confirmed(site, prices) -> None:
     prices.fill({"Metric 3": "requests.memory", "Price per hour 3": "0.005"})
 
     prices.press("Save")
-    assert "this is the price of one byte" in prices.text()
+    assert "1Gi" in prices.hint("Per 3")
+    prices.fill({"Per 3": "1"})
+    prices.press("Save")
+    assert "less than a megabyte" in prices.text()
     assert stored_prices(site) == before
     prices.press("Save anyway")
 
     assert stored_prices(site) != before
 
 
+@pytest.mark.parametrize(
+    "annotations", [{}, {"owner": "finance"}, {PRICE_CONFIRMATION: f"{GPU}=250"}]
+)
+def test_a_steep_increase_is_saved_once_that_very_price_is_confirmed(
+    site, prices, annotations
+) -> None:
+    site.api("PATCH", "meters/pods", {"metadata": {"annotations": annotations}}).raise_for_status()
+    before = stored_prices(site)
+    prices.fill({"Price per hour 2": "2500"})
+
+    prices.press("Save")
+    assert "tenfold, to 2500" in prices.text()
+    prices.fill({"Price per hour 2": "250"})
+    prices.press("Save anyway")
+    assert stored_prices(site) == before
+    prices.press("Save anyway")
+
+    meter = site.api("GET", "meters/pods").json()
+    assert meter["spec"]["prices"][1] == {"metric": GPU, "perHour": "250"}
+    assert meter["metadata"]["annotations"] == annotations | {PRICE_CONFIRMATION: f"{GPU}=250"}
+
+
 def test_prices_do_not_replace_those_that_were_saved_meanwhile(site, prices) -> None:
-    others = [{"metric": "requests.cpu", "perHour": "1"}]
+    others = [{"metric": "requests.cpu", "perHour": "0.1"}]
     site.api("PATCH", "meters/pods", {"spec": {"prices": others}}).raise_for_status()
     prices.fill({"Price per hour 2": "9"})
 

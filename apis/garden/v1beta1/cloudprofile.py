@@ -5,7 +5,9 @@ from itertools import islice
 from typing import Any
 
 from apis.garden.v1beta1.amount_validation import size_errors, size_warnings
+from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.metric_names import CLASS_PATTERN
+from apis.garden.v1beta1.price_confirmation import CONFIRMATION_DOC, confirmation_errors, is_steep
 from apis.garden.v1beta1.workers import PROVIDERS, providers_in
 from apis.group import GARDEN_V1BETA1
 from apis.meta.columns import AGE
@@ -31,7 +33,7 @@ VOLUME_PRICE = "pricePerGiHour"
 
 _PRICE_DOC = (
     "It counts as the metric `cost`, also for existing clusters from when it is changed. A quota with a "
-    "limit or budget on `cost` refuses a type without a price; 0 means free."
+    f"limit or budget on `cost` refuses a type without a price; 0 means free. {CONFIRMATION_DOC}"
 )
 
 _MACHINE_TYPE: dict[str, SchemaNode] = {
@@ -154,9 +156,35 @@ def _new_sizes(new: Object, old: Object | None) -> Iterator[tuple[str, Any]]:
             yield path, coerce(size)
 
 
+def _prices(profile: Object) -> dict[tuple[str, str, str], tuple[str, str]]:
+    """Maps (provider, list of types, name of the type) to the path and the text of each price."""
+    found = {}
+    for provider in providers_in(dict_at(profile, "spec")):
+        for types, field in (("machineTypes", MACHINE_PRICE), ("volumeTypes", VOLUME_PRICE)):
+            for index, item in enumerate(list_at(profile, "spec", provider, "constraints", types)):
+                if (price := coerce(at(item, field))) is not None:
+                    path = f"spec.{provider}.constraints.{types}[{index}].{field}"
+                    found[provider, types, text_at(item, "name")] = path, price
+    return found
+
+
+def _increase_errors(new: Object, old: Object) -> Iterator[FieldError]:
+    """Yields an error for each price that an update raises more than tenfold without a confirmation."""
+    old_prices = {key: price for key, (_, price) in _prices(old).items()}
+    for key, (path, price) in _prices(new).items():
+        old_nanos = parsed_nanos(old_prices.get(key))
+        if old_nanos is not None and is_steep(old_nanos, parsed_nanos(price) or 0):
+            _, _, name = key
+            yield from confirmation_errors(
+                path, name, old_price=old_prices[key], new_price=price, new=new, old=old
+            )
+
+
 def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     for path, size in _new_sizes(new, old):
         yield from size_errors(path, size)
+    if old is not None and new.get("spec") != old.get("spec"):
+        yield from _increase_errors(new, old)
 
 
 def _warnings(new: Object, old: Object | None) -> list[str]:

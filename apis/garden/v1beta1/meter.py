@@ -8,7 +8,7 @@ from apis.garden.v1beta1.claim_owners import OWNER_INDEX
 from apis.garden.v1beta1.claim_owners import meter_name as meter_name
 from apis.garden.v1beta1.label_selector import label_selector, selector_errors
 from apis.garden.v1beta1.meter_charges import CHARGES, REFERENCES, VARIABLES, charge_errors
-from apis.garden.v1beta1.meter_prices import PRICES, price_errors, price_warnings
+from apis.garden.v1beta1.meter_prices import PRICES, increase_errors, price_errors, price_warnings
 from apis.garden.v1beta1.meter_status import (
     STATUS,
     clusters_of,
@@ -116,7 +116,7 @@ def _defaults(meter: Object) -> None:
     derive_ready(meter)
 
 
-def _rules(new: Object, _old: Object | None) -> Iterator[FieldError]:
+def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     group, resource = group_and_resource(text_at(new, "metadata", "name"))
     yield from name_errors(group, resource)
     version = at(new, "spec", "version")
@@ -133,6 +133,8 @@ def _rules(new: Object, _old: Object | None) -> Iterator[FieldError]:
     yield from charge_errors(new)
     of_pods = text_at(new, "metadata", "name") == PODS
     yield from price_errors(list_at(new, "spec", "prices"), of_pods=of_pods)
+    if old is not None:
+        yield from increase_errors(new, old)
 
 
 def _warnings(new: Object, old: Object | None) -> list[str]:

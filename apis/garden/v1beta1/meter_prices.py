@@ -1,15 +1,17 @@
 """The schema and validation of a Meter's `spec.prices`. `admission.meter_pricing.price_list` computes with them."""
 
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import Iterator, Mapping
+from fractions import Fraction
+from typing import Final, NamedTuple
 
 from apis.garden.v1beta1.amounts import is_size, parsed_nanos
 from apis.garden.v1beta1.label_selector import label_errors
 from apis.garden.v1beta1.metric_names import COST, canonical_metric
+from apis.garden.v1beta1.price_confirmation import CONFIRMATION_DOC, confirmation_errors, is_steep
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.structural import ListOf, MapOf, QuantityText, String, Struct
-from apis.meta.types.quantity import coerce
+from apis.meta.types.quantity import NANOS, coerce
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 
@@ -17,17 +19,20 @@ MAX_PRICES: Final = 128
 MAX_LABEL_KEYS: Final = 16
 """The most different keys in all `nodeLabels`. The claim of each running pod records a value for each."""
 
+_MEGABYTE: Final = 10**6 * NANOS
+
 _PRICE = Struct(
     doc="The price of one metric.",
     fields={
         "metric": String(doc="A metric that the Meter charges, such as `requests.cpu`."),
         "perHour": QuantityText(
-            doc="What `per` of the metric costs for one hour, such as `0.04`.",
+            doc=f"What `per` of the metric costs for one hour, such as `0.04`. {CONFIRMATION_DOC}",
             minimum="0",
             canonical=False,
         ),
         "per": QuantityText(
-            doc="The amount of the metric that costs `perHour`, such as `1Gi`. The default is 1.",
+            doc="The amount of the metric that costs `perHour`, such as `1Gi`. It is required for sizes, "
+            "such as memory and storage. For other metrics, the default is 1.",
             canonical=False,
         ),
         "nodeLabels": MapOf(
@@ -53,6 +58,16 @@ def nanos_in(price: Object, field: str) -> int | None:
     return parsed_nanos(coerce(at(price, field)))
 
 
+def rate_of_price(price: Object) -> Fraction:
+    """Returns the hourly price of one unit of the metric, such as one CPU or one byte, for a valid entry."""
+    return Fraction(nanos_in(price, "perHour") or 0, nanos_in(price, "per") or NANOS)
+
+
+def price_text(price: Object) -> str:
+    """Returns the amount of an entry as it was written: `0.04`, or `0.005/1Gi` if it has `per`."""
+    return "/".join(filter(None, (coerce(price.get("perHour")), coerce(price.get("per")))))
+
+
 def price_errors(prices: list[Object], *, of_pods: bool) -> Iterator[FieldError]:
     """Yields the errors in `spec.prices` that its schema does not find."""
     last = {canonical_metric(text_at(each, "metric")): i for i, each in enumerate(prices)}
@@ -64,6 +79,9 @@ def price_errors(prices: list[Object], *, of_pods: bool) -> Iterator[FieldError]
             yield field_errors.invalid(f"{path}.metric", name, detail)
         if (per := nanos_in(price, "per")) is not None and per <= 0:
             yield field_errors.invalid(f"{path}.per", price["per"], "must be greater than 0")
+        if is_size(name) and at(price, "per") is None and nanos_in(price, "perHour"):
+            why = f"{name} is measured in bytes, so its price needs a unit, such as 1Gi"
+            yield field_errors.required(f"{path}.per", why)
         if labels and not of_pods:
             yield field_errors.forbidden(f"{path}.nodeLabels", "only pods have a node")
         elif labels and last[metric] == index:
@@ -75,14 +93,67 @@ def price_errors(prices: list[Object], *, of_pods: bool) -> Iterator[FieldError]
         yield field_errors.forbidden("spec.prices", why)
 
 
+class _Entry(NamedTuple):
+    """An entry of `spec.prices`, with its position in that list."""
+
+    position: int
+    labels: Mapping[str, str]
+    rate: Fraction
+    text: str
+
+
+def increase_errors(new: Object, old: Object) -> Iterator[FieldError]:
+    """Yields an error for each price that an update of a Meter raises more than tenfold without a confirmation.
+
+    It compares the rates that apply on each possible node, and not the entries themselves. So it also finds increases
+    that come from another `per`, or from entries that were added, removed or reordered. The first price of a metric
+    has nothing to be compared with.
+    """
+    if at(new, "spec", "prices") == at(old, "spec", "prices"):
+        return
+    old_entries = _entries_by_metric(old)
+    for metric, entries in _entries_by_metric(new).items():
+        for entry in entries:
+            if replaced := _steeply_replaced(entry, entries, old_entries.get(metric, [])):
+                path = f"spec.prices[{entry.position}].perHour"
+                yield from confirmation_errors(
+                    path, metric, old_price=replaced.text, new_price=entry.text, new=new, old=old
+                )
+
+
+def _entries_by_metric(meter: Object) -> dict[str, list[_Entry]]:
+    found: dict[str, list[_Entry]] = {}
+    for position, price in enumerate(list_at(meter, "spec", "prices")):
+        if metric := canonical_metric(text_at(price, "metric")):
+            labels = dict_at(price, "nodeLabels")
+            entry = _Entry(position, labels, rate_of_price(price), price_text(price))
+            found.setdefault(metric, []).append(entry)
+    return found
+
+
+def _steeply_replaced(entry: _Entry, new: list[_Entry], old: list[_Entry]) -> _Entry | None:
+    """Returns an old entry that is far cheaper than `entry`, and that applied on a node on which `entry` applies now."""
+    for candidate in old:
+        if is_steep(candidate.rate, entry.rate):
+            # If both apply on any node, they apply on the node that has only their labels.
+            node = {**candidate.labels, **entry.labels}
+            if _first_match(old, node) is candidate and _first_match(new, node) is entry:
+                return candidate
+    return None
+
+
+def _first_match(entries: list[_Entry], node: Mapping[str, str]) -> _Entry | None:
+    return next((entry for entry in entries if entry.labels.items() <= node.items()), None)
+
+
 def price_warnings(spec: Object) -> Iterator[str]:
     """Yields the likely mistakes in the prices of a valid spec."""
     prices = list_at(spec, "prices")
     metrics = [canonical_metric(each["metric"]) for each in prices]
     for index, price in enumerate(prices):
         path, labels = f"spec.prices[{index}]", dict_at(price, "nodeLabels").items()
-        if is_size(price["metric"]) and "per" not in price and nanos_in(price, "perHour"):
-            yield f"{path}: this is the price of one byte: is `per: 1Gi` missing?"
+        if is_size(price["metric"]) and 0 < (nanos_in(price, "per") or 0) < _MEGABYTE:
+            yield f"{path}.per: {price['per']} is less than a megabyte: did you mean `1Gi`?"
         for earlier, other in enumerate(prices[:index]):
             is_wider = dict_at(other, "nodeLabels").items() <= labels
             if is_wider and metrics[earlier] == metrics[index]:

@@ -28,12 +28,16 @@ def require_unchanged(visit: Visit, obj: Object) -> None:
 
 
 def spec_writer(
-    visit: Visit, plural: str, old: Object, new: Object
+    visit: Visit, plural: str, old: Object, new: Object, *more: Object
 ) -> Callable[..., Awaitable[KubeResponse]]:
-    """Returns the call that replaces the spec of the object in the URL, and fails unless that is still `old`."""
+    """Returns the call that replaces the spec of the object in the URL, and fails unless that is still `old`.
+
+    `more` are further operations of the JSON patch.
+    """
     patch = [
         {"op": "test", "path": "/spec", "value": old},
         {"op": "replace", "path": "/spec", "value": new},
+        *more,
     ]
     path = path_of(plural, visit.namespace, visit.name)
     return partial(visit.call, "PATCH", path, patch, content_type="application/json-patch+json")

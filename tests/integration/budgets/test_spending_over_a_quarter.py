@@ -66,7 +66,7 @@ async def write(api: Api, chance: random.Random) -> Answer:
     project, name, kind = chance.choice(PROJECTS), chance.choice("ab"), chance.random()
     binding = BINDINGS["ab".index(name)]
     if kind < 0.04:
-        return await set_prices(api, chance.randint(1, 99))
+        return await set_prices(api, chance.randint(10, 99))
     if kind < 0.18:
         quotas = [chance.choice(("each", "each-too")), chance.choice(("all", "all-too"))]
         named = a_binding(quotas=chance.sample(quotas, chance.randint(0, 2)))["quotas"]

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 
 import pytest
 
+from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
 from apis.meta.types.quantity import nanos_of
 from tests.builders import a_core, a_meter, a_pod
 from tests.harness.api import Api, Object
@@ -86,6 +87,7 @@ async def test_the_node_chooses_the_price_once(metered: MeteredCluster) -> None:
     [
         ("pods", [CPU | {"perHour": "-1"}], "[0].perHour"),
         ("pods", [CPU | {"per": "0"}], "[0].per"),
+        ("pods", [{"metric": "requests.memory", "perHour": 0.005}], "[0].per"),
         ("pods", [CPU | {"metric": "request.cpu"}], "[0].metric"),
         ("pods", [CPU | {"metric": "cost"}], "[0].metric"),
         ("pods", [CPU, CHEAP], "[1].nodeLabels"),
@@ -105,8 +107,7 @@ async def test_invalid_prices_are_refused(api: Api, name: str, prices, field: st
 @pytest.mark.parametrize(
     ("prices", "warning"),
     [
-        ([CPU | {"metric": "requests.memory"}], "is `per: 1Gi` missing?"),
-        ([{"metric": "requests.memory", "perHour": 0.005}], "is `per: 1Gi` missing?"),
+        ([CPU | {"metric": "requests.memory", "per": 1}], "did you mean `1Gi`?"),
         ([CHEAP, CHEAP, CPU], "spec.prices[1]: never applies"),
         ([CPU | {"metric": "services"}], "put it into the Meter services"),
         ([CPU | {"metric": "cpu"}], "does not charge cpu: did you mean requests.cpu?"),
@@ -143,3 +144,20 @@ async def test_requests_that_count_twice_get_a_warning(api: Api, spec: Object, w
         warnings = (await api.create(second, dry_run=True)).warnings
         assert ["count twice" in text for text in warnings] == [True] * warns
         await api.delete_object(first)
+
+
+async def test_a_manifest_can_keep_its_confirmation_but_not_use_it_twice(api: Api) -> None:
+    async def apply(price: str, confirmation: str = "") -> int:
+        meter = a_meter(action="Warn", prices=[CPU | {"perHour": price}])
+        if confirmation:
+            meter["metadata"]["annotations"] = {PRICE_CONFIRMATION: confirmation}
+        headers = {"Content-Type": "application/apply-patch+yaml"}
+        path = "meters/pods?fieldManager=flux"
+        return (await api.request("PATCH", path, meter, headers=headers)).status
+
+    assert await apply("0.04") == 201
+    assert await apply("4") == 422
+    assert await apply("4", "requests.cpu=4") == 200
+    assert await apply("4", "requests.cpu=4") == 200
+    assert await apply("0.04", "requests.cpu=4") == 200
+    assert await apply("4", "requests.cpu=4") == 422

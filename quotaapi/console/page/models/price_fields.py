@@ -9,10 +9,13 @@ from typing import Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.meter import PODS, VOLUME_CLAIMS
-from apis.meta.unstructured import dict_at
+from apis.garden.v1beta1.meter_prices import price_text
+from apis.garden.v1beta1.price_confirmation import confirmation_entry
+from apis.meta.field_errors import ErrorType
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError
-from quotaapi.console.names import canonical
+from quotaapi.console.names import canonical, metric_word
 
 PriceRow = Mapping[str, str]
 
@@ -70,6 +73,32 @@ def price_form(rows: Sequence[PriceRow]) -> dict[str, str]:
 def prices_of(rows: Sequence[PriceRow]) -> list[Object]:
     """Returns `spec.prices` for the `posted_rows`, with the same indexes. Raises ConsoleError."""
     return [_price(row, f"spec.prices[{at}]") for at, row in enumerate(rows) if "perHour" in row]
+
+
+def unconfirmed_prices(prices: Sequence[Object], causes: Sequence[Object]) -> list[Object]:
+    """Returns the prices for which the server asks for a confirmation, or nothing if its refusal has other causes too."""
+    by_path = {f"spec.prices[{index}].perHour": price for index, price in enumerate(prices)}
+    paths = [text_at(cause, "field") for cause in causes]
+    is_forbidden = all(text_at(cause, "reason") == ErrorType.FORBIDDEN for cause in causes)
+    if is_forbidden and by_path.keys() >= set(paths):
+        return [by_path[path] for path in paths]
+    return []
+
+
+def confirmation_of(price: Object) -> str:
+    """Returns the entry of the annotation that confirms a price."""
+    return confirmation_entry(canonical(price["metric"]), price_text(price))
+
+
+def increase_text(price: Object, currency: str) -> str:
+    """Returns the sentence that asks the visitor to confirm a price."""
+    amount = f"{price['perHour']} {currency}".strip()
+    unit = f" for {price['per']}" if "per" in price else ""
+    nodes = f" on nodes with {labels_text(price)}" if "nodeLabels" in price else ""
+    return (
+        f"The price of {metric_word(price['metric'])}{nodes} would rise more than tenfold, to {amount} "
+        f"per hour{unit}. It would apply at once to everything that is running."
+    )
 
 
 def _price(row: PriceRow, path: str) -> Object:

@@ -5,17 +5,25 @@ from collections.abc import Sequence
 from aiohttp import web
 
 from apis.garden.v1beta1.meter_prices import MAX_PRICES
+from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION, confirmed_entries
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
+from quotaapi.console.calls import path_of
 from quotaapi.console.page import confirming
 from quotaapi.console.page.models.price_fields import (
     PriceRow,
+    confirmation_of,
+    increase_text,
     posted_rows,
     price_form,
     prices_of,
     stored_rows,
+    unconfirmed_prices,
 )
 from quotaapi.console.page.readers import pickers
 from quotaapi.console.page.visit import Screen, Visit
+from quotaapi.kube.api_client import MERGE_PATCH
+from quotaapi.kube.errors import Invalid
 
 
 async def index(visit: Visit) -> Screen:
@@ -53,15 +61,44 @@ async def prices(visit: Visit) -> Screen:
 
 
 async def _save(visit: Visit, meter: Object, rows: Sequence[PriceRow]) -> list[str]:
-    """Saves the prices and redirects, or returns the warnings that must be confirmed first."""
+    """Saves the prices and redirects, or returns the increases and warnings that must be confirmed first."""
     confirming.require_unchanged(visit, meter)
     spec = {name: value for name, value in meter["spec"].items() if name != "prices"}
     if listed := prices_of(rows):
         spec["prices"] = listed
     write = confirming.spec_writer(visit, "meters", meter["spec"], spec)
-    effects = confirming.warnings(await write(query=confirming.DRY_RUN))
+    steep: list[Object] = []
+    try:
+        trial = await write(query=confirming.DRY_RUN)
+    except Invalid as error:
+        if not (steep := unconfirmed_prices(listed, error.causes)):
+            raise
+        annotate = await _confirming_operation(visit, meter, steep)
+        write = confirming.spec_writer(visit, "meters", meter["spec"], spec, annotate)
+        trial = await write(query=confirming.DRY_RUN)
+    effects = [increase_text(price, visit.currency) for price in steep]
+    effects += confirming.warnings(trial)
     if confirming.goes_ahead(visit, effects):
         await write()
         page = "/quotas/new" if "budget" in visit.form else f"/meters/{visit.name}"
         raise web.HTTPSeeOther(f"{page}?done=priced")
     return effects
+
+
+async def _confirming_operation(visit: Visit, meter: Object, steep: Sequence[Object]) -> Object:
+    """Returns the operation of a JSON patch that confirms these prices.
+
+    If the Meter still has a confirmation of one of them, this removes it first. It is of no use any more, and the
+    server only accepts a confirmation that is new.
+    """
+    annotations = dict_at(meter, "metadata", "annotations")
+    entries = sorted({confirmation_of(price) for price in steep})
+    if not confirmed_entries(meter).isdisjoint(entries):
+        removal = {"metadata": {"annotations": {PRICE_CONFIRMATION: None}}}
+        path = path_of("meters", name=visit.name)
+        await visit.call("PATCH", path, removal, content_type=MERGE_PATCH)
+    value = ",".join(entries)
+    if annotations.keys() - {PRICE_CONFIRMATION}:
+        path = "/metadata/annotations/" + PRICE_CONFIRMATION.replace("/", "~1")
+        return {"op": "add", "path": path, "value": value}
+    return {"op": "add", "path": "/metadata/annotations", "value": {PRICE_CONFIRMATION: value}}

@@ -1,0 +1,71 @@
+"""The confirmation that a Meter or a CloudProfile needs when one of its prices rises more than tenfold.
+
+A price applies to everything that is running as soon as it is stored, so a misplaced decimal point can spend a month's
+budget in seconds. The confirmation is an annotation, like that for deleting a Shoot, because every tool can write one.
+It lists the new prices, separated by commas:
+
+    confirmation.garden.sapcloud.io/prices: requests.cpu=0.5,requests.memory=0.06/1Gi
+
+An entry only counts in the request that adds it. So the annotation can stay in a manifest, but it never confirms a
+later increase, not even one to the same price.
+"""
+
+from fractions import Fraction
+from typing import Final
+
+from apis.group import GROUP
+from apis.meta import field_errors
+from apis.meta.field_errors import FieldError, go_quote
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object
+
+PRICE_CONFIRMATION: Final = f"confirmation.{GROUP}/prices"
+
+CONFIRMATION_DOC: Final = (
+    f"Raising it more than tenfold must be confirmed with the annotation `{PRICE_CONFIRMATION}`."
+)
+
+_MAX_FACTOR: Final = 10
+
+
+def is_steep(old_rate: Fraction | int, new_rate: Fraction | int) -> bool:
+    """Reports whether a change of a price needs a confirmation. Any increase from zero does."""
+    return new_rate > _MAX_FACTOR * old_rate
+
+
+def confirmation_entry(name: str, price: str) -> str:
+    """Returns the entry of the annotation that confirms a price of a metric, machine type or volume type."""
+    return f"{name}={price}".replace(",", "")
+
+
+def confirmation_errors(
+    path: str, name: str, *, old_price: str, new_price: str, new: Object, old: Object
+) -> list[FieldError]:
+    """Returns the error for a steep increase of the price at `path`, unless the update from `old` to `new` confirms it.
+
+    The error has the type `FieldValueForbidden`, which no other error about a price's amount has.
+    """
+    entry = confirmation_entry(name, new_price)
+    if entry in confirmed_entries(old):
+        next_step = (
+            f"The annotation {PRICE_CONFIRMATION} already had the entry {go_quote(entry)}, so it does not "
+            "confirm this change. If the new price is right, remove the annotation, then add it again"
+        )
+    elif entry in confirmed_entries(new):
+        return []
+    else:
+        next_step = (
+            f"If the new price is right, add {go_quote(entry)} to the comma-separated "
+            f"annotation {PRICE_CONFIRMATION}"
+        )
+    detail = (
+        f"the price of {name} would rise more than tenfold, from {old_price} to {new_price}. "
+        f"{next_step} in the same request as the price"
+    )
+    return [field_errors.forbidden(path, detail)]
+
+
+def confirmed_entries(obj: Object) -> set[str]:
+    """Returns the entries in the annotation of a Meter or CloudProfile."""
+    annotation = text_at(obj, "metadata", "annotations", PRICE_CONFIRMATION)
+    return {entry.strip() for entry in annotation.split(",")}
