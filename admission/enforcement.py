@@ -24,6 +24,8 @@ from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.common import some_names
 from apis.garden.v1beta1.meter import DENY, IGNORE, NODES, OBSERVE, PODS
 from apis.garden.v1beta1.meter_status import (
+    EMERGENCY_ANNOTATION,
+    EMERGENCY_SWITCH,
     OBSERVING,
     clusters_of,
     is_skipped,
@@ -72,6 +74,7 @@ class MeterState:
         self.has_shoots = len(own) < len(clusters)
         self.is_skipped = bool(clusters) and all(map(is_skipped, clusters))
         self.has_observer = any(each.get("reason") == OBSERVING for each in own)
+        self.has_emergency = any(ready.get("reason") == EMERGENCY_SWITCH for ready in own)
         created, overall = meter["metadata"]["creationTimestamp"], ready_condition(meter["status"])
         behind = [each for each in (own if clusters else [overall]) if each.get("status") != "True"]
         times = (text_at(each, "lastTransitionTime") or created for each in behind)
@@ -145,6 +148,11 @@ def _of_uncharged(metrics: Sequence[str], metering: Metering) -> Iterator[Verdic
 def _of_meter(meter: MeterState, now: datetime) -> Iterator[Verdict]:
     """Yields what keeps a Meter from refusing in any namespace."""
     subject, see = f"the Meter {meter.name}", f"`kubectl describe meter {meter.name}` says why"
+    if meter.has_emergency:
+        undo = f"kubectl annotate validatingwebhookconfiguration quotaapi-meter {EMERGENCY_ANNOTATION}-"
+        message = f"a cluster's emergency switch is on, so {subject} refuses nothing there: to turn it off, run `{undo}`"
+        yield Verdict("False", EMERGENCY_SWITCH, message)
+        return
     if meter.is_skipped:
         yield Verdict("False", "MeterSkipped", f"all clusters skip {subject}: {see}")
     if meter.spec["action"] != DENY:

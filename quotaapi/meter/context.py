@@ -69,6 +69,7 @@ class MeterContext:
 
     `limited` has the metrics that any quota names. The three callbacks are called when the labels of a namespace,
     `limited`, or the Shoot have changed. The `read_` methods bypass the informers, and raise KubeError.
+    `is_emergency` is true while the cluster's emergency switch is on.
     """
 
     def __init__(
@@ -83,6 +84,7 @@ class MeterContext:
     ) -> None:
         self.cluster, self.server, self.settings = cluster, server, settings
         self.limited: frozenset[str] = frozenset()
+        self.is_emergency = False
         self._limits_changed = limits_changed
         namespace, name = settings.shoot or ("", "")
         self.review_batcher = Batcher(server, CLAIMS.path(namespace))
@@ -118,6 +120,11 @@ class MeterContext:
     @property
     def shoot(self) -> Object | None:
         return next(iter(self._shoots.values.values()), None)
+
+    @property
+    def only_observes(self) -> bool:
+        """Whether every Meter acts as `Observe`, whatever its own action is."""
+        return self.settings.observe or self.is_emergency
 
     def labels(self, namespace: str) -> Labels | None:
         return self._namespaces.values.get(Key("", namespace))

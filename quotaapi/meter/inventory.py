@@ -48,12 +48,13 @@ class Inventory:
     def __init__(self, meter: Object, context: MeterContext) -> None:
         self.meter, self.context = meter, context
         self.shoot = context.shoot
+        self.is_emergency = context.is_emergency
         self.name: str = meter["metadata"]["name"]
         settings, spec = context.settings, meter["spec"]
         group, plural = group_and_resource(self.name)
         self.resource = ApiResource(group, spec["version"], plural)
-        self.action: str = OBSERVE if settings.observe else spec["action"]
-        self.fails_closed = fails_closed(spec) and not settings.observe
+        self.action: str = OBSERVE if context.only_observes else spec["action"]
+        self.fails_closed = fails_closed(spec) and not context.only_observes
         self.enqueue: Callable[[Key], None] = lambda _key: None
         self.enqueue_backlog: Callable[[str], None] = lambda _namespace: None
         self.backlog = Backlog()

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from apis.garden.v1beta1.meter import METER, OBSERVE
 from apis.garden.v1beta1.meter_status import (
+    EMERGENCY_SWITCH,
     MAX_UNPRICED,
     MAX_UNPRICED_MESSAGE,
     OBSERVING,
@@ -69,6 +70,9 @@ class Readiness(NamedTuple):
 
 _CHARGED: Final = Readiness(True, "Charged", "all objects that exist are charged")
 _OBSERVING: Final = Readiness(True, OBSERVING, "the meter runs with --observe, and refuses nothing")
+_EMERGENCY: Final = Readiness(
+    False, EMERGENCY_SWITCH, "the emergency switch is on, so the meter refuses nothing"
+)
 _CHARGING: Final = Readiness(False, "Charging", "the objects that exist are being charged")
 
 
@@ -128,6 +132,8 @@ class Reporter:
         has_webhook = inventory.action != OBSERVE
         if self.skipped:
             return self.skipped
+        if inventory.is_emergency:
+            return _EMERGENCY
         if inventory.fault:
             return Readiness(False, "NotWatching", inventory.fault)
         if self._refused:

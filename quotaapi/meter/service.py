@@ -9,6 +9,7 @@ from typing import Final
 
 from apis.garden.v1beta1.meter import NODES, PODS
 from apis.garden.v1beta1.meter_status import clusters_of
+from apis.meta import metrics
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
@@ -24,6 +25,11 @@ from quotaapi.meter.webhook import Webhook
 _log = logging.getLogger(__name__)
 
 _REVIEW: Final = {"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview"}
+
+_EMERGENCY: Final = metrics.gauge(
+    "quotaapi_meter_emergency_switch",
+    "1 while the emergency switch of the meter's cluster is on, so that nothing is refused.",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,8 +62,8 @@ def _pricing(spec: Object) -> str:
 class MeterService:
     """Follows the Meters at the server, and keeps the claims of one cluster.
 
-    If a Meter's spec or the Shoot changes, the Meter gets a new inventory, controller and reporter, as after a
-    restart. The server releases the claims of a Meter that is deleted.
+    If a Meter's spec, the Shoot or the emergency switch changes, the Meter gets a new inventory, controller and
+    reporter, as after a restart. The server releases the claims of a Meter that is deleted.
     """
 
     def __init__(
@@ -109,6 +115,13 @@ class MeterService:
         ]
 
     @property
+    def is_current(self) -> bool:
+        """Whether `resources` is known, and already reflects the position of the emergency switch."""
+        is_emergency = self._context.is_emergency
+        inventories = self._inventories.values()
+        return self.synced and all(found.is_emergency == is_emergency for found in inventories)
+
+    @property
     def inventories(self) -> Mapping[str, Inventory]:
         """The inventory of each Meter, by its name."""
         return self._inventories
@@ -120,6 +133,19 @@ class MeterService:
         """
         for name, (runner, _) in self._running.items():
             runner.reporter.set_in_force(generations.get(name), fault)
+
+    def set_emergency(self, is_on: bool) -> bool:
+        """Records the position of the emergency switch, and returns whether the switch is in effect.
+
+        The meter of a Shoot ignores the switch, because the Shoot's webhook configuration belongs to the tenant.
+        """
+        is_on = is_on and not self._settings.shoot
+        if is_on != self._context.is_emergency:
+            _log.warning("the emergency switch is %s", "on: nothing is refused" if is_on else "off")
+            self._context.is_emergency = is_on
+            self._outdated.set()
+        _EMERGENCY.set(is_on)
+        return is_on
 
     async def run(self) -> None:
         """Runs until cancelled. It outlasts any outage of cluster and server."""
@@ -168,6 +194,7 @@ class MeterService:
             name
             for name, each in self._inventories.items()
             if (each.meter, each.shoot) != (meters.get(name), self._context.shoot)
+            or each.is_emergency != self._context.is_emergency
         ]
         for name in outdated:
             del self._inventories[name]

@@ -93,13 +93,15 @@ class Webhook:
         Either the webhook configuration or this replica is out of date. Raises ValueError if the Meter cannot be
         read.
         """
+        if self._context.only_observes:
+            return _admitted([])
         try:
             async with asyncio.timeout(DEADLINE_SECONDS):
                 meter = await self._context.read_meter(name)
         except (KubeError, TimeoutError) as error:
             # Only kube-apiserver knows the failurePolicy now.
             raise ValueError(f"the Meter {name} cannot be read: {error}") from None
-        if not fails_closed(dict_at(meter, "spec")) or self._context.settings.observe:
+        if not fails_closed(dict_at(meter, "spec")):
             return _admitted([])
         return _refused(refusals.unavailable(f"the Meter {name} has just changed"))
 

@@ -21,6 +21,12 @@ SKIPPED: Final = "Skipped"
 OBSERVING: Final = "Observing"
 """The reason of a cluster that is ready, but whose meter runs with `--observe` although the Meter has another action."""
 
+EMERGENCY_SWITCH: Final = "EmergencySwitch"
+"""The reason of a cluster that is not ready because an administrator has turned on its emergency switch."""
+
+EMERGENCY_ANNOTATION: Final = "quota.garden.sapcloud.io/emergency"
+"""The emergency switch. It is on while the meter's webhook configuration has this annotation, with any value."""
+
 MAX_UNPRICED: Final = 10
 """The most objects that a cluster's entry names."""
 

@@ -275,6 +275,12 @@ groups:
       severity: critical
     annotations:
       summary: No replica of the meter is ready. Writes that Meters with the action Deny guard are refused.
+  - alert: QuotaapiEmergencySwitchOn
+    expr: max by (job) (quotaapi_meter_emergency_switch) == 1
+    labels:
+      severity: warning
+    annotations:
+      summary: The emergency switch is on, so no quota is enforced in this cluster. Turn it off when the outage is over.
   - alert: QuotaapiMeterNotReady
     expr: max by (job, meter) (quotaapi_meter_ready) == 0
     for: 10m

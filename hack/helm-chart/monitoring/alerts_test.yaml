@@ -467,6 +467,22 @@ tests:
     alertname: QuotaapiMeterDown
     exp_alerts: []
 
+- name: the emergency switch is turned on and off
+  interval: 1m
+  input_series:
+  - series: 'quotaapi_meter_emergency_switch{job="meter", instance="a"}'
+    values: '0 1 1 0'
+  alert_rule_test:
+  - eval_time: 2m
+    alertname: QuotaapiEmergencySwitchOn
+    exp_alerts:
+    - exp_labels: {severity: warning, job: meter}
+      exp_annotations:
+        summary: The emergency switch is on, so no quota is enforced in this cluster. Turn it off when the outage is over.
+  - eval_time: 3m
+    alertname: QuotaapiEmergencySwitchOn
+    exp_alerts: []
+
 - name: the meter never starts
   interval: 1m
   input_series:

@@ -1,6 +1,10 @@
 """Keeps the meter's Secret and webhook configuration as they should be, and finds out if the webhook is in force.
 
 All replicas do the same, without a leader: they derive the same objects, and write by compare-and-swap.
+
+The *emergency switch* is an annotation on the configuration, so it works without the quota server and without a meter.
+While it is there, the configuration is kept without webhooks. The compare-and-swap ensures that a replica which has
+not seen the annotation yet cannot put them back.
 """
 
 import asyncio
@@ -12,6 +16,8 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
+from apis.garden.v1beta1.meter_status import EMERGENCY_ANNOTATION
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import APPLY, MERGE_PATCH, KubeClient
 from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS, Again, ControllerLoop
@@ -136,18 +142,23 @@ class WebhookReconciler:
         return seconds
 
     async def _sync(self) -> float:
+        stored = await find(self._client, self._installation.configuration_path)
+        has_switch = EMERGENCY_ANNOTATION in dict_at(stored, "metadata", "annotations")
+        is_emergency = self._service.set_emergency(has_switch)
         owners = await owner_references(self._client, self._installation.owner)
         if owners is None:
             raise InstallationError(
                 f"the ClusterRole {self._installation.owner} of --owner does not exist"
             )
         await self._sync_secret(owners)
-        stored = await find(self._client, self._installation.configuration_path)
         token = configuration.token_in((stored or {}).get("webhooks") or [])
         if token != self._installed_token:
             self._replaced_token, self._installed_token = self._installed_token, token
             self._replaced_until = time.monotonic() + configuration.TIMEOUT_SECONDS
-        if not self._service.synced:
+        if stored and is_emergency:
+            await self._remove_webhooks(stored)
+            return _CHECK_SECONDS
+        if not self._service.is_current:
             return _CHECK_SECONDS  # An empty list of Meters would remove the webhook.
         webhooks = configuration.meter_webhooks(self._service.resources, self._installation)
         await self._sync_configuration(stored, webhooks, owners)
@@ -161,6 +172,12 @@ class WebhookReconciler:
         self._fault = ""
         self._report(webhooks)
         return _CHECK_SECONDS
+
+    async def _remove_webhooks(self, stored: Object) -> None:
+        self._report({})
+        if stored.get("webhooks"):
+            path = self._installation.configuration_path
+            await self._client.request("PUT", path, stored | {"webhooks": []}, query=_MANAGER)
 
     async def _sync_secret(self, owners: Sequence[Object]) -> None:
         path = self._installation.secret_path

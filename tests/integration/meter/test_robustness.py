@@ -48,7 +48,7 @@ class SlowCluster(FakeKubeApiserver):
 
 @pytest.fixture(scope="module")
 def server(module_server: ServerProcess) -> ServerProcess:
-    """One test kills it, and restores its etcd."""
+    """Some tests kill it, and one restores its etcd."""
     return module_server
 
 
@@ -95,6 +95,42 @@ async def test_under_ignore_an_outage_refuses_nothing_and_is_charged_afterwards(
     assert (without_server.status, without_meter.status) == (201, 201)
     assert "only because of the failurePolicy Ignore" in "".join(without_server.warnings)
     await metered.until_used(team, {"pods": "3"})
+
+
+async def test_the_emergency_switch_admits_pods_while_the_server_is_down(
+    metered: MeteredCluster, server: ServerProcess
+) -> None:
+    team = await metered.namespace({"pods": "1"})
+    path = f"{CONFIGURATIONS}/{NAME}"
+    meter = await metered.start_meter()
+    await metered.enforce()
+
+    async def switch(value: str | None) -> None:
+        patch = {"metadata": {"annotations": {"quota.garden.sapcloud.io/emergency": value}}}
+        assert (await metered.kube.request("PATCH", path, patch, headers=MERGE)).status == 200
+
+    async def has_no_webhooks() -> bool:
+        return not (await metered.kube.request("GET", path)).body.get("webhooks")
+
+    server.kill9()
+    try:
+        await switch("true")  # A running meter removes the webhooks itself.
+        await until(has_no_webhooks, seconds=30)
+        assert [(await metered.create_pod(name, team)).status for name in "ab"] == [201, 201]
+        meter.kill9()
+    finally:
+        await asyncio.to_thread(server.start)
+    await asyncio.to_thread(meter.start)
+
+    await metered.until_reason("EmergencySwitch")
+    await metered.until_used(team, {"pods": "2"})
+    assert await has_no_webhooks()
+    _, metrics = await asyncio.to_thread(meter.request, "GET", "/metrics")
+    assert "\nquotaapi_meter_emergency_switch 1" in metrics
+
+    await switch(None)
+    await metered.until_reason("EarlierWrites")
+    assert (await metered.create_pod("c", team)).status == 403
 
 
 async def test_an_absurd_amount_or_a_failing_expression_makes_no_pod_free(

@@ -122,6 +122,8 @@ async def test_each_fault_of_a_meter_comes_and_goes(api: Api, clock: SetClock) -
 
     await report(api, clock, "True", "Observing")
     assert "without --observe" in await becomes(api, "False", "OnlyObserves")
+    await report(api, clock, "False", "EmergencySwitch")
+    await becomes(api, "False", "EmergencySwitch")
     await report(api, clock, "True", "Skipped")
     await becomes(api, "False", "MeterSkipped")
     await report(api, clock, "True", name="west")
