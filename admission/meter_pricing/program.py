@@ -27,6 +27,9 @@ COST_LIMIT: Final = 1_000_000
 
 _LOOKUPS: Final = ("_[_]", "_[?_]")
 
+FieldPath = tuple[str, ...]
+"""The names that lead from an object to one of its fields. An empty path stands for the whole object."""
+
 
 class Program:
     """The compiled expressions of a Meter's spec, which must match the schema.
@@ -34,6 +37,7 @@ class Program:
     `errors` has the fields that do not compile. If there are any, no object has a price. `resources` are the
     resources that references read. `written_metrics` are the metrics whose names are literals in the Meter, so that
     tenants cannot invent them. `calls_pod_resources` is true if an expression uses a whole result of `podResources`.
+    `paths` are the fields of the object that the expressions read, each with everything below it.
     """
 
     def __init__(self, spec: Object) -> None:
@@ -41,6 +45,7 @@ class Program:
         self.resources: set[ReferencedResource] = set()
         self.written_metrics: set[str] = set()
         self.calls_pod_resources = False
+        self.paths: set[FieldPath] = set()
         self._scope: dict[str, Evaluate] = {"object": lambda frame: frame.inputs["object"]}
         for path, entry in _entries(spec, "references"):
             self._declare(f"references.{entry['name']}", self._reference(path, entry))
@@ -115,6 +120,7 @@ class Program:
             self.errors.append(invalid(field, text, detail))
             return FieldExpression(field, text, lambda _frame: None)
         tree = parse(text)
+        self.paths.update(_paths(tree))
         for node in _nodes(tree):
             if node.kind == "literal" and type(node.value) is str:
                 self.written_metrics.update(filter(None, [canonical_metric(node.value)]))
@@ -149,6 +155,22 @@ def _nodes(tree: Expr) -> Iterator[Expr]:
             pending += node.operands[0].operands
         else:
             pending += node.operands
+
+
+def _paths(tree: Expr) -> Iterator[FieldPath]:
+    """Yields the fields of `object` that an expression reads, as far as their names are literals."""
+    pending: list[tuple[Expr, FieldPath]] = [(tree, ())]
+    while pending:
+        node, below = pending.pop()
+        key = node.operands[1] if node.kind == "call" and node.value in _LOOKUPS else None
+        if node.kind == "name" and node.value == "object":
+            yield below
+        elif node.kind == "select":
+            pending.append((node.operands[0], (node.value, *below)))
+        elif key is not None and key.kind == "literal" and type(key.value) is str:
+            pending.append((node.operands[0], (key.value, *below)))
+        else:
+            pending += ((operand, ()) for operand in node.operands)
 
 
 def _is_pod_resources(node: Expr) -> bool:

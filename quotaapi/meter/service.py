@@ -20,6 +20,7 @@ from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import METERS
 from quotaapi.meter.runner import MeterRunner
 from quotaapi.meter.settings import MeterSettings
+from quotaapi.meter.update_conditions import update_condition
 from quotaapi.meter.webhook import Webhook
 
 _log = logging.getLogger(__name__)
@@ -38,7 +39,7 @@ class MeteredResource:
 
     The cluster may lack the resource or its `subresources`: the webhook's rule does no harm then, and applies as
     soon as they are installed. `scope` is the scope of that rule. `action` is `Observe` for all Meters if the meter
-    only observes. `pricing` is the text of all the Meter's expressions, or empty if the Meter has no charges.
+    only observes. `update_condition` is true, in CEL, for the updates that may change a price. It is empty if none can.
     """
 
     name: str
@@ -51,12 +52,7 @@ class MeteredResource:
     action: str
     fails_closed: bool
     namespace_selector: Object
-    pricing: str
-
-
-def _pricing(spec: Object) -> str:
-    fields = ("references", "variables", "charges")
-    return str([spec.get(field) for field in fields]) if spec.get("charges") else ""
+    update_condition: str
 
 
 class MeterService:
@@ -108,7 +104,7 @@ class MeterService:
                 inventory.fails_closed,
                 # The labels of a Shoot's namespaces are its tenant's.
                 {} if shoot else inventory.meter["spec"]["namespaceSelector"],
-                _pricing(inventory.meter["spec"]),
+                update_condition(name, inventory.meter["spec"]),
             )
             for name, inventory in self._inventories.items()
             if shoot or name != NODES

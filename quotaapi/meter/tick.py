@@ -34,7 +34,8 @@ class Tick:
 
     async def run(self) -> NoReturn:
         while True:
-            await asyncio.sleep(random.uniform(SHORTEST_SECONDS, LONGEST_SECONDS) - _SETTLE_SECONDS)
+            seconds = random.uniform(SHORTEST_SECONDS, LONGEST_SECONDS)  # noqa: S311 -- not a secret
+            await asyncio.sleep(seconds - _SETTLE_SECONDS)
             due = self._keys
             self._keys = set()
             await asyncio.sleep(_SETTLE_SECONDS)

@@ -118,7 +118,6 @@ def test_without_a_meter_only_writes_that_may_cost_more_are_refused(
     owner = {"apiVersion": "v1", "kind": "Pod", "name": "old", "uid": "1"}
     for change in (
         {"data": {"a": "b"}},
-        {"metadata": {"labels": {"size": "large"}}},
         {"metadata": {"ownerReferences": [owner]}},
     ):
         assert "failed calling webhook" in patch("configmap/old", change)

@@ -3,12 +3,12 @@ with the stored one."""
 
 import hashlib
 from base64 import b64encode
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 from urllib.parse import urlsplit
 
-from apis.garden.v1beta1.meter import OBSERVE, VOLUME_CLAIMS
+from apis.garden.v1beta1.meter import OBSERVE
 from apis.meta.encoding import codec
 from apis.meta.values import Object
 from quotaapi.meter.service import MeteredResource
@@ -26,7 +26,6 @@ TIMEOUT_SECONDS: Final = 10
 
 _DOMAIN: Final = "meter.quota.garden.sapcloud.io"
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
-_CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"
 
 
 class InstallationError(Exception):
@@ -117,7 +116,7 @@ def token_in(stored: Sequence[Object]) -> str:
 
 
 def _webhooks_of(resource: MeteredResource, installation: Installation) -> list[Object]:
-    """Returns a webhook for creates and one for updates.
+    """Returns a webhook for creates, and one for updates if these can change a price.
 
     Only updates need a condition, and for any condition kube-apiserver converts the whole object for CEL.
     """
@@ -137,7 +136,9 @@ def _webhooks_of(resource: MeteredResource, installation: Installation) -> list[
         )
         for operation, domain in (("CREATE", _DOMAIN), ("UPDATE", f"update-{_DOMAIN}"))
     )
-    condition = {"name": "may-cost-more", "expression": " || ".join(_changes(resource))}
+    if not resource.update_condition:
+        return [creates]
+    condition = {"name": "may-cost-more", "expression": resource.update_condition}
     return [creates, updates | {"matchConditions": [condition]}]
 
 
@@ -145,25 +146,6 @@ def _webhook_name(meter_name: str, domain: str) -> str:
     """Returns the name of a Meter's webhook, which kube-apiserver shows in front of each refusal."""
     name = f"{meter_name}.{domain}"
     return name if len(name) <= 253 else f"{_digest(meter_name)}.{domain}"
-
-
-def _changes(resource: MeteredResource) -> Iterator[str]:
-    """Yields CEL expressions of which one is true if an update may change the price.
-
-    Other updates, above all the removal of a finalizer, succeed while no meter runs.
-    """
-    # Not only `spec`: a ConfigMap has none, and a resource without the subresource takes its status from any update.
-    yield "object.size() != oldObject.size()"
-    yield "object.exists(k, k != 'metadata' && (!(k in oldObject) || object[k] != oldObject[k]))"
-    if resource.name == VOLUME_CLAIMS:
-        yield _differs(f"annotations[?'{_CLASS_ANNOTATION}']")
-    if resource.pricing:
-        named = [field for field in ("ownerReferences", "finalizers") if field in resource.pricing]
-        yield from map(_differs, ("labels", "annotations", *named))
-
-
-def _differs(field: str) -> str:
-    return f"object.metadata.?{field} != oldObject.metadata.?{field}"
 
 
 def _probe(installation: Installation) -> Object:

@@ -1,0 +1,93 @@
+"""Decides which updates kube-apiserver sends to the meter: only those that change something that the price reads.
+
+All other updates succeed while no meter runs. That matters most during an outage, when a database fails over by
+relabelling its pods and changing a Service's selector, or a controller removes a finalizer.
+
+The conditions must name every field that `quotaapi.meter.pricing` reads and that an update can change. An update that
+they miss can take a quota over its limit. Writes to `/status` never reach the meter, so no status appears here.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+from admission.meter_pricing.program import FieldPath, Program
+from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS, SERVICES, VOLUME_CLAIMS
+from apis.meta.encoding import codec
+from apis.meta.values import Object
+
+_BUILT_IN: Final = {
+    PODS: (
+        "{}.spec.?schedulingGates.orValue([]).size() == 0",
+        "{}.spec.containers.map(c, c.?resources)",
+        "{}.spec.?initContainers.orValue([]).map(c, c.?resources)",
+        "{}.spec.?resources",
+    ),
+    VOLUME_CLAIMS: (
+        "{}.spec.?resources",
+        "{}.spec.?storageClassName",
+        "{}.metadata.?annotations[?'volume.beta.kubernetes.io/storage-class']",
+    ),
+    SERVICES: (
+        "{}.spec.?type",
+        "{}.spec.?allocateLoadBalancerNodePorts",
+        "{0}.spec.?type.orValue('') in ['NodePort', 'LoadBalancer']"
+        " ? {0}.spec.?ports.orValue([]).map(p, has(p.nodePort)) : []",
+    ),
+    RESOURCE_CLAIMS: (),  # Its spec is immutable.
+    NODES: (),  # Its price is in its status.
+}
+"""The inputs of each built-in price, in CEL. `{}` stands for the object."""
+
+# Not only `spec`: a ConfigMap has none, and a resource without the subresource takes its status from any update.
+_ANY_CONTENT: Final = (
+    "object.size() != oldObject.size()",
+    "object.exists(k, k != 'metadata' && (!(k in oldObject) || object[k] != oldObject[k]))",
+)
+
+_MAPS: Final = ("labels", "annotations")
+_LISTS: Final = ("ownerReferences", "finalizers")
+
+
+def update_condition(name: str, spec: Object) -> str:
+    """Returns a CEL expression that is true if an update may change an object's price under a Meter.
+
+    `name` and `spec` are the Meter's. The result is empty if no update can change the price.
+    """
+    conditions = [_differs(value) for value in _BUILT_IN.get(name, ())]
+    if spec.get("charges"):
+        paths = sorted(Program(spec).paths)
+        conditions += _of_content(name, paths)
+        for path in paths:
+            conditions += map(_path_differs, _metadata_in(path))
+    return " || ".join(dict.fromkeys(conditions))
+
+
+def _of_content(name: str, paths: list[FieldPath]) -> Iterator[str]:
+    """Yields the conditions for everything that expressions read outside `metadata`."""
+    if name not in _BUILT_IN or () in paths:
+        # A custom resource may have nulls anywhere, and its /scale requests have another shape.
+        yield from _ANY_CONTENT
+    else:
+        yield from (_path_differs(path[:2]) for path in paths if path[0] in ("spec", "status"))
+
+
+def _metadata_in(path: FieldPath) -> list[FieldPath]:
+    """Returns the mutable fields of `metadata` that an expression can read through a path."""
+    match path:
+        case () | ("metadata",):
+            # Finalizers count only if they are named, so that objects can be deleted during an outage.
+            return [("metadata", field) for field in (*_MAPS, "ownerReferences")]
+        case ("metadata", field, *_) if field in _MAPS:
+            return [path[:3]]
+        case ("metadata", field, *_) if field in _LISTS:
+            return [path[:2]]
+    return []
+
+
+def _path_differs(path: FieldPath) -> str:
+    lookups = "".join(f"[?{codec.encode(name).decode()}]" for name in path)
+    return f"object{lookups} != oldObject{lookups}"
+
+
+def _differs(value: str) -> str:
+    return f"({value.format('object')}) != ({value.format('oldObject')})"
