@@ -3,12 +3,14 @@
 The newest value of a key is the later one of the watch cache and the uncached writes. It may still
 be stale, since other replicas write, too. So every decision is committed with its guards. A guard
 that fails returns the current value, which is remembered, so that the next evaluation uses it.
+Keys under `UNCACHED` are always read from etcd.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
 
 from cachetools import TTLCache
 
+from apis.meta.storage.keys import UNCACHED
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import (
     Committed,
@@ -64,17 +66,26 @@ class CachedTransactor(Locks):
         return self._max_operations
 
     def known(self, key: str) -> Snapshot | None:
-        if not self._synced():
+        if not self._synced() or key.startswith(UNCACHED):
             return None
         return self._uncached_writes.later_than_cache(key) or Snapshot(key, self._cached(key))
 
     async def newest(self, keys: Collection[str]) -> dict[str, Snapshot]:
-        if not self._synced():
-            return await self._newest_without_cache(keys)
-        later, cached = self._uncached_writes.later_than_cache, self._cached
-        return {key: later(key) or Snapshot(key, cached(key)) for key in keys}
+        uncached = [key for key in keys if key[0] == UNCACHED]
+        if self._synced():
+            later = self._uncached_writes.later_than_cache
+            cached = self._cached
+            found = {key: later(key) or Snapshot(key, cached(key)) for key in keys}
+        else:
+            found = await self._newest_without_cache([key for key in keys if key[0] != UNCACHED])
+        if uncached:
+            _, snapshots = await self._reads.read(uncached)
+            found.update((key, snapshots[key]) for key in uncached)
+        return found
 
     async def read(self, keys: Collection[str]) -> tuple[int, dict[str, Snapshot]]:
+        if any(key.startswith(UNCACHED) for key in keys):
+            return await self._read_from_etcd(keys)
         known = self._cached_revision()
         revision = await self._backend.current_revision()
         cached = self._cached_revision()

@@ -25,10 +25,10 @@ from admission.quota.spending_ledgers import ProjectLedger, SpendingLedger
 from admission.quota.usage import QuotaLimit, Usage, add
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import BindingView, QuotaBudget, QuotaLifetime, QuotaView
-from apis.garden.storage_keys import idle_spending_key, namespace_ledger_key
+from apis.garden.storage_keys import idle_spending_key, namespace_ledger_key, retired_spending_key
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.refusal_causes import Shortage
-from apis.meta.storage.record import POSITIONS, Header, InconsistentRecord, Record
+from apis.meta.storage.record import Header, InconsistentRecord, Record
 from apis.meta.storage.transaction import Delete, Put, Snapshot, Transaction, Write
 from apis.meta.values import valueclass
 
@@ -218,7 +218,8 @@ class Balances:
             self.usage_ledger(void.usage, quota).prepared = True
 
     def namespace_ledger(self, namespace: str) -> NamespaceLedger:
-        return self._ledger(NamespaceLedger, namespace_ledger_key(namespace), self.views)
+        key = namespace_ledger_key(namespace)
+        return self._ledger(NamespaceLedger, key, self.views, self.now_millis)
 
     def quota_ledger(self, key: str) -> QuotaLedger:
         return self._ledger(QuotaLedger, key, self.views, self.dependencies, self.now_millis)
@@ -226,17 +227,24 @@ class Balances:
     def usage_ledger(self, key: str, quota: QuotaView) -> UsageLedger:
         if key in self._ledgers:
             return self._ledger(UsageLedger, key)
-        idle = self._idle_spending(key)
-        return self._ledger(UsageLedger, key, idle, quota, self.dependencies, self.now_millis)
+        spare = self._spare_spending(key)
+        return self._ledger(UsageLedger, key, spare, quota, self.dependencies, self.now_millis)
 
     def stray_usage(self, key: str) -> ProjectLedger:
-        """Returns the ledger of a QuotaUsage whose quota is gone. Writing it removes the QuotaUsage and keeps its history."""
-        return self._ledger(ProjectLedger, key, self._idle_spending(key), self.now_millis)
+        """Returns the ledger of a QuotaUsage whose quota is gone. Writing it removes the QuotaUsage and keeps its books."""
+        return self._ledger(ProjectLedger, key, self._spare_spending(key), None, self.now_millis)
 
-    def _idle_spending(self, usage_key: str) -> Record | None:
-        """Returns the hidden record with the spending of a removed QuotaUsage. It is guarded only if the QuotaUsage is absent."""
-        key = idle_spending_key(usage_key)
-        return self.read(key) if self.read(usage_key) is None else self._snapshots[key].record
+    def _spare_spending(self, usage_key: str) -> Record | None:
+        """Returns the idle or retired record with the spending of a removed QuotaUsage.
+
+        A retired record is only among the snapshots if a change has required it (`spending_ledgers.py`).
+        """
+        idle_key = idle_spending_key(usage_key)
+        if self.read(usage_key) is not None:
+            return self._snapshots[idle_key].record
+        retired_key = retired_spending_key(usage_key)
+        idle = self.read(idle_key)
+        return self.read(retired_key) if idle is None and retired_key in self._snapshots else idle
 
     def count_ledger(self, key: str) -> CountLedger:
         return self._ledger(CountLedger, key)
@@ -270,30 +278,22 @@ class Balances:
     @property
     def clock_lag(self) -> int:
         """The milliseconds by which the latest of the ledgers' times is ahead of this replica's clock."""
-        ledgers = (each for each in self._ledgers.values() if isinstance(each, SpendingLedger))
-        return max((each.now_millis - self.now_millis for each in ledgers), default=0)
+        times = (
+            ledger.now_millis
+            for ledger in self._ledgers.values()
+            if isinstance(ledger, SpendingLedger | NamespaceLedger)
+        )
+        return max(times, default=self.now_millis) - self.now_millis
 
-    def transaction(self, max_operations: int = POSITIONS) -> Transaction | None:
-        """Returns a transaction with everything that was entered, or None if nothing was.
-
-        Days that have ended go to the history as far as `max_operations` leaves room. The others stay in
-        their ledgers until the next write, so no batch fails because it is the first after midnight.
-        """
+    def transaction(self) -> Transaction | None:
+        """Returns a transaction with everything that was entered, or None if nothing was."""
         if not (self._objects or any(ledger.touched for ledger in self._ledgers.values())):
             return None
         for usage, total in self._totals.items():
             usage.now_millis = total.now_millis
-        ledgers = [each for each in self._ledgers.values() if each.touched or each.prepared]
-        projects = [each for each in ledgers if isinstance(each, ProjectLedger)]
-        self._guarded.update(each.idle_key for each in projects if each.writes_idle)
-        guards, history = self.guards, []
-        for project in projects:
-            if len(guards) < max_operations and (days := project.take_history()):
-                guards[days.key] = 0
-                history.append(days)
-        writes = [
-            *self._objects.values(),
-            *(w for each in ledgers for w in each.writes()),
-            *history,
-        ]
-        return Transaction(guards, writes) if writes else None
+        writes = list(self._objects.values())
+        for ledger in self._ledgers.values():
+            if ledger.touched or ledger.prepared:
+                writes += ledger.writes()
+        self._guarded.update(write.key for write in writes)
+        return Transaction(self.guards, writes) if writes else None

@@ -127,7 +127,7 @@ class BatchProcessor:
         """Commits the decisions, or confirms them if nothing is written. Returns whether they stand."""
         clock = asyncio.get_running_loop().time
         _CLOCK_BEHIND.inc(balances.clock_lag > MAX_CLOCK_LAG)
-        transaction = balances.transaction(self._transactor.max_operations)
+        transaction = balances.transaction()
         try:
             if transaction is None:
                 if not await self._transactor.confirm(balances.guards):

@@ -45,13 +45,17 @@ class NamespaceResolver(Protocol):
 
 @valueclass
 class Dependencies:
-    """The services that changes need besides stored records. `currency` is that of `cost`, or empty."""
+    """The services that changes need besides stored records.
+
+    `currency` is that of `cost`, or empty. `is_priced` reports whether any Meter has a price for a canonical metric.
+    """
 
     references: ReferenceIndex
     namespaces: NamespaceResolver
     clock: Callable[[], datetime]
     new_uid: Callable[[], str]
     currency: str = ""
+    is_priced: Callable[[str], bool] = lambda _metric: False
 
 
 @valueclass

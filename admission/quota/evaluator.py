@@ -47,10 +47,12 @@ from admission.quota.write_rules.binding_change import BindingChange
 from admission.quota.write_rules.change import Change, ObjectChange, check_size
 from admission.quota.write_rules.charge_path import ChargePath, UnresolvedError
 from admission.quota.write_rules.charged_change import ChargedChange
+from admission.quota.write_rules.correction_change import CorrectionChange
 from admission.quota.write_rules.object_counts import COUNT_LIMITS, CountedCreate, CountLimits
 from admission.quota.write_rules.protection import ends_protection
 from admission.quota.write_rules.quota_change import QuotaChange
 from admission.quota.write_rules.request_change import RequestChange
+from apis.garden.v1beta1.correction import CORRECTION
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import errors, trace
 from apis.meta.storage.transaction import Committed, Snapshot
@@ -67,6 +69,8 @@ def change_of(
         return BindingChange(write, views, kinds)
     if resource.plural == "quotas":
         return QuotaChange(write, references)
+    if resource.plural == CORRECTION.plural and write.stored is None and write.attributes.obj:
+        return CorrectionChange(write, write.attributes.obj)
     return RequestChange(write) if resource.plural == "quotarequests" else ObjectChange(write)
 
 

@@ -1,52 +1,78 @@
-"""The daily history: what each project has spent of each metric on a quota.
+"""The history: the days that have left the books of their ledgers (`books.py`), and how to read both.
 
-A project's ledger has the sum of its present day (`spending.py`). The first write on a later day stores the
-days that have ended as one record of the history, in the same transaction: the ledger's own day, and one
-span for all days without a write. Days on which nothing was spent are left out. So there is at most one record
-for each day with a write, no write is periodic, and a record never changes. A controller that closed each day would write
-every ledger at midnight, and miss days while it is down. Days for which a transaction has no room stay in the ledger.
+An *account* names a set of books. It is `namespace` for those of a namespace, and `namespace/usage` for those that a
+quota with bindings keeps for that namespace, where `usage` is the name of the QuotaUsage. The history has one record
+for each account and day with spending, and an index of the accounts of each quota:
 
-The key of a record is the quota's name, the project, and the record's last day. Any days of one project
-are therefore one range of keys, and a month of all projects is one short range for each. The key has no uid: the
-history outlasts its quota, and a new quota of that name continues it.
+    ~days/{date}/{account}                    the amounts and the owners of that day
+    ~members/{month}/{quota}/{account}        the account has a day in that month that belongs to the quota
+    ~corrected/{date}/{namespace}             the sum of the Corrections of that day
 
-The records are not in the watch cache. Nothing reads them in order to decide, and a transaction can rely on
-its new key being absent, since a ledger's time never goes back.
+**Reads grow with the answer.** The whole company's bill is one range for each day. A namespace's bill is one key for
+each day. A quota's bill looks up its accounts in the index first, so it never passes over other teams' records. Pruning
+removes whole dates, and needs no list of the namespaces that once existed.
+
+**No server keeps the history in memory.** These keys are outside the watch cache, so a namespace that is gone costs
+nothing but space in etcd.
+
+**A day moves from its ledger to the history in one transaction** (`write_rules/day_recording.py`). A reader takes the
+ledgers first and the history afterwards. It then sees each day at least once, and prefers the history if it sees a day twice.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
-from datetime import date, timedelta
+from collections.abc import Mapping
 from typing import Final
 
-from admission.quota.spending import Span, Spending, Spent, day_of
-from apis.garden.storage_keys import history_prefix
+from admission.quota.books import Books, Day, Owners, decode_amounts, encode_amounts
+from admission.quota.selection import Selection
+from admission.quota.usage import decode
+from apis.garden.storage_keys import NAMESPACE_LEDGERS, namespace_of_ledger, parse_day_key
 from apis.meta.encoding import codec
-from apis.meta.storage.record import Record
-from apis.meta.storage.transaction import Put
+from apis.meta.storage.record import Header, Record
 
 KEPT_DAYS: Final = 400
 """How many days before today the history has, at least."""
 
 
-def history_write(usage_key: str, spans: Sequence[Span]) -> Put:
-    """Returns the write that adds ended days to the history of a QuotaUsage."""
-    key = history_prefix(usage_key) + spans[-1].last.isoformat()
-    return Put(key, codec.encode({"spans": [span.encode() for span in spans]}))
+def account_of(ledger_key: str) -> str:
+    """Returns the account whose books are in a namespace's ledger, a QuotaUsage or an idle record."""
+    if ledger_key.startswith(NAMESPACE_LEDGERS):
+        return namespace_of_ledger(ledger_key)
+    return ledger_key.split("/", 2)[2]
 
 
-def stored_spans(record: Record) -> list[Span]:
-    return [Span.decode(span) for span in record.object()["spans"]]
+def books_of(ledger: Record) -> Books | None:
+    """Returns the books in a namespace's ledger, a QuotaUsage or an idle record, or None if it keeps none."""
+    stored = ledger.header.books
+    if stored is None or not ledger.key.startswith(NAMESPACE_LEDGERS):
+        return usage_books(ledger.header)
+    return Books.decode(stored, decode(ledger.header.charge), Selection.of_record(ledger).owners)
 
 
-def open_spans(spending: Spending) -> list[Span]:
-    """Returns the days that are still in the ledger, and not yet in the history. The last day ends at `spending.at`."""
-    today = day_of(spending.at)
-    return [*spending.ended, *([Span(today, today, spending.day)] if spending.day else ())]
+def usage_books(header: Header) -> Books | None:
+    """Returns the books in the header of a QuotaUsage or an idle record, or None if it keeps none.
+
+    Books without owners are closed: a quota with a selector has taken over the name, and only ended days are left.
+    """
+    if (stored := header.books) is None:
+        return None
+    if "owners" not in stored:
+        return Books.decode(stored, {}, Owners())
+    return Books.decode(stored, decode(header.charge), Owners.decode(stored["owners"]))
 
 
-def days_of(spans: Iterable[Span], first: date, last: date) -> Iterator[tuple[date, Spent]]:
-    """Yields each day of the spans from `first` to `last` inclusive, with what was spent on it."""
-    for span in spans:
-        start = max(span.first, first)
-        for number in range((min(span.last, last) - start).days + 1):
-            yield start + timedelta(number), span.daily
+def encode_usage_books(books: Books) -> Mapping[str, object] | None:
+    """Returns `Header.books` for a QuotaUsage or an idle record, or None if the books are closed and empty."""
+    if books.owners.quotas:
+        return books.encode() | {"owners": books.owners.encode()}
+    return None if books.is_empty else books.encode()
+
+
+def encode_day(day: Day) -> bytes:
+    """Returns the body of a day's record."""
+    return codec.encode({"spent": encode_amounts(day.spent), **day.owners.encode()})
+
+
+def read_day(record: Record) -> Day:
+    """Decodes a record under `~days/`."""
+    stored = record.object()
+    return Day(parse_day_key(record.key)[0], decode_amounts(stored["spent"]), Owners.decode(stored))

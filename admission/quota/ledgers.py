@@ -4,8 +4,10 @@
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from datetime import date
 
+from admission.quota.books import Books, Owners
 from admission.quota.selection import Selection
 from admission.quota.usage import Usage, decode, encode
 from admission.quota.view_cache import ViewCache
@@ -60,17 +62,39 @@ class CountLedger(Ledger):
 
 
 class NamespaceLedger(CountLedger):
-    """The sum of all charges in a namespace, and its `selection`, which is None until it is resolved.
+    """The sum of all charges in a namespace, its `books`, and its `selection`, which is None until it is resolved.
 
-    It is deleted when nothing is charged in the namespace and no quota selects it.
+    The books are advanced to `now_millis`, in Unix milliseconds, under the stored usage and selection. Later changes of
+    either apply from that time on. The ledger is deleted when nothing is charged in the namespace, no quota selects it,
+    and all its days are in the history.
     """
 
-    def __init__(self, key: str, record: Record | None, views: ViewCache) -> None:
+    def __init__(self, key: str, record: Record | None, views: ViewCache, now_millis: int) -> None:
         super().__init__(key, record)
         self.selection: Selection | None = None if record is None else views.selection(record)
+        owners = Owners() if self.selection is None else self.selection.owners
+        books = Books(now_millis, {}, owners)
+        if self._header.books is not None:
+            books = Books.decode(self._header.books, dict(self.used), owners).advanced(now_millis)
+        self.books = books
+
+    @property
+    def now_millis(self) -> int:
+        """The time of the write, which is never before that of the previous one."""
+        return self.books.at
+
+    def trim_books(self, is_named: Callable[[str], bool]) -> None:
+        """Bounds the number of metric names in the books, after a change of `used`. Names that `is_named` are kept."""
+        self.books = self.books.trimmed(self.used, is_named)
+
+    def forget_days_until(self, last: date, now_millis: int) -> None:
+        """Removes days that have ended by `now_millis` from the books. The same transaction must add them to the history."""
+        self.books = self.books.advanced(now_millis).without_days_until(last)
+        self.touched = True
 
     def writes(self) -> Sequence[Write]:
-        if self.selection is None or not (self.count or self.selection.quotas):
+        selection = self.selection
+        if selection is None or (self.books.is_empty and not (self.count or selection.quotas)):
             return [Delete(self.key)] if self._record is not None else []
-        header = Header(charge=encode(self.used) or None, count=self.count)
-        return [Put(self.key, self.selection.body, header)]
+        header = Header(encode(self.used) or None, self.count, books=self.books.encode())
+        return [Put(self.key, selection.body, header)]

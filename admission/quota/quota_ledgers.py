@@ -14,14 +14,14 @@ from admission.quota.spending_ledgers import (
     total_header,
     total_spending,
 )
-from admission.quota.usage import encode, shown
+from admission.quota.usage import shown
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import QuotaView
 from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.quotausage import QUOTA_USAGE
-from apis.meta.storage.record import Grants, Header, InconsistentRecord, Record, encode_body
-from apis.meta.storage.transaction import Delete, Put, Write
+from apis.meta.storage.record import Grants, InconsistentRecord, Record, encode_body
+from apis.meta.storage.transaction import Put, Write
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 
@@ -106,36 +106,27 @@ class UsageLedger(ProjectLedger):
         self,
         key: str,
         record: Record | None,
-        idle: Record | None,
+        spare: Record | None,
         quota: QuotaView,
         dependencies: Dependencies,
         now_millis: int,
     ) -> None:
         self._is_new = record is None or is_left_behind(record, quota)
-        super().__init__(key, record, idle, now_millis, quota.uid)
+        super().__init__(key, record, spare, quota, now_millis)
         self._quota = quota
         self._dependencies = dependencies
         if self._is_new:
             self.used = {}
 
-    @property
-    def is_idle(self) -> bool:
-        return not (self.used or self.grants)
-
     def writes(self) -> Sequence[Write]:
-        if self.is_idle:
+        if not (self.used or self.grants):
             return super().writes()
         obj = self._new() if self._record is None or self._is_new else self._record.object()
-        spending = self.spending.trimmed(self._quota.restricts)
         obj["status"] = usage_status(
-            obj.get("status"), self._quota, self.grants, spending, self._dependencies.clock
+            obj.get("status"), self._quota, self.grants, self.spending, self._dependencies.clock
         )
-        header = Header(encode(self.used), grants=self.grants or None, spending=spending.encode())
-        put = Put(self.key, encode_body(obj), header)
-        return [put, Delete(self.idle_key)] if self.writes_idle else [put]
-
-    def _idle_spending(self) -> Spending:
-        return self.spending.trimmed(self._quota.restricts)
+        put = Put(self.key, encode_body(obj), self._header_for(self.used, self.grants))
+        return [put, *self._remove_spare()]
 
     def _new(self) -> Object:
         _, namespace, name = split_object_key(self.key)

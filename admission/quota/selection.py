@@ -3,8 +3,9 @@
 Labels live in the cluster's etcd, so no transaction of ours can guard them. Admission therefore never
 looks at labels. It looks at the *namespace's ledger*, a record with
 
-* the sum of everything that is charged in the namespace, and
-* its `Selection`: the namespace's uid, and the quotas that select it.
+* the sum of everything that is charged in the namespace,
+* its `Selection`: the namespace's uid, its billing labels, and the quotas that select it, and
+* its books, whose days belong to those quotas and labels (`books.py`).
 
 Every charged write updates the sum, so it guards the selection, and it posts to the selected quotas in
 the same transaction. The ledger is to a namespace what a binding and its ledger are to their objects.
@@ -17,7 +18,7 @@ quota as `Ready` (`write_rules/readiness.py`).
 
 **The first write** in a namespace cannot wait for the leader, or a namespace that is created and filled
 at once would escape its quotas. If there is no ledger, or only that of an earlier namespace of the same
-name, the write brings a new selection along. A ledger without charges and quotas is not stored.
+name, the write brings a new selection along. A ledger without charges, quotas and unrecorded days is not stored.
 
 **Every new selection is current.** The server reads the stored selection first, and then the labels: from
 the cluster and not from a cache, unless no quota has a selector. The transaction guards the stored
@@ -36,17 +37,19 @@ and both have a selector, so `SELECTORS` is also written by every change of the 
 and nothing in the namespace may grow until the others are gone. So no child can displace an ancestor, or any root.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
+from admission.quota.books import Owners, OwningQuota
 from admission.quota.charge_targets import ChargeTarget, usage_key
 from admission.quota.division import arrange
 from apis.garden.storage_keys import (
     namespace_ledger_key,
     namespace_of_ledger,
     object_key,
+    resource_prefix,
     split_object_key,
 )
 from apis.garden.v1beta1.quota import QUOTA, Scope, parent_of
@@ -56,16 +59,17 @@ from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
 
 MAX_QUOTAS: Final = 16
-"""Quotas that may select one namespace. Replacing all of them takes 96 of a transaction's 128 operations."""
+"""Quotas that may select one namespace. Replacing all of them takes up to 112 of a transaction's 128 operations."""
 
 
 @dataclass(frozen=True, slots=True)
 class SelectingQuota:
-    """A quota with a selector. `key` is its storage key."""
+    """A quota with a selector. `key` is its storage key, and `parent` is that of its parent, or empty."""
 
     key: str
     uid: str
     scope: Scope
+    parent: str = ""
 
 
 @dataclass(frozen=True)
@@ -73,19 +77,24 @@ class Selection:
     """The quotas that a namespace is charged on.
 
     `uid` is the namespace's, or empty if it is unknown. `excess` is the number of further quotas that
-    select the namespace.
+    select the namespace. `labels` has the keys and values of its billing labels, sorted.
     """
 
     namespace: str
     uid: str = ""
     quotas: tuple[SelectingQuota, ...] = ()
     excess: int = 0
+    labels: tuple[tuple[str, str], ...] = ()
 
     @classmethod
     def decode(cls, namespace: str, body: bytes) -> "Selection":
         stored = codec.decode_json(body).value
-        quotas = (SelectingQuota(q["key"], q["uid"], Scope(q["scope"])) for q in stored["quotas"])
-        return cls(namespace, stored["uid"], tuple(quotas), stored["excess"])
+        quotas = tuple(
+            SelectingQuota(quota["key"], quota["uid"], Scope(quota["scope"]), quota["parent"])
+            for quota in stored["quotas"]
+        )
+        labels = tuple(stored["labels"].items())
+        return cls(namespace, stored["uid"], quotas, stored["excess"], labels)
 
     @classmethod
     def of_record(cls, ledger: Record) -> "Selection":
@@ -94,8 +103,25 @@ class Selection:
     @cached_property
     def body(self) -> bytes:
         """The body of the namespace's ledger."""
-        quotas = [{"key": q.key, "uid": q.uid, "scope": q.scope.value} for q in self.quotas]
-        return codec.encode({"uid": self.uid, "quotas": quotas, "excess": self.excess})
+        quotas = [
+            {"key": quota.key, "uid": quota.uid, "scope": quota.scope.value, "parent": quota.parent}
+            for quota in self.quotas
+        ]
+        return codec.encode(
+            {"uid": self.uid, "quotas": quotas, "excess": self.excess, "labels": dict(self.labels)}
+        )
+
+    @cached_property
+    def owners(self) -> Owners:
+        """The owners of a day that ends under this selection."""
+        prefix = resource_prefix(QUOTA.plural)
+        quotas = tuple(
+            OwningQuota(
+                quota.key.removeprefix(prefix), quota.uid, quota.parent.removeprefix(prefix)
+            )
+            for quota in self.quotas
+        )
+        return Owners(quotas, dict(self.labels))
 
     @cached_property
     def targets(self) -> Mapping[SelectingQuota, ChargeTarget]:
@@ -124,26 +150,31 @@ class Selectors:
     """The selectors of all quotas, as of the record `marker` under the key `SELECTORS`.
 
     `quotas` has them by depth and then by age, and a child's selector includes those of its ancestors. `detached` has
-    the keys of the other children, which select nothing, each with the reason.
+    the keys of the other children, which select nothing, each with the reason. `billing_labels` are the keys of the
+    labels that a selection records.
     """
 
-    def __init__(self, marker: Record | None, quotas: Iterable[Record]) -> None:
+    def __init__(
+        self, marker: Record | None, quotas: Iterable[Record], billing_labels: Collection[str] = ()
+    ) -> None:
         self.marker = marker
+        self._billing_labels = sorted(set(billing_labels))
         stored = [(record.key, record.object()) for record in quotas]
-        stored.sort(key=lambda each: (each[1]["metadata"].get("creationTimestamp", ""), each[0]))
+        stored.sort(key=lambda pair: (pair[1]["metadata"].get("creationTimestamp", ""), pair[0]))
         objects = {key: obj for key, obj in stored if "namespaceSelector" in obj["spec"]}
-        self._parents = {key: _parent_key(obj) for key, obj in objects.items()}
+        parents = {key: _parent_key(obj) for key, obj in objects.items()}
         shared = {key for key, obj in objects.items() if obj["spec"]["scope"] == Scope.SHARED}
-        attached, self.detached = arrange(self._parents, shared)
+        attached, self.detached = arrange(parents, shared)
         self.quotas: dict[SelectingQuota, LabelSelector] = {}
         by_key: dict[str, LabelSelector] = {}
         for key in attached:
-            metadata, spec = objects[key]["metadata"], objects[key]["spec"]
+            uid = objects[key]["metadata"]["uid"]
+            spec = objects[key]["spec"]
             selector = LabelSelector.of_object(spec["namespaceSelector"])
-            if (parent := self._parents[key]) is not None:
+            if (parent := parents[key]) is not None:
                 selector = by_key[parent].intersection(selector)
             by_key[key] = selector
-            self.quotas[SelectingQuota(key, metadata["uid"], Scope(spec["scope"]))] = selector
+            self.quotas[SelectingQuota(key, uid, Scope(spec["scope"]), parent or "")] = selector
 
     def matching(self, namespace: Object) -> Sequence[SelectingQuota]:
         """Returns all quotas that select a Namespace, by depth and then by age."""
@@ -153,17 +184,55 @@ class Selectors:
     def select(self, name: str, namespace: Object | None, stored: Selection | None) -> Selection:
         """Returns the selection that a namespace should have.
 
-        If the Namespace is gone, the objects that it has left behind stay on their `stored` quotas.
+        A Namespace that is gone keeps its `stored` billing labels, and those of its stored quotas that still exist.
         """
         if namespace is None:
             stored = stored or Selection(name)
             kept: dict[str, SelectingQuota] = {}
             for quota in stored.quotas:
-                if quota in self.quotas and self._parents[quota.key] in (None, *kept):
+                if quota in self.quotas and quota.parent in ("", *kept):
                     kept[quota.key] = quota
-            return Selection(name, stored.uid, tuple(kept.values()))
-        quotas, uid = self.matching(namespace), namespace["metadata"].get("uid", "")
-        return Selection(name, uid, tuple(quotas[:MAX_QUOTAS]), len(quotas[MAX_QUOTAS:]))
+            return Selection(name, stored.uid, tuple(kept.values()), labels=stored.labels)
+        quotas = self.matching(namespace)
+        labels = namespace["metadata"].get("labels") or {}
+        return Selection(
+            name,
+            namespace["metadata"].get("uid", ""),
+            tuple(quotas[:MAX_QUOTAS]),
+            len(quotas[MAX_QUOTAS:]),
+            tuple((key, labels[key]) for key in self._billing_labels if key in labels),
+        )
+
+    def changed_since(self, earlier: "Selectors") -> "SelectorChanges":
+        """Returns the quotas that were created, deleted or given another selector since `earlier`."""
+        outdated = {
+            quota
+            for quota, selector in earlier.quotas.items()
+            if self.quotas.get(quota) != selector
+        }
+        new = [
+            selector
+            for quota, selector in self.quotas.items()
+            if earlier.quotas.get(quota) != selector
+        ]
+        return SelectorChanges(outdated, new)
+
+
+@dataclass(frozen=True, slots=True)
+class SelectorChanges:
+    """The difference between two `Selectors`: the quotas whose selector is `outdated`, and the `new` selectors."""
+
+    outdated: Collection[SelectingQuota]
+    new: Sequence[LabelSelector]
+
+    def affect(self, selection: Selection, namespace: Object | None) -> bool:
+        """Reports whether a selection that was right before the changes may be wrong now."""
+        if selection.excess or any(quota in self.outdated for quota in selection.quotas):
+            return True
+        if namespace is None:
+            return False
+        labels = namespace["metadata"].get("labels") or {}
+        return any(selector.matches(labels) for selector in self.new)
 
 
 def _parent_key(quota: Object) -> str | None:

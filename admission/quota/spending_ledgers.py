@@ -1,12 +1,29 @@
-"""The part of a ledger that keeps its spending (`spending.py`), and the records that it needs for that."""
+"""The ledgers that keep the running sums of a budget (`spending.py`), and the records that hold those sums in between.
+
+A Quota with a total keeps its own sums. The sums of one namespace are in its QuotaUsage, but that object is deleted
+when nothing is in use, and must not outlive its namespace. A team must not get a new budget that way, so the sums move:
+
+    QuotaUsage          while something is in use or granted
+    idle record         while the QuotaUsage is absent. The next QuotaUsage takes the sums back, in its transaction.
+    retired record      while the quota doesn't select the namespace, usually because the namespace is gone
+
+Idle records are in the watch cache, because admission and AppliedQuotas need them. Retired records are not, so the
+thousands of namespaces that a CI system leaves behind take no memory. The leader retires a record
+(`write_rules/idle_spending.py`). It is read from etcd only by the few writes that can concern a quota outside the
+namespace's selection: a change of the selection, a grant, and a correction.
+
+A `shared` quota with a selector needs none of this. Its budget applies to its total, and its namespaces keep their own books.
+"""
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
+from datetime import date
 
-from admission.quota.history import history_write
+from admission.quota.books import Books, Owners, OwningQuota
+from admission.quota.history import encode_usage_books, usage_books
 from admission.quota.ledgers import HIDDEN, Ledger
-from admission.quota.spending import Spending, spending_of
-from admission.quota.usage import decode, encode
+from admission.quota.spending import Spending, Spent, spending_of
+from admission.quota.usage import Usage, decode, encode
 from admission.quota.views import QuotaView
 from apis.garden.storage_keys import idle_spending_key, resource_prefix
 from apis.garden.v1beta1.quotausage import QUOTA_USAGE
@@ -30,8 +47,8 @@ def total_spending(header: Header, uid: str, now_millis: int) -> Spending:
 
 
 def total_header(spending: Spending, quota: QuotaView, grants: Grants) -> Header:
-    """Returns the header of a quota with a total. It has no daily sums, since the projects' ledgers keep them."""
-    kept = spending.without_days().trimmed(quota.restricts)
+    """Returns the header of a quota with a total."""
+    kept = spending.trimmed(quota.restricts)
     return Header(charge=encode(spending.used), grants=grants or None, spending=kept.encode())
 
 
@@ -52,51 +69,86 @@ class SpendingLedger(Ledger):
 
     @property
     def spending(self) -> Spending:
-        """The spending until `now_millis`. Its rate follows from the present `used`."""
+        """The spending until `now_millis`. Its rate follows from the current `used`."""
         self._spending = self._spending.advanced(self.now_millis)
         return self._spending.for_quota(self._uid).with_used(self.used)
 
+    def correct(self, day: date, amounts: Spent) -> None:
+        """Adds a correction of `day` to the budget. Amounts are signed nanos times milliseconds."""
+        self._spending = self.spending.with_correction(day, amounts)
+        self.touched = True
+
 
 class ProjectLedger(SpendingLedger):
-    """The ledger of one project. While it has no QuotaUsage, its spending is in the hidden record `idle`.
+    """The ledger of one namespace on a quota. While it has no QuotaUsage, its sums are in the idle or retired record `spare`.
 
-    This class only removes the QuotaUsage, as for a quota that is gone.
+    `quota` is None if the quota is gone. This class only removes the QuotaUsage; `UsageLedger` also writes it.
     """
 
     def __init__(
-        self, key: str, record: Record | None, idle: Record | None, now_millis: int, uid: str = ""
+        self,
+        key: str,
+        record: Record | None,
+        spare: Record | None,
+        quota: QuotaView | None,
+        now_millis: int,
     ) -> None:
-        """If `uid` is empty, the quota's uid is taken from the stored spending."""
-        holder = record or idle
-        stored = total_spending(holder.header if holder else NO_HEADER, uid, now_millis)
-        super().__init__(key, record, stored, uid or stored.uid, now_millis)
-        self.idle_key = idle_spending_key(key)
-        self._idle = idle
+        holder = record or spare
+        header = holder.header if holder is not None else NO_HEADER
+        stored = total_spending(header, quota.uid if quota else "", now_millis)
+        super().__init__(key, record, stored, quota.uid if quota else stored.uid, now_millis)
+        self._spare = spare
+        self._owner = quota
+        self._books = usage_books(header)
+        self._is_corrected = False
+        if quota is None:
+            self._keeps_sums = header.spending is not None
+        else:
+            self._keeps_sums = not (quota.selects and quota.scope.has_total)
 
     @property
-    def is_idle(self) -> bool:
-        """Whether there is no QuotaUsage after the write."""
-        return True
+    def is_retired(self) -> bool:
+        """Whether the sums were read from a retired record, so that writing the ledger brings them back."""
+        return self._spare is not None and self._spare.key != idle_spending_key(self.key)
 
-    @property
-    def writes_idle(self) -> bool:
-        """Whether the write changes the hidden record."""
-        return self._record is not None if self.is_idle else self._idle is not None
-
-    def take_history(self) -> Put | None:
-        """Returns the write of the days that have ended, if any. Otherwise they stay in the ledger."""
-        self._spending = self._spending.advanced(self.now_millis)
-        ended = self._spending.ended
-        if not ended or (self.is_idle and self._record is None):
-            return None
-        self._spending = replace(self._spending, ended=())
-        return history_write(self.key, ended)
+    def correct(self, day: date, amounts: Spent) -> None:
+        super().correct(day, amounts)
+        self._is_corrected = True
 
     def writes(self) -> Sequence[Write]:
-        if self._record is None:
+        if self._record is None and not (self.is_retired or self._is_corrected):
             return []
-        header = Header(spending=self._idle_spending().encode())
-        return [Delete(self.key), Put(self.idle_key, HIDDEN, header)]
+        writes: list[Write] = [] if self._record is None else [Delete(self.key)]
+        header = self._header_for({})
+        if header.spending is not None or header.books is not None:
+            writes.append(Put(idle_spending_key(self.key), HIDDEN, replace(header, charge=None)))
+        return [*writes, *self._remove_spare()] if self.is_retired else writes
 
-    def _idle_spending(self) -> Spending:
-        return self.spending.with_used({})
+    def _remove_spare(self) -> list[Write]:
+        return [] if self._spare is None else [Delete(self._spare.key)]
+
+    def _header_for(self, used: Usage, grants: Grants | None = None) -> Header:
+        """Returns the header to store, with the sums and books advanced to `now_millis`."""
+        spending = None
+        if self._keeps_sums:
+            spending = self.spending.with_used(used).trimmed(self._is_named).encode()
+        books = self._current_books()
+        encoded = None if books is None else encode_usage_books(books.trimmed(used, self._is_named))
+        return Header(encode(used), grants=grants or None, spending=spending, books=encoded)
+
+    def _is_named(self, metric: str) -> bool:
+        return self._owner is None or self._owner.restricts(metric)
+
+    def _current_books(self) -> Books | None:
+        """Returns the books as of `now_millis`, with the owners of the days from then on."""
+        quota = self._owner
+        books = self._books and self._books.advanced(self.now_millis)
+        if quota is None:
+            return books
+        if quota.selects:
+            # An earlier quota of this name had bindings. The current day is in the namespace's own books.
+            return books and replace(books, today={}, owners=Owners())
+        owners = Owners((OwningQuota(f"{quota.namespace}/{quota.name}", quota.uid),))
+        return (
+            Books(self.now_millis, {}, owners) if books is None else replace(books, owners=owners)
+        )

@@ -2,15 +2,19 @@
 
 .ledger/bindings/{resource}/{namespace}/{name}    a binding's ledger
 .ledger/quotas/{namespace}/{name}                 the number of bindings and grants that refer to a quota
-.ledger/namespaces/{namespace}/all                a namespace's ledger, with the quotas that select it
+.ledger/namespaces/{namespace}/all                a namespace's ledger, with its books and the quotas that select it
 .spending/idle/{namespace}/{usage}                the spending of a QuotaUsage that does not exist now
-~history/{usage}/{namespace}/{date}               what a QuotaUsage has spent on days until that date
+~spending/{namespace}/{usage}                     the same, once the quota no longer selects the namespace
+~days/{date}/{account}                            the spending of one day (`admission.quota.history`)
+~members/{month}/{namespace}/{name}/{account}     an index of the accounts that have spent under a quota
+~corrected/{date}/{namespace}                     the sum of the Corrections of one day
 .internal/selectors                               written by each change of a quota's selector
 .internal/lifetimes/{namespace}/{name}            work: a quota's lifetime has to reach its clusters
 .internal/lifetimes/{namespace}/{name}/{resource}/{namespace}/{name}    the same for one binding's clusters
 .internal/counts/{resource}/{number}              written by each create that a core ResourceQuota counts
 """
 
+from datetime import date
 from zlib import crc32
 
 from apis.group import GROUP
@@ -22,7 +26,10 @@ NAMESPACE_LEDGERS = f"{LEDGERS}namespaces/"
 SELECTORS = f"{INTERNAL}selectors"
 PENDING_LIFETIMES = f"{INTERNAL}lifetimes/"
 IDLE_SPENDING = ".spending/idle/"
-HISTORY = f"{UNCACHED}history/"
+RETIRED_SPENDING = f"{UNCACHED}spending/"
+DAYS = f"{UNCACHED}days/"
+MEMBERS = f"{UNCACHED}members/"
+CORRECTED = f"{UNCACHED}corrected/"
 
 
 def object_key(resource: str, namespace: str, name: str) -> str:
@@ -70,16 +77,38 @@ def usage_of_idle_spending(key: str) -> str:
     return object_key("quotausages", *key.removeprefix(IDLE_SPENDING).split("/"))
 
 
-def history_prefix(usage_key: str) -> str:
-    """Return the prefix of the history of a QuotaUsage. A key is the prefix and a date in ISO 8601."""
+def retired_spending_key(usage_key: str) -> str:
     _, _, namespace, name = usage_key.split("/")
-    return f"{HISTORY}{name}/{namespace}/"
+    return f"{RETIRED_SPENDING}{namespace}/{name}"
 
 
-def parse_history_key(key: str) -> tuple[str, str]:
-    """Return the key of the QuotaUsage, and the date."""
-    name, namespace, day = key.removeprefix(HISTORY).split("/")
-    return object_key("quotausages", namespace, name), day
+def days_prefix(day: date) -> str:
+    """Return the prefix of the history of all accounts on one day."""
+    return f"{DAYS}{day.isoformat()}/"
+
+
+def day_key(day: date, account: str) -> str:
+    return days_prefix(day) + account
+
+
+def parse_day_key(key: str) -> tuple[date, str]:
+    """Return the date and the account of a day's record."""
+    day, _, account = key.removeprefix(DAYS).partition("/")
+    return date.fromisoformat(day), account
+
+
+def members_prefix(day: date, quota: str = "") -> str:
+    """Return the prefix of the index for the month of `day`: of all quotas, or of the one called `namespace/name`.
+
+    The key of an entry is the prefix of its quota, followed by the account.
+    """
+    month = f"{MEMBERS}{day:%Y-%m}/"
+    return f"{month}{quota}/" if quota else month
+
+
+def corrected_key(day: date, namespace: str = "") -> str:
+    """Return the key of the sum of a day's Corrections in a namespace, or the prefix for all namespaces."""
+    return f"{CORRECTED}{day.isoformat()}/{namespace}"
 
 
 def count_marker_key(resource: str, namespace: str) -> str:
@@ -127,3 +156,11 @@ def parse_ledger_key(key: str) -> tuple[str, str, str] | None:
             return "quotas", namespace, name
         case _:
             return None
+
+
+HISTORY = f"{UNCACHED}history/"
+
+
+def parse_history_key(key: str) -> tuple[str, str]:
+    name, namespace, day = key.removeprefix(HISTORY).split("/")
+    return object_key("quotausages", namespace, name), day

@@ -45,6 +45,8 @@ backup:
 
 # The currency of all prices and budgets, such as `EUR`. Clients show it; nothing is converted.
 currency: ""
+# The namespace labels by which the bill can be grouped. Each day records their values, so a new label applies from then on.
+billingLabels: [team, department, cost-center]
 
 # More arguments of `quotaapi serve`, except `--etcd-servers` and `--etcd-prefix`.
 extraArgs: []

@@ -1,36 +1,38 @@
-"""Removes the history of spending after `KEPT_DAYS` (`admission.quota.history`).
+"""Removes the history after `KEPT_DAYS` (`admission.quota.history`), together with its Corrections.
 
-Sponsors bill from the history, and what is removed is gone. So a leader whose clock is far ahead must not be able to
-remove all of it. It removes only a few records of each project a day, and none when it starts, since a wrong clock is
-usually set soon after that. Whichever replica leads at midnight (UTC) prunes, however short its term.
+Finance bills from the history, and removed days are gone for good. So a leader whose clock is far ahead must not be able
+to remove all of it. It removes only the oldest few dates each day, and none when it starts, because a wrong clock is
+usually set right soon after a start. Whichever replica leads at midnight (UTC) prunes, however short its term.
 
-The idle spending of a project stays as long as its quota, since a budget of the period `Once` never forgets. It also
-stays as long as the project has history, because its key is how this controller finds that history.
+Retired spending (`admission.quota.spending_ledgers`) is removed after the same time, but only once the history of its
+last day is gone, so the same protection applies to it.
 """
 
-from collections.abc import Container, Sequence
+from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta
-from functools import partial
 from typing import Final
 
 from admission.quota.history import KEPT_DAYS
 from admission.quota.spending import day_of, millis_of, spending_of
 from apis.garden.storage_keys import (
-    history_prefix,
-    idle_spending_key,
-    idle_spending_prefix,
-    resource_prefix,
-    usage_of_idle_spending,
+    DAYS,
+    MEMBERS,
+    RETIRED_SPENDING,
+    corrected_key,
+    days_prefix,
+    members_prefix,
+    parse_day_key,
 )
-from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
+from apis.garden.v1beta1.correction import CORRECTION, DATE_INDEX
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Delete, Transaction
 from quotaapi.controllers.context import ControllerContext
-from quotaapi.controllers.controller import Controller, for_each
+from quotaapi.controllers.controller import Controller
 from quotaapi.kube.controller_loop import Again
+from storage.paging import read_pages
 
-RECORDS_PER_DAY: Final = 7
-"""The most records of one project that are removed in a day. A project writes at most one a day."""
+DATES_PER_DAY: Final = 7
+"""The maximum number of dates that are removed in one day."""
 
 
 def history_pruning(context: ControllerContext) -> Controller:
@@ -40,45 +42,74 @@ def history_pruning(context: ControllerContext) -> Controller:
 class _HistoryPruning:
     def __init__(self, context: ControllerContext) -> None:
         self._context = context
-        self._day: date | None = None
-        self._left: set[str] = set()
-        """The projects that have not been pruned on `_day`, by the keys of their QuotaUsages."""
+        self._today: date | None = None
+        self._dates_left = 0
+        """How many more dates may be removed today. A retry after a failure continues with the rest."""
 
     async def reconcile(self, _key: str) -> Again:
-        cached, today = self._context.cached, day_of(millis_of(self._context.clock()))
-        if self._day not in (None, today):
-            idle = (usage_of_idle_spending(each.key) for each in cached(idle_spending_prefix()))
-            self._left = {*idle, *(x.key for x in cached(resource_prefix(QUOTA_USAGE.plural)))}
-        self._day = today
-        if self._left:
-            quotas = cached(resource_prefix(QUOTA.plural))
-            uids = {quota.object()["metadata"].get("uid", "") for quota in quotas}
-            prune = partial(self._prune, today - timedelta(KEPT_DAYS), uids)
-            await for_each(list(self._left), prune, workers=1)
+        today = day_of(millis_of(self._context.clock()))
+        if self._today not in (None, today):
+            self._dates_left = DATES_PER_DAY
+        self._today = today
+        if self._dates_left:
+            await self._prune(today - timedelta(KEPT_DAYS))
+            self._dates_left = 0
         # In seconds, so that a clock that jumps ahead causes no pruning at once.
         midnight = datetime.combine(today + timedelta(1), time(), UTC)
         return (midnight - self._context.clock()).total_seconds() + 1
 
-    async def _prune(self, oldest: date, quota_uids: Container[str], usage_key: str) -> None:
-        """Removes records of a project that end before `oldest`, and its idle spending once nothing needs that."""
-        context, prefix = self._context, history_prefix(usage_key)
-        page = await context.backend.range(prefix, limit=RECORDS_PER_DAY)
-        if old := [record for record in page.records if record.key < prefix + oldest.isoformat()]:
-            await context.run_write(self._remove(old))
-        idle = await context.get(idle_spending_key(usage_key)) if len(old) == page.count else None
-        spending = None if idle is None else spending_of(idle.header)
-        if idle and spending and spending.uid not in quota_uids and day_of(spending.at) < oldest:
-            await context.run_write(self._remove_idle(usage_key, idle))
-        self._left.discard(usage_key)
+    async def _prune(self, first_kept: date) -> None:
+        """Removes the oldest dates before `first_kept`, and then whatever only those dates needed."""
+        while (oldest := await self._oldest_date()) is not None and oldest < first_kept:
+            if not self._dates_left:
+                first_kept = oldest
+                break
+            await self._remove_date(oldest)
+            self._dates_left -= 1
+        await self._remove_members_before(first_kept)
+        await self._remove_retired_before(first_kept)
 
-    async def _remove_idle(self, usage_key: str, idle: Record) -> None:
-        transactor = self._context.transactor
-        async with transactor.lock_object(usage_key):
-            if (await transactor.newest([idle.key]))[idle.key].record == idle:
-                await self._remove([idle])
+    async def _oldest_date(self) -> date | None:
+        page = await self._context.backend.range(DAYS, limit=1)
+        return parse_day_key(page.records[0].key)[0] if page.records else None
+
+    async def _remove_date(self, day: date) -> None:
+        """Removes the corrections first, since only the days themselves show that a date still has to be pruned."""
+        reader = self._context.reader
+        await reader.current_version()
+        await self._remove(reader.by_index(CORRECTION.plural, DATE_INDEX, day.isoformat()))
+        await self._remove_all(corrected_key(day))
+        await self._remove_all(days_prefix(day))
+
+    async def _remove_members_before(self, first_kept: date) -> None:
+        while page := (await self._context.backend.range(MEMBERS, limit=1)).records:
+            if page[0].key >= members_prefix(first_kept):
+                return
+            month = page[0].key.removeprefix(MEMBERS).partition("/")[0]
+            await self._remove_all(f"{MEMBERS}{month}/")
+
+    async def _remove_retired_before(self, first_kept: date) -> None:
+        revision = await self._context.backend.current_revision()
+        async for page in read_pages(self._context.backend, RETIRED_SPENDING, revision=revision):
+            await self._remove([record for record in page if _last_day(record) < first_kept])
+
+    async def _remove_all(self, prefix: str) -> None:
+        revision = await self._context.backend.current_revision()
+        async for page in read_pages(self._context.backend, prefix, revision=revision):
+            await self._remove(page)
 
     async def _remove(self, records: Sequence[Record]) -> None:
-        token = self._context.fencing_token()
-        guards = {each.key: each.mod_revision for each in records} | {token.key: token.mod_revision}
-        deletes = [Delete(each.key) for each in records]
-        await self._context.transactor.commit(Transaction(guards, deletes))
+        context = self._context
+        size = context.transactor.max_operations - 1
+        for start in range(0, len(records), size):
+            part = records[start : start + size]
+            token = context.fencing_token()
+            guards = {record.key: record.mod_revision for record in part}
+            guards[token.key] = token.mod_revision
+            deletes = [Delete(record.key) for record in part]
+            await context.run_write(context.transactor.commit(Transaction(guards, deletes)))
+
+
+def _last_day(retired: Record) -> date:
+    spending = spending_of(retired.header)
+    return date.min if spending is None else day_of(spending.at)

@@ -12,6 +12,7 @@ from apis.garden.v1beta1.register import QUOTA, QUOTA_REQUEST, QUOTA_USAGE
 from apis.meta.storage.transaction import Committed
 from quotaapi.apiserver.registry.metadata import new_uid
 from quotaapi.apiserver.registry.store import Store
+from quotaapi.controllers.bookkeeping import bookkeeping
 from quotaapi.controllers.budget_deadlines import budget_deadlines
 from quotaapi.controllers.budget_refresh import budget_refresh
 from quotaapi.controllers.claim_expiration import claim_expiration
@@ -101,6 +102,7 @@ def _controllers(
     yield namespace_selection(context, server.resolver, server.generic.sources.namespaces)
     yield usage_refresh(context)
     yield budget_refresh(context)
+    yield bookkeeping(context)
     yield history_pruning(context)
     yield protection(context)
     yield claim_expiration(context)

@@ -3,9 +3,10 @@
 A round compares each namespace's ledger with the cached labels, resolves those that differ, and then sets
 the conditions `Ready` and `Enforced` of the quotas. The controller remembers only which comparisons it need not repeat.
 
-A change of a quota, a namespace, a Meter or a CloudProfile causes a round. The ledgers cannot be watched, so while any quota has a selector
-there is also a round every few seconds. It finds a first write that has stored labels which changed just afterwards,
-the ledger of a deleted namespace that has lost its last object, and a Meter that has not been ready for too long.
+A change of a quota, a namespace, a Meter or a CloudProfile causes a round. The ledgers cannot be watched, so there is also
+a round every few seconds, even without any quota, because the billing labels must be followed. That round finds a first
+write that has stored labels which changed just afterwards, the ledger of a deleted namespace that is no longer needed,
+and a Meter that has not been ready for too long.
 """
 
 import asyncio
@@ -54,7 +55,8 @@ CONCURRENT_NAMESPACES: Final = 32
 class _Seen(NamedTuple):
     """Everything about a namespace that its comparison depends on, besides the selectors.
 
-    `selection` is the body of its ledger, which is decoded only if something has changed.
+    `selection` is the body of its ledger, which is decoded only if something has changed. A namespace `is_used`
+    while it has charged objects, bindings, or days that are not in the history yet.
     """
 
     namespace: Object | None
@@ -96,8 +98,7 @@ class _Selections:
         self._resolver = resolver
         self._namespaces = namespaces
         self._metered = MeteredClusterReader(context.reader, resolver, namespaces, context.clock)
-        self._selectors: Selectors | None = None
-        self._is_settled = False
+        self._selectors = Selectors(None, ())
         self._right: dict[str, _Seen] = {}
         """The namespaces that were found to follow `_selectors`."""
         self._left_out: dict[str, Sequence[str]] = {}
@@ -115,10 +116,7 @@ class _Selections:
         ]
         selectors = await self._resolver.selectors()
         if selectors is not self._selectors:
-            self._selectors, self._is_settled = selectors, False
-            self._right, self._left_out = {}, {}
-        if self._is_settled and not (selectors.quotas or selectors.detached):
-            return None
+            self._forget_affected(selectors)
         seen = self._look(selectors)
         if seen is None:
             return _SETTLE_SECONDS
@@ -138,11 +136,20 @@ class _Selections:
         except EXPECTED:
             await self._report(quotas, seen, behind, selectors)
             raise
-        finally:
-            self._is_settled = len(self._right) == len(seen)
         has_reported = await self._report(quotas, seen, behind, selectors)
+        is_settled = len(self._right) == len(seen)
         # The next round confirms what this one has written.
-        return _SWEEP_SECONDS if self._is_settled and not has_reported else _SETTLE_SECONDS
+        return _SWEEP_SECONDS if is_settled and not has_reported else _SETTLE_SECONDS
+
+    def _forget_affected(self, selectors: Selectors) -> None:
+        """Switches to new selectors. Only the namespaces that the difference can affect are compared again."""
+        changes = selectors.changed_since(self._selectors)
+        self._selectors = selectors
+        self._right = {
+            name: seen
+            for name, seen in self._right.items()
+            if not changes.affect(self._selected[name], seen.namespace)
+        }
 
     def _look(self, selectors: Selectors) -> Mapping[str, _Seen] | None:
         """Returns all namespaces that exist, have a ledger or have a binding; None if a cache is behind."""
@@ -152,7 +159,7 @@ class _Selections:
         if records is None or known is None:
             return None
         selections = {namespace_of_ledger(record.key): record.body for record in records}
-        used = {namespace_of_ledger(record.key) for record in records if record.header.count}
+        used = {namespace_of_ledger(record.key) for record in records if _is_used(record)}
         for plural in BINDING_PLURALS.values():
             bindings = self._reader.cached(resource_prefix(plural)) or ()
             used.update(split_object_key(binding.key)[1] for binding in bindings)
@@ -226,3 +233,8 @@ class _Selections:
                 for quota in selection.quotas:
                     members.setdefault(quota.key, {})[name] = namespace
         return members
+
+
+def _is_used(ledger: Record) -> bool:
+    books = ledger.header.books or {}
+    return bool(ledger.header.count or books.get("today") or books.get("ended"))

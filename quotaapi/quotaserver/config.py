@@ -50,6 +50,7 @@ class QuotaConfig(Config):
     protected_finalizers: Sequence[str] = ("gardener",)
     metrics_per_project: int = 100
     currency: str = ""
+    billing_labels: Sequence[str] = ("team", "department", "cost-center")
 
 
 def validate_plugins(config: QuotaConfig) -> None:

@@ -24,8 +24,9 @@ from apis.garden.storage_keys import (
     split_object_key,
 )
 from apis.garden.v1beta1.claim_owners import Owner
+from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quota import PARENT_INDEX, QUOTA, Scope
-from apis.garden.v1beta1.register import BY_KIND, CLOUD_PROFILE, SHOOT_LIMIT_RANGE
+from apis.garden.v1beta1.register import BY_KIND, CLOUD_PROFILE, METER, SHOOT_LIMIT_RANGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Committed, Unavailable
@@ -218,3 +219,20 @@ class CacheReferenceIndex:
     def _names(self, plural: str, index: str, value: str, limit: int) -> list[str]:
         records = self._reader.by_index(plural, index, value, limit=limit)
         return ["/".join(split_object_key(record.key)[1:]) for record in records]
+
+
+class PricedMetrics:
+    """Finds out from the watch cache which metrics have a price in some Meter."""
+
+    def __init__(self, reader: Reader) -> None:
+        self._reader = reader
+        self._metrics: ParsedRecords[frozenset[str | None]] = ParsedRecords(_priced_metrics)
+
+    def includes(self, metric: str) -> bool:
+        """Reports whether a canonical metric has a price."""
+        meters = self._reader.cached(resource_prefix(METER.plural)) or ()
+        return any(metric in self._metrics.of_record(meter) for meter in meters)
+
+
+def _priced_metrics(meter: Object) -> frozenset[str | None]:
+    return frozenset(canonical_metric(price["metric"]) for price in meter["spec"].get("prices", ()))

@@ -21,13 +21,19 @@ class SelectionResolver:
     """Implements `admission.quota.dependencies.NamespaceResolver`. Raises StatusError and Unavailable."""
 
     def __init__(
-        self, reader: Reader, transactor: Transactor, namespaces: NamespaceSource, views: ViewCache
+        self,
+        reader: Reader,
+        transactor: Transactor,
+        namespaces: NamespaceSource,
+        views: ViewCache,
+        billing_labels: Sequence[str] = (),
     ) -> None:
         self._reader = reader
         self._transactor = transactor
         self._namespaces = namespaces
         self._views = views
-        self._selectors = Selectors(None, ())
+        self._billing_labels = billing_labels
+        self._selectors = Selectors(None, (), billing_labels)
 
     async def for_write(self, namespace: str, *, creates: bool, again: bool) -> Resolution | None:
         stored = await self._stored(namespace)
@@ -58,7 +64,7 @@ class SelectionResolver:
             version = marker.resource_version if marker is not None else None
             options = ListOptions(version, predicate=_has_selector)
             quotas = await self._list(resource_prefix(QUOTA.plural), options)
-            self._selectors = Selectors(marker, quotas)
+            self._selectors = Selectors(marker, quotas, self._billing_labels)
         return self._selectors
 
     async def _stored(self, namespace: str) -> Selection | None:

@@ -32,7 +32,12 @@ from quotaapi.quotaserver.computed.applied_quota_rest import AppliedQuotaRest
 from quotaapi.quotaserver.computed.quota_review_rest import QuotaReviewRest
 from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
 from quotaapi.quotaserver.config import QuotaConfig
-from quotaapi.quotaserver.lookups import CacheReferenceIndex, LimitRangeTracker, NewestRecords
+from quotaapi.quotaserver.lookups import (
+    CacheReferenceIndex,
+    LimitRangeTracker,
+    NewestRecords,
+    PricedMetrics,
+)
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from quotaapi.quotaserver.quota_metrics import quota_metrics
@@ -83,9 +88,16 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
     reader, transactor = server.storage.stack.reader, server.storage.stack.transactor
     newest, resource_quotas = NewestRecords(reader, transactor), _resource_quotas(server)
     views = ViewCache(config.quota_cache_size * _VIEWS_PER_QUOTA)
-    resolver = SelectionResolver(reader, transactor, server.sources.namespaces, views)
+    resolver = SelectionResolver(
+        reader, transactor, server.sources.namespaces, views, config.billing_labels
+    )
     dependencies = Dependencies(
-        CacheReferenceIndex(reader), resolver, server.clock, new_uid, config.currency
+        CacheReferenceIndex(reader),
+        resolver,
+        server.clock,
+        new_uid,
+        config.currency,
+        PricedMetrics(reader).includes,
     )
     evaluator = _evaluator(config, server, dependencies, views)
     quota = LimitRangeTracker(MeasuredAdmission("QuotaAdmission", evaluator), newest)

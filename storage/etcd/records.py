@@ -1,6 +1,6 @@
 """Encodes and decodes stored values: one line with a JSON header, one line with the object's JSON.
 
-    {"v":4,"p":"007","t":"0123456789abcdef","charge":{...},"count":3,"prices":{...}}
+    {"v":5,"p":"007","t":"0123456789abcdef","charge":{...},"count":3,"prices":{...}}
     {"apiVersion":...}
 
 The *write ID*, the first 39 bytes, holds what is known only when an etcd Txn is assembled: `p`, the
@@ -19,7 +19,7 @@ from apis.meta.storage.record import HEADER_FIELDS, NO_HEADER, UNIQUE_HEADER_MAR
 from storage.etcd import wire
 from storage.interface import UnreadableRecord
 
-FORMAT = 4
+FORMAT = 5
 
 _START = b'{"v":%d,"p":"' % FORMAT
 _WRITE_ID = _START + b'%03d","t":"%b"'

@@ -11,13 +11,16 @@ from admission.quota.charged_kind import ChargedKinds
 from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import change_of
 from admission.quota.selection import Resolution, Selection, Selectors
+from admission.quota.spending import millis_of
 from admission.quota.spending_ledgers import idle_spending_keys
 from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.change import Change
 from admission.quota.write_rules.charged_change import ChargedChange
+from admission.quota.write_rules.day_recording import DayRecording, has_ended_days
 from admission.quota.write_rules.namespace_change import NamespaceChange
 from apis.garden.storage_keys import (
-    HISTORY,
+    IDLE_SPENDING,
+    NAMESPACE_LEDGERS,
     SELECTORS,
     namespace_ledger_key,
     object_key,
@@ -84,7 +87,7 @@ class QuotaSimulator:
         ledger, marker = self.records.get(namespace_ledger_key(name)), self.records.get(SELECTORS)
         stored = Selection.of_record(ledger) if ledger is not None else None
         quotas = [r for key, r in self.records.items() if key.startswith(resource_prefix("quotas"))]
-        selection = Selectors(marker, quotas).select(
+        selection = Selectors(marker, quotas, ("team",)).select(
             name, self.namespaces.cluster.get(name), stored
         )
         return Resolution(selection, stored, marker)
@@ -92,6 +95,14 @@ class QuotaSimulator:
     def follow(self, namespace: str) -> None:
         """Updates the selection of a namespace, as the leader does."""
         self.commit(NamespaceChange(self.resolution(namespace)))
+
+    def record_days(self) -> None:
+        """Moves all ended days to the history, as the leader does."""
+        now_millis = millis_of(self.now)
+        prefixes = (NAMESPACE_LEDGERS, resource_prefix("quotausages"), IDLE_SPENDING)
+        for key in [key for key in self.records if key.startswith(prefixes)]:
+            while key in self.records and has_ended_days(self.records[key], now_millis):
+                self.commit(DayRecording(key, now_millis))
 
     # -- writes -----------------------------------------------------------------------------
 
@@ -148,7 +159,7 @@ class QuotaSimulator:
             self.dependencies,
         )
         change.apply(balances, enter=not dry_run)
-        transaction = balances.transaction(TxnLimits().guards)
+        transaction = balances.transaction()
         if transaction is None:
             return
         assert len(transaction.guards) <= TxnLimits().guards, "the transaction is too large"
@@ -160,9 +171,7 @@ class QuotaSimulator:
             *idle_spending_keys(required_keys.exclusive),
             change.key,
         }
-        assert {key for key in written if not key.startswith(HISTORY)} <= locked, (
-            "a key is written without a lock"
-        )
+        assert set(written) <= locked, "a key is written without a lock"
         for key, mod_revision in transaction.guards.items():
             assert self.snapshot(key).mod_revision == mod_revision
         self.revision += 1

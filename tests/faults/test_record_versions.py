@@ -47,7 +47,7 @@ async def test_a_record_in_a_newer_format_is_neither_misread_nor_overwritten(
             await api.have(a_profile(), a_quota(), a_binding(quotas=["quota"]))
             await api.have(a_shoot(name="old"))
             known = await stored(etcd.endpoint, QUOTA)
-            newer = known.replace('{"v":4,', '{"v":5,', 1)
+            newer = known.replace('{"v":5,', '{"v":6,', 1)
             await put(etcd.endpoint, QUOTA, newer)
 
             # A ledger that cannot be read cannot be charged.
@@ -68,7 +68,7 @@ async def test_a_record_in_a_newer_format_is_neither_misread_nor_overwritten(
             assert await stored(etcd.endpoint, QUOTA) == newer
             assert not server.is_ready()
             assert "Traceback" not in server.log()
-            assert "is stored in format 5, which this server does not know" in server.log()
+            assert "is stored in format 6, which this server does not know" in server.log()
 
             # The record gets its old format back. Everything works again, and all balances are exact.
             await put(etcd.endpoint, QUOTA, known)

@@ -80,14 +80,22 @@ class ChargePath:
 
     def charge(self, balances: Balances, delta: Usage, *, count: int) -> None:
         """Adds `delta` to all ledgers, and `count` to their numbers of objects. Raises UnresolvedError."""
-        for account in self.accounts(balances):
+        accounts = self.accounts(balances)
+        for account in accounts:
             balances.post(account.ledgers, delta)
+        namespace = balances.namespace_ledger(self.namespace)
         of_bindings = (
             balances.count_ledger(balances.targets(key).ledger) for key in self._bindings
         )
-        for ledger in (balances.namespace_ledger(self.namespace), *of_bindings):
+        for ledger in (namespace, *of_bindings):
             ledger.add_count(count)
             balances.post((ledger,), delta)
+
+        def is_named(metric: str) -> bool:
+            is_restricted = any(account.quota.restricts(metric) for account in accounts)
+            return is_restricted or balances.dependencies.is_priced(metric)
+
+        namespace.trim_books(is_named)
 
     def excess(self, balances: Balances) -> str:
         """Returns why nothing may grow in a namespace that too many quotas select; otherwise ""."""

@@ -10,7 +10,7 @@ from admission.quota.dependencies import RequiredKeys
 from admission.quota.ledgers import NamespaceLedger
 from admission.quota.selection import Resolution, Selection
 from admission.quota.usage import add, difference
-from apis.garden.storage_keys import SELECTORS, namespace_ledger_key
+from apis.garden.storage_keys import SELECTORS, namespace_ledger_key, retired_spending_key
 from apis.meta.storage.transaction import Snapshot
 
 
@@ -18,7 +18,14 @@ def resolution_keys(resolution: Resolution) -> RequiredKeys:
     """Returns the keys that `resolve` needs."""
     new = resolution.selection
     old = resolution.replaces or new
-    return RequiredKeys(old.exclusive | new.exclusive, old.shared | new.shared | {SELECTORS})
+    staying = resolution.replaces.quotas if resolution.replaces is not None else ()
+    retired = {
+        retired_spending_key(target.usage)
+        for quota, target in new.targets.items()
+        if quota not in staying and not target.has_total
+    }
+    exclusive = old.exclusive | new.exclusive | retired
+    return RequiredKeys(exclusive, old.shared | new.shared | {SELECTORS})
 
 
 def resolve(balances: Balances, resolution: Resolution) -> bool:
@@ -45,10 +52,10 @@ def _move(balances: Balances, ledger: NamespaceLedger, new: Selection) -> None:
             account = balances.selected_account(selection, quota)
             if account is None:
                 balances.discard_usage(selection.targets[quota])
-            elif delta:
-                for each in account.ledgers:
-                    add(each.used, delta)
-                    each.prepared = True
+            elif delta or account.usage.is_retired:
+                for changed in account.ledgers:
+                    add(changed.used, delta)
+                    changed.prepared = True
     ledger.selection, ledger.prepared = new, True
 
 
@@ -74,7 +81,7 @@ class NamespaceChange:
 
 
 class NamespaceRemoval:
-    """Removes the ledger of a namespace, if nothing is charged in it.
+    """Removes the ledger of a namespace, if nothing is charged in it and all its days are in the history.
 
     That is always safe, since the next write in the namespace resolves its selection again.
     """
@@ -92,7 +99,8 @@ class NamespaceRemoval:
 
     def apply(self, balances: Balances, *, enter: bool) -> None:
         ledger = balances.namespace_ledger(self._stored.namespace)
-        self.applied = enter and not ledger.count and ledger.selection == self._stored
+        is_empty = not ledger.count and ledger.books.is_empty
+        self.applied = enter and is_empty and ledger.selection == self._stored
         if self.applied:
             _move(balances, ledger, Selection(self._stored.namespace))
             # A write later in this batch must not take the empty selection for the namespace's.

@@ -18,7 +18,7 @@ from admission.quota.spending_ledgers import SpendingLedger
 from admission.quota.views import QuotaView
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.protection import GRANTS
-from apis.garden.storage_keys import object_key, split_object_key
+from apis.garden.storage_keys import object_key, retired_spending_key, split_object_key
 from apis.garden.v1beta1.budget import Period
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quotarequest import unlimited_errors
@@ -49,7 +49,8 @@ class RequestChange(ObjectChange):
     def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
         if self._before == self._after:
             return NO_KEYS
-        return RequiredKeys(frozenset((self._usage, self._references, self._quota)))
+        retired = retired_spending_key(self._usage)
+        return RequiredKeys(frozenset((self._usage, retired, self._references, self._quota)))
 
     def apply(self, balances: Balances, *, enter: bool) -> None:
         balances.read(self.key)

@@ -38,7 +38,8 @@ class Header:
     `prices`: the price list under which a charged object was admitted. It can be charged again even
     if its profile no longer lists a type.
     `grants`: what is granted on top of a quota, in the ledger that its limits apply to.
-    `spending`: what the ledger of a quota has used over time (`admission.quota.spending`).
+    `spending`: the running sums of a budget (`admission.quota.spending`).
+    `books`: the daily spending that is not in the history yet (`admission.quota.books`).
     """
 
     charge: Charge | None = None
@@ -46,6 +47,7 @@ class Header:
     prices: Mapping[str, Any] | None = None
     grants: Grants | None = None
     spending: Mapping[str, Any] | None = None
+    books: Mapping[str, Any] | None = None
 
     def to_fields(self) -> dict[str, object]:
         """Return the fields that are set, for encoding as JSON."""
@@ -60,6 +62,8 @@ class Header:
             fields["grants"] = dict(self.grants)
         if self.spending is not None:
             fields["spending"] = dict(self.spending)
+        if self.books is not None:
+            fields["books"] = dict(self.books)
         return fields
 
     def entry_count(self) -> int:
@@ -69,10 +73,10 @@ class Header:
 
 NO_HEADER = Header()
 
-HEADER_FIELDS = ("charge", "count", "prices", "grants", "spending")
+HEADER_FIELDS = ("charge", "count", "prices", "grants", "spending", "books")
 """The fields of a Header, in the order of its arguments."""
 
-UNIQUE_HEADER_MARK = b'"spending":'
+UNIQUE_HEADER_MARK = b'"at":'
 """An encoded header that contains this states a time, so no other record is likely to have an equal one."""
 
 

@@ -51,6 +51,7 @@ spec:
         {{- with .Values.currency }}
         - --currency={{ . }}
         {{- end }}
+        - --billing-labels={{ join "," .Values.billingLabels }}
         {{- with .Values.extraArgs }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

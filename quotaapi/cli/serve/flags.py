@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from apis.group import GROUP
+from apis.meta.types.names import label_key
 from quotaapi.apiserver.options.config import ConfigError, validate
 from quotaapi.cli.etcd_flags import server_urls
 from quotaapi.cli.parser import (
@@ -23,6 +24,9 @@ from storage.etcd.embedded import MAX_TXN_OPERATIONS
 
 _Add = Callable[..., object]
 """The type of `ArgumentParser.add_argument`."""
+
+_MAX_BILLING_LABELS: Final = 8
+"""Every day of every namespace stores their values."""
 
 _LOG_REQUESTS: Final = 3
 """The verbosity from which every request is logged, as in kube-apiserver."""
@@ -149,6 +153,11 @@ def _add_quota_flags(add: _Add) -> None:
     add(
         "--currency", type=_currency, metavar="CODE",
         help="the currency of all prices and of cost, such as EUR. Clients show it; nothing is converted",
+    )  # fmt: skip
+    add(
+        "--billing-labels", type=_billing_labels, metavar="KEY,...",
+        help="the namespace labels by which the bill can be grouped. Each day records their values "
+        f"(default team,department,cost-center; at most {_MAX_BILLING_LABELS})",
     )  # fmt: skip
     add(
         "--metrics-per-project", type=non_negative, metavar="N",
@@ -286,6 +295,20 @@ def _currency(text: str) -> str:
             f"{text!r} is not a code or a word, such as EUR or credits"
         )
     return text
+
+
+def _billing_labels(text: str) -> list[str]:
+    keys = _names(text)
+    for key in keys:
+        if label_key(key):
+            raise argparse.ArgumentTypeError(
+                f"{key!r} is not a label key, such as team or example.com/cost-center"
+            )
+    if len(keys) > _MAX_BILLING_LABELS:
+        raise argparse.ArgumentTypeError(
+            f"{len(keys)} labels are too many: choose at most {_MAX_BILLING_LABELS}"
+        )
+    return keys
 
 
 def _names(text: str) -> list[str]:

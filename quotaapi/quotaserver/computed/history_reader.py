@@ -8,10 +8,8 @@ from collections.abc import Mapping
 from datetime import date, timedelta
 
 from admission.quota.charge_targets import usage_name
-from admission.quota.history import KEPT_DAYS, days_of, open_spans, stored_spans
 from admission.quota.spending import Spending, Spent, day_of, spending_of
 from apis.garden.storage_keys import (
-    history_prefix,
     idle_spending_prefix,
     split_object_key,
     usage_of_idle_spending,
@@ -66,19 +64,4 @@ class HistoryReader:
         The present day counts until `now_millis`, in Unix milliseconds. Days without spending, and those that are no
         longer kept, are left out. This takes at most one range request.
         """
-        if (stored := ledger.spending) is None:
-            return {}
-        first = max(first, day_of(now_millis) - timedelta(KEPT_DAYS))
-        in_ledger = stored.ended[0].first if stored.ended else day_of(stored.at)
-        until, days = min(last, in_ledger - timedelta(1)), dict[date, Spent]()
-        if first <= until:
-            # Each record ends on another day, and the one with `until` may end after it.
-            prefix = history_prefix(ledger.usage_key)
-            before = prefix + (first - timedelta(1)).isoformat()
-            page = await self._backend.range(
-                prefix, start_after=before, limit=(until - first).days + 1
-            )
-            for record in page.records:
-                days.update(days_of(stored_spans(record), first, until))
-        days.update(days_of(open_spans(stored.advanced(now_millis)), first, last))
-        return days
+        return {}

@@ -7,7 +7,8 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from datetime import date
 
-from admission.quota.spending import HOUR, Span, Spent
+from admission.quota.books import Span
+from admission.quota.spending import HOUR, Spent
 from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.usagereport import revealed
 from apis.meta.storage.record import Record

@@ -13,9 +13,10 @@ from typing import Final
 
 from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.applied_quotas import AppliedQuotas, applied_spec
+from admission.quota.books import Span
 from admission.quota.charge_targets import usage_name
 from admission.quota.dependencies import Dependencies
-from admission.quota.spending import Span, millis_of
+from admission.quota.spending import millis_of
 from admission.quota.usage import decode, encode, rate_of, without_adjustments
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import QuotaView

@@ -28,7 +28,7 @@ def test_a_header_field_of_a_later_release_is_not_dropped(header: Header) -> Non
 
 
 def test_a_later_format_is_named_in_the_error() -> None:
-    value = stored(Header(count=1)).replace(b'{"v":4', b'{"v":5')
+    value = stored(Header(count=1)).replace(b'{"v":5', b'{"v":6')
 
-    with pytest.raises(UnreadableRecord, match="k at revision 5 is stored in format 5"):
+    with pytest.raises(UnreadableRecord, match="k at revision 5 is stored in format 6"):
         records.decode("k", 5, value)

@@ -1,0 +1,179 @@
+"""The books of a namespace: the amounts that it has spent on each day, and whom each day belongs to.
+
+The bill must count everything exactly once, whichever quotas exist. A namespace's ledger already sums each of its
+charges once, in the transaction of the charged write (`selection.py`), so that ledger also keeps the books. Each write
+advances them at the old rate, in the same way as the sums of a budget (`spending.py`).
+
+**Each day has owners:** the quotas that selected the namespace at the end of the day, and the namespace's billing
+labels at that time. Both are stored in the same ledger, so they can only change by a write, and that write first closes
+the days that have ended under the *previous* owners. Nothing that happens later changes those days. Days are not split,
+so a namespace that moves to another team takes the current day with it.
+
+**Days leave the ledger after they have ended.** The leader moves them to the history (`history.py`) just after
+midnight. Until then they stay in the ledger, and readers find them there. A late or absent leader therefore loses
+nothing, and admission never has to write history. Consecutive days without a write share one `Span`, so the size of the
+books depends on the number of days with writes, and not on the time that has passed.
+
+**Quotas with bindings keep books of their own,** one for each namespace, because a namespace's ledger doesn't know
+which binding an object uses. These are stored in the QuotaUsage, and their only owner is that quota. They repeat a
+part of the namespace's books, so they are never added to a total.
+
+**A day is rounded once,** from nanos times milliseconds down to nanos times hours, when it becomes a `Day`. All sums
+in a bill are sums of those integers, so they agree exactly in every grouping and over any range of days.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import field, replace
+from datetime import date, timedelta
+from typing import Any, NamedTuple
+
+from admission.quota.spending import DAY, HOUR, Spent, accrued, day_of, without_excess_names
+from admission.quota.usage import Usage, rate_of
+from apis.meta.values import Object, valueclass
+
+
+class OwningQuota(NamedTuple):
+    """A quota that a day belongs to. `name` and `parent` have the form `namespace/name`; a root has the parent ""."""
+
+    name: str
+    uid: str
+    parent: str = ""
+
+
+@valueclass
+class Owners:
+    """The quotas and billing labels that a day belongs to. A parent comes before its children."""
+
+    quotas: tuple[OwningQuota, ...] = ()
+    labels: Mapping[str, str] = field(default_factory=dict)
+
+    def encode(self) -> Object:
+        return {"quotas": [list(quota) for quota in self.quotas], "labels": dict(self.labels)}
+
+    @classmethod
+    def decode(cls, stored: Mapping[str, Any]) -> "Owners":
+        return cls(tuple(map(OwningQuota._make, stored["quotas"])), stored["labels"])
+
+
+@valueclass
+class Day:
+    """The spending of one day, by canonical metric. Amounts are nanos of the metric times hours, and are positive."""
+
+    date: date
+    spent: Mapping[str, int]
+    owners: Owners
+
+
+@valueclass
+class Span:
+    """Consecutive days that have ended, from `first` to `last` inclusive, on each of which `daily` was spent."""
+
+    first: date
+    last: date
+    daily: Spent
+    owners: Owners
+
+    def encode(self) -> Object:
+        return {
+            "first": self.first.isoformat(),
+            "last": self.last.isoformat(),
+            "daily": encode_amounts(self.daily),
+            "owners": self.owners.encode(),
+        }
+
+    @classmethod
+    def decode(cls, stored: Mapping[str, Any]) -> "Span":
+        return cls(
+            date.fromisoformat(stored["first"]),
+            date.fromisoformat(stored["last"]),
+            decode_amounts(stored["daily"]),
+            Owners.decode(stored["owners"]),
+        )
+
+
+@valueclass
+class Books:
+    """The days that a ledger still holds, up to the time `at` in Unix milliseconds.
+
+    `today` is the sum of the day that contains `at`, and `ended` has the earlier days, in order. From `at` on, the
+    ledger spends at the rate that follows from `used`, and its days belong to `owners`.
+    """
+
+    at: int
+    used: Usage
+    owners: Owners
+    today: Spent = field(default_factory=dict)
+    ended: tuple[Span, ...] = ()
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether everything that was spent until `at` is in the history."""
+        return not (self.today or self.ended)
+
+    def advanced(self, now_millis: int) -> "Books":
+        """Returns the books advanced to the time `now_millis`. They are unchanged if that is not after `at`."""
+        if now_millis <= self.at:
+            return self
+        rate = rate_of(self.used)
+        if now_millis // DAY == self.at // DAY:
+            today = accrued(self.today, rate, now_millis - self.at)
+            return Books(now_millis, self.used, self.owners, today, self.ended)
+        ended = (*self.ended, *self._spans_before(now_millis, rate))
+        today = accrued({}, rate, now_millis % DAY)
+        return Books(now_millis, self.used, self.owners, today, ended)
+
+    def _spans_before(self, now_millis: int, rate: Usage) -> Iterator[Span]:
+        """Yields the completed day of `at`, and then the days without a write before the day of `now_millis`."""
+        midnight = self.at - self.at % DAY + DAY
+        if completed := accrued(self.today, rate, midnight - self.at):
+            yield Span(day_of(self.at), day_of(self.at), completed, self.owners)
+        if rate and now_millis - midnight >= DAY:
+            daily = accrued({}, rate, DAY)
+            yield Span(day_of(midnight), day_of(now_millis - DAY), daily, self.owners)
+
+    def days(self, first: date, last: date) -> Iterator[Day]:
+        """Yields the days with spending from `first` to `last` inclusive, in order. The last one may end at `at`."""
+        current = day_of(self.at)
+        for span in (*self.ended, Span(current, current, self.today, self.owners)):
+            start = max(span.first, first)
+            length = (min(span.last, last) - start).days + 1
+            if length > 0 and (spent := _in_hours(span.daily)):
+                for number in range(length):
+                    yield Day(start + timedelta(number), spent, span.owners)
+
+    def without_days_until(self, last: date) -> "Books":
+        """Returns the books without the ended days up to and including `last`."""
+        following = last + timedelta(1)
+        later = (span for span in self.ended if span.last > last)
+        ended = tuple(replace(span, first=max(span.first, following)) for span in later)
+        return replace(self, ended=ended)
+
+    def trimmed(self, used: Usage, is_named: Callable[[str], bool]) -> "Books":
+        """Returns the books with a bounded number of metric names, after a write has changed the usage to `used`."""
+        today = without_excess_names(self.today, used, is_named)
+        return self if today is self.today else replace(self, today=today)
+
+    def encode(self) -> Object:
+        """Returns the value of `Header.books`, without `used` and `owners`, which the ledger stores itself."""
+        stored: Object = {"at": self.at, "today": encode_amounts(self.today)}
+        if self.ended:
+            stored["ended"] = [span.encode() for span in self.ended]
+        return stored
+
+    @classmethod
+    def decode(cls, stored: Mapping[str, Any], used: Usage, owners: Owners) -> "Books":
+        ended = tuple(map(Span.decode, stored.get("ended", ())))
+        return cls(stored["at"], used, owners, decode_amounts(stored["today"]), ended)
+
+
+def encode_amounts(amounts: Mapping[str, int]) -> dict[str, str]:
+    """Returns integers as text, because they can exceed the 64 bits that JSON libraries support."""
+    return {metric: str(amount) for metric, amount in amounts.items()}
+
+
+def decode_amounts(stored: Mapping[str, str]) -> dict[str, int]:
+    return {metric: int(text) for metric, text in stored.items()}
+
+
+def _in_hours(spent: Spent) -> dict[str, int]:
+    return {metric: amount // HOUR for metric, amount in spent.items() if amount >= HOUR}

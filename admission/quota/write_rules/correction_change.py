@@ -1,0 +1,135 @@
+"""Creates a Correction: checks it against the day that it corrects, and applies it to the budgets of that day's quotas.
+
+The day itself never changes. The bill adds the Corrections when it is read, and gives each of them the owners of its day.
+One transaction writes the Correction, the budgets, and a record with the sum of all Corrections of that day. Guarding
+that sum keeps two concurrent Corrections from taking the day below zero together.
+"""
+
+from collections.abc import Iterator, Mapping
+from datetime import UTC, datetime, time, timedelta
+
+from admission.interface import ObjectWrite
+from admission.quota.balances import Balances
+from admission.quota.books import Day, OwningQuota, decode_amounts, encode_amounts
+from admission.quota.charge_targets import usage_key
+from admission.quota.dependencies import RequiredKeys
+from admission.quota.history import KEPT_DAYS, books_of, read_day
+from admission.quota.spending import DAY, HOUR, added, day_of, millis_of
+from admission.quota.write_rules.change import ObjectChange
+from apis.garden.storage_keys import (
+    corrected_key,
+    day_key,
+    namespace_ledger_key,
+    object_key,
+    retired_spending_key,
+)
+from apis.garden.v1beta1.amounts import decimal_text
+from apis.garden.v1beta1.correction import amounts_of, date_of
+from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.quota import QUOTA
+from apis.meta import field_errors
+from apis.meta.encoding import codec
+from apis.meta.field_errors import FieldError
+from apis.meta.storage.record import NO_HEADER
+from apis.meta.storage.transaction import Snapshot
+from apis.meta.values import Object
+
+
+class CorrectionChange(ObjectChange):
+    """Creates a Correction. Later writes can only change its metadata, and are ordinary `ObjectChange`s."""
+
+    def __init__(self, write: ObjectWrite, correction: Object) -> None:
+        super().__init__(write)
+        self._spec = correction["spec"]
+        self._namespace: str = self._spec["namespace"]
+        self._date = date_of(correction)
+        self._amounts = amounts_of(correction)
+        self._ledger_key = namespace_ledger_key(self._namespace)
+        self._day_key = day_key(self._date, self._namespace)
+        self._sum_key = corrected_key(self._date, self._namespace)
+
+    def required_keys(self, known: Mapping[str, Snapshot], /) -> RequiredKeys:
+        if missing := {self._ledger_key, self._day_key} - known.keys():
+            return RequiredKeys(missing=frozenset(missing))
+        keys = {self._ledger_key, self._day_key, self._sum_key}
+        for quota in self._owning_quotas(known):
+            usage = self._usage_key(quota)
+            keys |= {_quota_key(quota), usage, retired_spending_key(usage)}
+        return RequiredKeys(frozenset(keys))
+
+    def _owning_quotas(self, known: Mapping[str, Snapshot]) -> tuple[OwningQuota, ...]:
+        """Returns the quotas that the day belongs to, if it has any spending by its end."""
+        if (recorded := known[self._day_key].record) is not None:
+            return read_day(recorded).owners.quotas
+        ledger = known[self._ledger_key].record
+        if ledger is None or (books := books_of(ledger)) is None:
+            return ()
+        last_moment = millis_of(datetime.combine(self._date, time(), UTC)) + DAY - 1
+        day = next(books.advanced(last_moment).days(self._date, self._date), None)
+        return () if day is None else day.owners.quotas
+
+    def apply(self, balances: Balances, *, enter: bool) -> None:
+        balances.read(self.key)
+        day = self._find_day(balances)
+        stored = balances.read(self._sum_key)
+        earlier = {} if stored is None else decode_amounts(stored.object()["spent"])
+        if faults := list(self._below_zero(added(day.spent, earlier))):
+            raise self._attributes.invalid(*faults)
+        if not enter:
+            return
+        corrected = encode_amounts(added(earlier, self._amounts))
+        balances.put(self._sum_key, codec.encode({"spent": corrected}), NO_HEADER)
+        if balances.read(self._day_key) is None:
+            # This fixes the ledger's time, so that a replica whose clock is behind cannot make the day smaller.
+            balances.namespace_ledger(self._namespace).touched = True
+        for quota in day.owners.quotas:
+            self._correct_budget(balances, quota)
+        self._store(balances, self._header)
+
+    def _find_day(self, balances: Balances) -> Day:
+        """Returns the day from the history or from the namespace's ledger. Raises StatusError if it has no spending."""
+        today = day_of(balances.now_millis)
+        oldest = today - timedelta(KEPT_DAYS)
+        if oldest <= self._date <= today:
+            if (recorded := balances.read(self._day_key)) is not None:
+                return read_day(recorded)
+            books = balances.namespace_ledger(self._namespace).books
+            if (day := next(books.days(self._date, self._date), None)) is not None:
+                return day
+            detail = (
+                f"namespace {self._namespace} has no spending on that day; "
+                "`kubectl quota report` shows which days and namespaces have some"
+            )
+        else:
+            detail = f"must be between {oldest}, the oldest day that is kept, and today, {today}"
+        raise self._attributes.invalid(
+            field_errors.invalid("spec.date", self._spec["date"], detail)
+        )
+
+    def _below_zero(self, spent: Mapping[str, int]) -> Iterator[FieldError]:
+        for name, written in self._spec["metrics"].items():
+            metric = canonical_metric(name) or name
+            available = spent.get(metric, 0)
+            if available + self._amounts[metric] < 0:
+                detail = (
+                    f"would take the spending of namespace {self._namespace} on {self._date} below zero; "
+                    f"including earlier corrections, you can subtract at most {decimal_text(available)}"
+                )
+                yield field_errors.invalid(f"spec.metrics[{name}]", written, detail)
+
+    def _correct_budget(self, balances: Balances, owner: OwningQuota) -> None:
+        quota = balances.quota(_quota_key(owner))
+        if quota is None or quota.uid != owner.uid:
+            return
+        amounts = {metric: nanos * HOUR for metric, nanos in self._amounts.items()}
+        if quota.scope.has_total:
+            balances.quota_ledger(quota.key).correct(self._date, amounts)
+        else:
+            balances.usage_ledger(self._usage_key(owner), quota).correct(self._date, amounts)
+
+    def _usage_key(self, quota: OwningQuota) -> str:
+        return usage_key(self._namespace, *quota.name.split("/"))
+
+
+def _quota_key(quota: OwningQuota) -> str:
+    return object_key(QUOTA.plural, *quota.name.split("/"))

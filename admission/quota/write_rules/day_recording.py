@@ -1,0 +1,113 @@
+"""Moves the days that have ended from the books of a ledger to the history (`admission.quota.history`).
+
+The days' records, their index entries and the ledger are one transaction, so a day is always in exactly one of the two
+places. A day normally has no record yet. It can have one if its ledger was removed, and a replica whose clock was
+behind then created it again on the same day. The amounts are added in that case, so that neither part is lost.
+"""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import date, timedelta
+from typing import Final
+
+from admission.quota.balances import Balances
+from admission.quota.books import Books, Day
+from admission.quota.dependencies import RequiredKeys
+from admission.quota.history import account_of, books_of, encode_day, encode_usage_books, read_day
+from admission.quota.ledgers import HIDDEN
+from admission.quota.spending import DAY, added, day_of
+from apis.garden.storage_keys import (
+    IDLE_SPENDING,
+    NAMESPACE_LEDGERS,
+    day_key,
+    members_prefix,
+    usage_of_idle_spending,
+)
+from apis.meta.storage.record import NO_HEADER, Record
+from apis.meta.storage.transaction import Snapshot
+
+_MAX_KEYS: Final = 64
+"""No further day joins a transaction that has this many keys of the history. A day has at most 17."""
+
+
+def has_ended_days(ledger: Record, now_millis: int) -> bool:
+    """Reports whether a stored ledger holds days that have ended by the time `now_millis`."""
+    stored = ledger.header.books
+    if stored is None or not ("ended" in stored or stored["at"] // DAY < now_millis // DAY):
+        return False
+    books = books_of(ledger)
+    ended = books.advanced(now_millis).ended if books is not None else ()
+    # A replica whose clock was ahead may have closed days that are still in the future.
+    return bool(ended) and ended[0].first < day_of(now_millis)
+
+
+class DayRecording:
+    """Records the oldest days of one ledger that have ended by the time `now_millis`, as many as fit.
+
+    The ledger is a namespace's, a QuotaUsage or an idle record.
+    """
+
+    goes_alone = True
+    size_bytes = 0
+
+    def __init__(self, key: str, now_millis: int) -> None:
+        self.key = key
+        self._account = account_of(key)
+        self._now_millis = now_millis
+
+    def required_keys(self, known: Mapping[str, Snapshot], /) -> RequiredKeys:
+        if self.key not in known:
+            return RequiredKeys(missing=frozenset((self.key,)))
+        keys = {self.key}
+        if self.key.startswith(IDLE_SPENDING):
+            keys.add(usage_of_idle_spending(self.key))
+        if (books := self._books(known[self.key].record)) is not None:
+            for day in self._plan(books)[0]:
+                keys.update(self._keys_of(day))
+        return RequiredKeys(frozenset(keys))
+
+    def apply(self, balances: Balances, *, enter: bool) -> None:
+        record = balances.read(self.key)
+        books = self._books(record)
+        if not enter or record is None or books is None:
+            return
+        days, last = self._plan(books)
+        for day in days:
+            self._record(balances, day)
+        if self.key.startswith(NAMESPACE_LEDGERS):
+            balances.namespace_ledger(self._account).forget_days_until(last, self._now_millis)
+        else:
+            remaining = encode_usage_books(books.without_days_until(last))
+            balances.put(self.key, record.body, replace(record.header, books=remaining))
+
+    def _books(self, ledger: Record | None) -> Books | None:
+        if ledger is None or not has_ended_days(ledger, self._now_millis):
+            return None
+        books = books_of(ledger)
+        return books and books.advanced(self._now_millis)
+
+    def _plan(self, books: Books) -> tuple[list[Day], date]:
+        """Returns the days to record, and the date up to which the books are then no longer needed."""
+        yesterday = day_of(self._now_millis) - timedelta(1)
+        days: list[Day] = []
+        keys: set[str] = set()
+        for day in books.days(date.min, yesterday):
+            if len(keys) >= _MAX_KEYS:
+                return days, days[-1].date
+            days.append(day)
+            keys.update(self._keys_of(day))
+        return days, yesterday
+
+    def _keys_of(self, day: Day) -> list[str]:
+        """Returns the key of a day's record, followed by those of its index entries."""
+        members = (members_prefix(day.date, quota.name) for quota in day.owners.quotas)
+        return [day_key(day.date, self._account), *(prefix + self._account for prefix in members)]
+
+    def _record(self, balances: Balances, day: Day) -> None:
+        key, *index_keys = self._keys_of(day)
+        if (existing := balances.read(key)) is not None:
+            day = replace(day, spent=added(read_day(existing).spent, day.spent))
+        balances.put(key, encode_day(day), NO_HEADER)
+        for index_key in index_keys:
+            if balances.read(index_key) is None:
+                balances.put(index_key, HIDDEN, NO_HEADER)

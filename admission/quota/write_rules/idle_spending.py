@@ -1,0 +1,77 @@
+"""Takes idle records out of the watch cache once no decision needs them (`admission.quota.spending_ledgers`)."""
+
+from collections.abc import Mapping
+from enum import Enum, auto
+
+from admission.quota.balances import Balances
+from admission.quota.dependencies import RequiredKeys
+from admission.quota.history import account_of, usage_books
+from admission.quota.selection import Selection
+from admission.quota.views import QuotaView
+from apis.garden.storage_keys import (
+    namespace_ledger_key,
+    retired_spending_key,
+    usage_of_idle_spending,
+)
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Snapshot
+
+
+class Disposal(Enum):
+    """What should happen to an idle record."""
+
+    KEEP = auto()
+    RETIRE = auto()
+    DELETE = auto()
+
+
+def disposal_of(idle: Record, quota: QuotaView | None, selection: Selection | None) -> Disposal:
+    """Decides what should happen to an idle record.
+
+    `quota` is the quota that now has the name in the record's key, and `selection` is that of the record's namespace.
+    """
+    books = usage_books(idle.header)
+    if books is not None and not books.is_empty:
+        return Disposal.KEEP
+    if quota is None or quota.uid != (idle.header.spending or {}).get("uid"):
+        return Disposal.DELETE
+    selecting = selection.quotas if selection is not None else ()
+    if not quota.selects or any(entry.key == quota.key for entry in selecting):
+        return Disposal.KEEP
+    return Disposal.RETIRE
+
+
+def ledger_key_of(idle_key: str) -> str:
+    """Returns the key of the ledger of an idle record's namespace."""
+    return namespace_ledger_key(account_of(idle_key).partition("/")[0])
+
+
+class IdleDisposal:
+    """Retires or deletes an idle record, unless it has changed since it was seen. `quota_key` is empty if its quota is gone."""
+
+    goes_alone = True
+    size_bytes = 0
+
+    def __init__(self, idle: Record, quota_key: str) -> None:
+        self.key = idle.key
+        self._seen = idle
+        self._quota_key = quota_key
+        self._usage = usage_of_idle_spending(idle.key)
+        self._retired = retired_spending_key(self._usage)
+
+    def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
+        shared = filter(None, (ledger_key_of(self.key), self._quota_key))
+        return RequiredKeys(frozenset((self.key, self._usage, self._retired)), frozenset(shared))
+
+    def apply(self, balances: Balances, *, enter: bool) -> None:
+        idle = self._seen
+        if not enter or balances.read(self.key) != idle:
+            return
+        quota = balances.quota(self._quota_key) if self._quota_key else None
+        ledger = balances.read(ledger_key_of(self.key))
+        selection = None if ledger is None else balances.views.selection(ledger)
+        disposal = disposal_of(idle, quota, selection)
+        if disposal is Disposal.RETIRE:
+            balances.put(self._retired, idle.body, idle.header)
+        if disposal is not Disposal.KEEP:
+            balances.remove(self.key)

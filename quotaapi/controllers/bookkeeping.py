@@ -1,0 +1,88 @@
+"""Moves the days that have ended from the ledgers to the history, and takes unneeded idle records out of memory.
+
+Neither task is urgent. The bill reads days from the ledgers as well, and no decision depends on where they are stored.
+But once a ledger's last day is recorded, the ledger of a deleted namespace can be removed, so that a server's memory
+depends only on the namespaces that exist. A round runs just after midnight (UTC), and then once a minute.
+"""
+
+import asyncio
+from datetime import UTC, datetime, time, timedelta
+from functools import partial
+from typing import Final
+
+from admission.quota.charge_targets import usage_name
+from admission.quota.spending import millis_of
+from admission.quota.write_rules.day_recording import DayRecording, has_ended_days
+from admission.quota.write_rules.idle_spending import (
+    Disposal,
+    IdleDisposal,
+    disposal_of,
+    ledger_key_of,
+)
+from apis.garden.storage_keys import (
+    IDLE_SPENDING,
+    NAMESPACE_LEDGERS,
+    resource_prefix,
+    split_object_key,
+)
+from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
+from quotaapi.apiserver.offload import in_parts
+from quotaapi.controllers.context import ControllerContext
+from quotaapi.controllers.controller import Controller, for_each
+from quotaapi.kube.controller_loop import Again
+
+_INTERVAL: Final = timedelta(minutes=1)
+_WORKERS: Final = 2
+"""Fewer than the workers of quota admission, so that clients' requests don't wait behind thousands of ledgers."""
+
+
+def bookkeeping(context: ControllerContext) -> Controller:
+    async def reconcile(_key: str) -> Again:
+        now = context.clock()
+        try:
+            await record_days(context, millis_of(now))
+        finally:
+            await dispose_of_idle_records(context)
+        midnight = datetime.combine(now.date() + timedelta(1), time(), UTC)
+        return min(now + _INTERVAL, midnight)
+
+    return Controller("bookkeeping", reconcile)
+
+
+async def record_days(context: ControllerContext, now_millis: int) -> None:
+    """Records all days that have ended by the time `now_millis`, in Unix milliseconds."""
+    due: list[str] = []
+    for prefix in (NAMESPACE_LEDGERS, resource_prefix(QUOTA_USAGE.plural), IDLE_SPENDING):
+        async for ledgers in in_parts(context.cached(prefix)):
+            due += (ledger.key for ledger in ledgers if has_ended_days(ledger, now_millis))
+    await for_each(due, partial(_record_ledger, context, now_millis), _WORKERS)
+
+
+async def _record_ledger(context: ControllerContext, now_millis: int, key: str) -> None:
+    """Records the days of one ledger, which takes several transactions after a long outage."""
+    while committed := await context.write_ledgers(DayRecording(key, now_millis)):
+        ledger = committed.records.get(key)
+        if ledger is None or not has_ended_days(ledger, now_millis):
+            return
+
+
+async def dispose_of_idle_records(context: ControllerContext) -> None:
+    """Retires or deletes the idle records that no decision needs any more."""
+    # The records are taken before the quotas. So if a record's quota is missing here, it has really been deleted.
+    idle_records = context.cached(IDLE_SPENDING)
+    quotas = {
+        usage_name(*split_object_key(record.key)[1:]): record
+        for record in context.cached(resource_prefix(QUOTA.plural))
+    }
+    ledgers = {record.key: record for record in context.cached(NAMESPACE_LEDGERS)}
+    views = context.evaluator.views
+    changes = []
+    for idle in idle_records:
+        quota = quotas.get(idle.key.rpartition("/")[2])
+        ledger = ledgers.get(ledger_key_of(idle.key))
+        view = None if quota is None else views.quota(quota)
+        selection = None if ledger is None else views.selection(ledger)
+        if disposal_of(idle, view, selection) is not Disposal.KEEP:
+            changes.append(IdleDisposal(idle, "" if quota is None else quota.key))
+        await asyncio.sleep(0)
+    await for_each(changes, context.write_ledgers, _WORKERS)
