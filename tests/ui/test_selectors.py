@@ -6,9 +6,9 @@ from uuid import uuid4
 import pytest
 
 from admission.quota.selection import MAX_QUOTAS
+from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
 from quotaapi.console.page.models.attention import not_ready
 from quotaapi.console.page.models.object_columns import enforcement
-from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
 from tests.builders import a_claim, a_meter, a_quota
 from tests.harness.api import Object
 from tests.ui.installation import OPERATOR, SPONSOR, Installation

@@ -99,7 +99,21 @@ _OF_CLAIMS: tuple[QuotaMetric, ...] = (
     *(QuotaMetric(name, format="BinarySI") for name in _CORE_SIZES),
     *(QuotaMetric(name, integer=True) for name in _CORE_COUNTS),
 )
-_BUILT_IN_COUNTS = ("count/nodes", "count/persistentvolumeclaims", "count/pods", "count/services")
+_BUILT_IN_QUALIFIED = frozenset(
+    {
+        "count/nodes",
+        "count/persistentvolumeclaims",
+        "count/pods",
+        "count/resourceclaims.resource.k8s.io",
+        "count/services",
+        "requests.amd.com/gpu",
+        "requests.gpu.intel.com/i915",
+        "requests.gpu.intel.com/xe",
+        "requests.nvidia.com/gpu",
+        *(f"gpu.{vendor}.com{DEVICES_OF_CLASS}" for vendor in ("amd", "intel", "nvidia")),
+    }
+)
+"""The built-in metrics that have qualified names. GPUs are listed by vendor, because tenants can invent any `*/gpu`."""
 _SIZE = QuotaMetric("<size>", format="BinarySI")
 _COUNT = QuotaMetric("<count>", integer=True)
 _AMOUNT = QuotaMetric("<amount>")
@@ -164,8 +178,11 @@ def count_names(names: Iterable[str]) -> int:
 
 
 def is_fixed_name(metric: str) -> bool:
-    """Reports whether a name is one of a short list, and has no part that a client can choose."""
-    return metric in _PLAIN or metric in _BUILT_IN_COUNTS
+    """Reports whether a metric is built in: it is on a short list, and has no part that a client can choose.
+
+    These metrics are always charged and billed, even if no quota or price names them.
+    """
+    return metric in _PLAIN or metric in _BUILT_IN_QUALIFIED
 
 
 def canonical_metric(name: str) -> str | None:

@@ -3,7 +3,7 @@
 A ledger sums all metrics, even those that its quota does not limit. So one quota without limits, which selects all
 namespaces, has their usage and spending.
 
-A meter drops the metrics whose names tenants choose, such as `requests.amd.com/gpu`, unless a quota or a price names
+A meter drops the metrics whose names tenants choose, such as `requests.example.com/fpga`, unless a quota or a price names
 them. So each device that the meter comes across gets a price: that of a GPU, or else zero.
 """
 
@@ -62,11 +62,15 @@ async def create_objects(server: KubeClient, versions: Mapping[str, str]) -> Non
 
 
 async def price_new_devices(server: KubeClient, service: MeterService) -> bool:
-    """Adds prices for the devices that the meter has seen but does not count. Returns whether there were any."""
+    """Adds prices for the devices that the meter has seen and that have none yet. Returns whether there were any."""
     is_changed = False
     for name, inventory in list(service.inventories.items()):
         prices = list_at(inventory.meter, "spec", "prices")
-        seen = {it for each in inventory.objects.values.values() for it in each.price.dynamic}
+        seen: set[str] = set()
+        for found in inventory.objects.values.values():
+            seen.update(found.price.dynamic)
+            seen.update(metric for metric in found.price.usage if counts_as(metric, "gpu"))
+        seen.difference_update(price["metric"] for price in prices)
         # The storage classes would only repeat the sum of all volumes.
         devices = sorted(it for it in seen if meter_for(it) != VOLUME_CLAIMS)
         new = [{"metric": it, "perHour": _GPU if counts_as(it, "gpu") else "0"} for it in devices]

@@ -77,7 +77,8 @@ class Price:
 class Pricer:
     """Prices the objects of a Meter's resource. `resources` are the resources that the Meter refers to.
 
-    `shoot` is the Shoot that the cluster belongs to, if the meter runs with --shoot.
+    `shoot` is the Shoot that the cluster belongs to, if the meter runs with --shoot. Pods and nodes have no `cost`
+    there, because the Shoot's own cost already includes the machines that they run on.
     """
 
     def __init__(
@@ -91,6 +92,9 @@ class Pricer:
         self.prices = MeterPrices(meter["spec"])
         self._is_built_in_pods = self._name == meters.PODS and not meter["spec"].get("charges")
         self._written = {self._count, *self._program.written_metrics, *self.prices.metrics}
+        self._has_cost = shoot is None or self._name not in (meters.PODS, meters.NODES)
+        if not self._has_cost:
+            self.prices = MeterPrices({})
 
     def price(self, obj: Object, now_seconds: float, lookup: Lookup) -> Price:
         """Returns the price at `now_seconds`, in seconds since 1970. Raises Unpriceable."""
@@ -139,6 +143,8 @@ class Pricer:
     ) -> Price:
         count = {self._count: NANOS}
         usage = _chargeable(amounts.charged) | count
+        if not self._has_cost:
+            usage.pop(COST, None)
         running = {} if amounts.running is None else _chargeable(amounts.running) | count
         # A metric that is not charged is not spent, so that both have the same bound on their names.
         running = {m: n for m, n in running.items() if n < LARGEST and m in usage}

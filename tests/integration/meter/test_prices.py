@@ -82,6 +82,52 @@ async def test_the_node_chooses_the_price_once(metered: MeteredCluster) -> None:
     await until_spending({"first": 2, "second": 6})
 
 
+async def test_a_namespace_without_a_quota_spends_its_cost_and_built_in_metrics(
+    metered: MeteredCluster,
+) -> None:
+    team = await metered.namespace({})
+    assert (await metered.api.request("DELETE", f"namespaces/{team}/quotas/quota")).status == 200
+    await metered.start_meter()
+    await metered.enforce(prices=[CPU, {"metric": "requests.example.com/priced", "perHour": "0"}])
+    storage_price = {"metric": "requests.storage", "per": "1Gi", "perHour": "1"}
+    await metered.enforce("persistentvolumeclaims", prices=[storage_price])
+    devices = {"nvidia.com/gpu": "2", "example.com/priced": "1", "example.com/unnamed": "1"}
+    pod = a_pod("web", team, {"cpu": "1", "memory": "1Gi", **devices})
+    volume = a_core("PersistentVolumeClaim", "data", team)
+    volume["spec"] = {"storageClassName": "fast", "resources": {"requests": {"storage": "3Gi"}}}
+    bound = {"status": {"phase": "Bound", "capacity": {"storage": "3Gi"}}}
+
+    for plural, obj, status in (("pods", pod, STARTED), ("persistentvolumeclaims", volume, bound)):
+        path = f"/api/v1/namespaces/{team}/{plural}"
+        assert (await metered.kube.request("POST", path, obj)).status == 201
+        path += f"/{obj['metadata']['name']}/status"
+        assert (await metered.kube.request("PATCH", path, status, headers=MERGE)).status == 200
+
+    async def running() -> dict[str, Object] | None:
+        claims = await metered.api.items("QuotaClaim", team)
+        found = {c["spec"]["objectRef"]["name"]: c["status"].get("running") for c in claims}
+        return found if len(found) == 2 and all(found.values()) else None
+
+    await until(running)
+    assert await running() == {
+        "web": {
+            "cost": "5",
+            "count/pods": "1",
+            "pods": "1",
+            "requests.cpu": "1",
+            "requests.example.com/priced": "1",
+            "requests.memory": "1Gi",
+            "requests.nvidia.com/gpu": "2",
+        },
+        "data": {
+            "cost": "3",
+            "count/persistentvolumeclaims": "1",
+            "persistentvolumeclaims": "1",
+            "requests.storage": "3Gi",
+        },
+    }
+
+
 @pytest.mark.parametrize(
     ("name", "prices", "field"),
     [

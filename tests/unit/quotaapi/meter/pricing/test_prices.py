@@ -4,7 +4,7 @@ import pytest
 
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Price, Pricer
-from tests.builders import a_meter, a_pod
+from tests.builders import a_meter, a_pod, a_shoot
 from tests.prices import lookup_in, nanos
 
 CPU = {"metric": "requests.cpu", "perHour": "2"}
@@ -79,3 +79,36 @@ def test_a_resource_claim_is_charged_the_worst_case_and_spends_what_is_allocated
     count = {"count/resourceclaims.resource.k8s.io": 1}
     assert before.usage == after.usage == nanos({DEVICES: 37, "cost": 74, **count})
     assert (before.running, after.running) == ({}, nanos({DEVICES: 4, "cost": 8, **count}))
+
+
+@pytest.mark.parametrize(
+    ("name", "has_cost"), [("pods", False), ("nodes", False), ("services", True)]
+)
+def test_inside_a_shoot_the_machines_are_not_billed_twice(name: str, has_cost: bool) -> None:
+    prices = [{"metric": f"count/{name}", "perHour": "1"}]
+    meter = a_meter(name, prices=prices, charges=[{"metrics": "{'cost': 10}"}])
+    obj = a_pod("web", "dev", {"cpu": "1"}) | {"status": STARTED}
+    pricer = Pricer(meter, a_shoot())
+
+    for found in (pricer.price(obj, 0, lookup_in()), pricer.least_price(obj, 0, ())):
+        assert ("cost" in found.usage) == ("cost" in found.running) == has_cost
+        assert f"count/{name}" in found.running
+    assert Pricer(meter).price(obj, 0, lookup_in()).running["cost"] == 11 * 10**9
+
+
+@pytest.mark.parametrize(
+    ("device_class", "is_built_in"),
+    [("gpu.nvidia.com", True), ("gpu.amd.com", True), ("gpu.invented.example", False)],
+)
+def test_the_common_gpus_of_resource_claims_are_spent_although_nothing_names_them(
+    device_class: str, is_built_in: bool
+) -> None:
+    request = {"name": "one", "exactly": {"deviceClassName": device_class}}
+    status = {"allocation": {"devices": {"results": [{"request": "one"}]}}}
+    claim = {"metadata": {}, "spec": {"devices": {"requests": [request]}}, "status": status}
+
+    found = Pricer(a_meter("resourceclaims.resource.k8s.io")).price(claim, 0, lookup_in())
+
+    assert (
+        f"{device_class}.deviceclass.resource.k8s.io/devices" in found.spends(())
+    ) == is_built_in
