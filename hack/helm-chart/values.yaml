@@ -91,6 +91,8 @@ meter:
   extraArgs: []
   # Who may connect to the meter, as peers of a NetworkPolicy: the addresses of kube-apiserver, and Prometheus. Empty: everybody may connect.
   clients: []
+  # Install [the deletion policy](security.md#the-deletion-policy), which keeps tenants from removing pods and claims that are still in use. Recommended for production.
+  deletionPolicy: false
 
 ui:
   # Run [the web page](ui.md#in-a-cluster), at which people sign in with a token.

@@ -39,7 +39,7 @@ rules:
 - apiGroups: [""]
   resources: [pods, persistentvolumeclaims, services]
   verbs: [get, list, watch]
-# Only read if the Meter pods has prices with nodeLabels.
+# To tell whether a deleted pod's node is lost, and for prices with nodeLabels.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]

@@ -19,6 +19,7 @@ from quotaapi.meter.attribution import Attribution, attribution_of
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.live_reads import read
+from quotaapi.meter.nodes import Nodes
 from quotaapi.meter.pricing.pricer import Price, Pricer
 from quotaapi.meter.rule import Version
 from quotaapi.meter.slow_start import Workload, workload_of
@@ -35,7 +36,8 @@ class PricedObject:
 
     If the object cannot be priced, `problem` says why, and `price` has only its count and its built-in amounts.
     `references` has the resourceVersion of each referenced object, or an empty string if that object was missing.
-    `is_final` is true if no write can change the price any more.
+    `is_final` is true if no write can change the price any more. `terminating_on` is the node of a pod that is being
+    deleted, and `node_is_lost` says whether the price assumes that this node is lost.
     """
 
     version: Version
@@ -45,6 +47,8 @@ class PricedObject:
     problem: str
     references: tuple[tuple[ObjectKey, str], ...]
     is_final: bool
+    terminating_on: str
+    node_is_lost: bool
 
     def amounts(self, limited: Container[str]) -> Usage | str:
         """Returns the object's charge, or a text that says why it has no price.
@@ -90,11 +94,13 @@ class Evaluator:
         self,
         context: MeterContext,
         pricer: Pricer,
+        nodes: Nodes,
         labels: Sequence[str],
         changed: Callable[[ObjectKey], None],
     ) -> None:
         self._context, self._cluster = context, context.cluster
         self._pricer, self._labels, self._changed = pricer, labels, changed
+        self._nodes = nodes
         self.informers = {resource: self._informer(resource) for resource in pricer.resources}
 
     def cached(self, obj: Object, now_seconds: float) -> PricedObject:
@@ -102,7 +108,7 @@ class Evaluator:
 
         A referenced object that is too large for the cache counts as missing, and the result is then not current.
         """
-        return self._evaluate(obj, now_seconds, self._lookup)
+        return self._evaluate(obj, now_seconds, self._lookup, self._is_on_lost_node(obj))
 
     async def current(self, obj: Object, now_seconds: float) -> PricedObject:
         """Prices an object as `cached` does, but reads the referenced objects that are too large. Raises KubeError."""
@@ -113,6 +119,9 @@ class Evaluator:
 
     def is_current(self, priced: PricedObject) -> bool:
         """Reports whether no object that a price refers to has changed in the cache."""
+        node = priced.terminating_on
+        if node and priced.node_is_lost != self._nodes.is_lost(node):
+            return False
         return all(self._entry(key).version == was for key, was in priced.references)
 
     async def confirmed(
@@ -122,9 +131,14 @@ class Evaluator:
 
         If `trust_cache` is set, it reads only the objects that the cache lacks, since they may be new.
         """
+        node_is_lost = self._is_on_lost_node(obj)
+        if node_is_lost and not trust_cache:
+            node_is_lost = await self._nodes.read_is_lost(self._pricer.terminating_on(obj))
         known: dict[ObjectKey, Object | None] = {}
         while True:
-            priced = self._evaluate(obj, now_seconds, lambda key: known.get(key, self._lookup(key)))
+            priced = self._evaluate(
+                obj, now_seconds, lambda key: known.get(key, self._lookup(key)), node_is_lost
+            )
             unconfirmed = [
                 key
                 for key, version in priced.references
@@ -135,13 +149,22 @@ class Evaluator:
             for key in unconfirmed:
                 known[key] = await self._read(key)
 
-    def _evaluate(self, obj: Object, now_seconds: float, lookup: Lookup) -> PricedObject:
+    def _is_on_lost_node(self, obj: Object) -> bool:
+        node = self._pricer.terminating_on(obj)
+        return bool(node) and self._nodes.is_lost(node)
+
+    def _evaluate(
+        self, obj: Object, now_seconds: float, lookup: Lookup, node_is_lost: bool
+    ) -> PricedObject:
+        problem = ""
         try:
             try:
-                price, problem = self._pricer.price(obj, now_seconds, lookup), ""
+                price = self._pricer.price(obj, now_seconds, lookup, node_is_lost=node_is_lost)
                 used = price.read
             except Unpriceable as error:
-                price = self._pricer.least_price(obj, now_seconds, self._context.limited)
+                price = self._pricer.least_price(
+                    obj, now_seconds, self._context.limited, node_is_lost=node_is_lost
+                )
                 problem, used = str(error), error.read
         # Tenants write these objects. One that trips the pricer must not stop the meter for all.
         except Exception:  # noqa: BLE001
@@ -151,7 +174,15 @@ class Evaluator:
         attribution = attribution_of(obj, self._labels)
         is_final = not problem and self._pricer.is_final(obj)
         return PricedObject(
-            version_of(obj), workload_of(obj), attribution, price, problem, references, is_final
+            version_of(obj),
+            workload_of(obj),
+            attribution,
+            price,
+            problem,
+            references,
+            is_final,
+            self._pricer.terminating_on(obj),
+            node_is_lost,
         )
 
     def _informer(self, resource: ReferencedResource) -> Informer[_Referenced]:

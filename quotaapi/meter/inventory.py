@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from admission.meter_pricing.keys import ObjectKey
 from admission.quota.usage import Usage
-from apis.garden.v1beta1.meter import OBSERVE, count_metric, fails_closed, group_and_resource
+from apis.garden.v1beta1.meter import OBSERVE, PODS, count_metric, fails_closed, group_and_resource
 from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.selectors import LabelSelector
@@ -25,6 +25,7 @@ from quotaapi.meter.context import Labels, MeterContext
 from quotaapi.meter.evaluator import Evaluator, PricedObject
 from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.node_prices import NodePrices
+from quotaapi.meter.nodes import Nodes
 from quotaapi.meter.pricing.pricer import Pricer
 from quotaapi.meter.slow_start import SlowStart
 
@@ -71,8 +72,12 @@ class Inventory:
         self.review_store = ClaimStore(context.review_batcher, settings, self.resource, self.shoot)
         self.labels: list[str] = spec.get("labels", [])
         pricer = Pricer(meter, self.shoot)
-        self.evaluator = Evaluator(context, pricer, self.labels, self._reference_changed)
-        self.nodes = NodePrices(context.cluster, pricer, self._nodes_found)
+        self.nodes = Nodes(context.cluster, pricer.prices.keys, self._nodes_changed)
+        self.node_prices = NodePrices(self.nodes, pricer)
+        self._has_node_prices = bool(pricer.prices.keys)
+        self.evaluator = Evaluator(
+            context, pricer, self.nodes, self.labels, self._reference_changed
+        )
         self.objects = Informer(
             context.cluster,
             self.resource.path(),
@@ -92,7 +97,9 @@ class Inventory:
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as tasks:
-            references = (*self.evaluator.informers.values(), *self.nodes.informers)
+            references: list[Informer[Any]] = [*self.evaluator.informers.values()]
+            if self.name == PODS:
+                references.append(self.nodes.informer)
             tasks.create_task(self.claims.run())
             for informer in references:
                 tasks.create_task(informer.run())
@@ -106,7 +113,8 @@ class Inventory:
         """The reason why the inventory is incomplete or may be stale, or an empty string if it is current."""
         optional = (each for each in self.evaluator.informers.values() if not each.missing)
         faults = [each.fault for each in (*self.context.informers, self.claims)]
-        in_cluster: list[Informer[Any]] = [*optional, *self.nodes.informers, self.objects]
+        nodes = [self.nodes.informer] if self._has_node_prices else []
+        in_cluster: list[Informer[Any]] = [*optional, *nodes, self.objects]
         faults += (each.fault + (_GRANT if each.forbidden else "") for each in in_cluster)
         return next(filter(None, faults), "")
 
@@ -131,7 +139,7 @@ class Inventory:
 
         An object without a price is charged its count and its built-in amounts, and no less than before.
         """
-        found = self.nodes.priced(found, claim)
+        found = self.node_prices.priced(found, claim)
         amounts = found.amounts(limited)
         if isinstance(amounts, str):
             charged = claim.holding.charged if claim else {}
@@ -141,7 +149,7 @@ class Inventory:
 
     def running(self, found: PricedObject, claim: Claim | None, limited: Container[str]) -> Usage:
         """Returns what a selected object spends. One that loses its price while it runs spends no less than before."""
-        running = self.nodes.priced(found, claim).price.spends(limited)
+        running = self.node_prices.priced(found, claim).price.spends(limited)
         if running and claim and found.problem:
             running = rule.maximum(running, claim.holding.running)
         return dict(islice(running.items(), MAX_CLAIMED_METRICS))
@@ -162,7 +170,7 @@ class Inventory:
             return rule.settle(holding, version, {}, {}, over)
         cost, running = self.cost(found, claim, limited), self.running(found, claim, limited)
         after = rule.settle(holding, version, cost, running, over)
-        node = self.nodes.record(found, claim)
+        node = self.node_prices.record(found, claim)
         return after if after.node == node else replace(after, node=node)
 
     def without_read(self, key: Key) -> rule.Holding | None:
@@ -183,7 +191,7 @@ class Inventory:
             return rule.end(claim.holding, uid, cost)
         running = self.running(found, claim, self.context.limited)
         started = rule.start(claim.holding, uid, cost, running)
-        return started and replace(started, node=self.nodes.record(found, claim))
+        return started and replace(started, node=self.node_prices.record(found, claim))
 
     def cached_cost(self, key: Key) -> Usage:
         found = self.objects.values.get(key)
@@ -303,9 +311,9 @@ class Inventory:
             if any(used == reference for used, _ in found.references):
                 self._touch(key)
 
-    def _nodes_found(self, is_found: Callable[[str], bool]) -> None:
+    def _nodes_changed(self, has_changed: Callable[[str], bool]) -> None:
         for key, found in self.objects.values.items():
-            if is_found(found.price.node):
+            if (node := found.price.node or found.terminating_on) and has_changed(node):
                 self._touch(key)
 
     def _object_changed(self, key: Key, before: PricedObject | None) -> None:

@@ -74,6 +74,10 @@ _EMERGENCY: Final = Readiness(
     False, EMERGENCY_SWITCH, "the emergency switch is on, so the meter refuses nothing"
 )
 _CHARGING: Final = Readiness(False, "Charging", "the objects that exist are being charged")
+_WITHOUT_NODES: Final = (
+    "; a deleted pod stops counting after its grace period even if it is still running, because the "
+    "meter may not list and watch nodes"
+)
 
 
 class Reporter:
@@ -144,8 +148,11 @@ class Reporter:
             return Readiness(False, "WebhookNotInForce", why)
         if inventory.backlog:
             return _CHARGING
+        ready = self._ready
+        if inventory.nodes.informer.forbidden:
+            ready = ready._replace(message=ready.message + _WITHOUT_NODES)
         if self._is_stored_as_ready():
-            return self._ready
+            return ready
         if has_webhook and time.monotonic() < self._in_force_since + self._settings.hold_seconds:
             why = (
                 "the webhook is in force, but writes that began before may land for "
@@ -154,7 +161,7 @@ class Reporter:
             return Readiness(False, "EarlierWrites", why)
         keys = inventory.unsettled() if self._uncharged is None else self._uncharged
         self._uncharged = list(filter(self._is_uncharged, keys))
-        return _CHARGING if self._uncharged else self._ready
+        return _CHARGING if self._uncharged else ready
 
     def _is_uncharged(self, key: Key) -> bool:
         claim = self._inventory.claims.values.get(key)

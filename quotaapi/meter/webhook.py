@@ -213,8 +213,8 @@ class Webhook:
         before = None
         if old is not None:
             claim = inventory.claims.values.get(key_of(old))
-            priced = inventory.nodes.priced(priced, claim)
-            was = inventory.nodes.priced(await evaluator.current(old, now_seconds), claim)
+            priced = inventory.node_prices.priced(priced, claim)
+            was = inventory.node_prices.priced(await evaluator.current(old, now_seconds), claim)
             before = was.amounts(limited)
         amounts = priced.amounts(limited)
         if isinstance(amounts, str):
@@ -295,7 +295,7 @@ async def _quote(inventory: Inventory, obj: Object) -> list[str]:
         found = await inventory.evaluator.current(obj, context.settings.unix_time())
     except KubeError:
         return []
-    amounts = inventory.nodes.priced(found, claim).amounts(context.limited)
+    amounts = inventory.node_prices.priced(found, claim).amounts(context.limited)
     return [] if isinstance(amounts, str) else [quote(amounts)]
 
 

@@ -26,6 +26,8 @@ def test_a_meter_that_may_not_read_nodes_says_so(cluster: RealCluster, metering:
     observer = cluster.kubeconfig(team.name, cluster.users.client(team.name))
     metering.start("--observe", f"--quota-kubeconfig={cluster.admin}", kubeconfig=observer)
     metering.enforce(team.meter(prices=[CPU]))
+    [condition] = metering.conditions("pods")
+    assert "may not list and watch nodes" in condition["message"]
 
     cluster.apply(team.meter(prices=[CPU | {"nodeLabels": {"pool": "spot"}}, CPU]))
     cluster.wait(

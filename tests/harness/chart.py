@@ -21,7 +21,7 @@ TRIAL = {"etcd": {"members": 1}}
 EVERYTHING: Object = {
     "etcd": {"members": 3},
     "backup": {"claim": "snapshots"},
-    "meter": {"enabled": True},
+    "meter": {"enabled": True, "deletionPolicy": True},
     "monitoring": {"enabled": True},
     "register": True,
     "ui": {"enabled": True, "url": "https://quota.example.com:8443", "ingress": {"className": "a"}},

@@ -11,6 +11,7 @@ from admission.shoots.prices.demand import nginx_enabled
 from apis.garden.v1beta1.metric_names import is_gpu
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 
 _VPN_SERVICE: Final = "vpn-shoot"
@@ -39,10 +40,20 @@ def has_finished(pod: Object) -> bool:
     return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
 
 
-def pod_usage(pod: Object, now_seconds: float) -> Amounts:
-    """Returns the amounts of a pod. It runs from the moment at which a kubelet sets `status.startTime`."""
+def terminating_on(pod: Object) -> str:
+    """Returns the node of a pod that is being deleted and hasn't finished, or an empty string."""
+    if not pod["metadata"].get("deletionTimestamp") or has_finished(pod):
+        return ""
+    return text_at(pod, "spec", "nodeName")
+
+
+def pod_usage(pod: Object, now_seconds: float, *, node_is_lost: bool) -> Amounts:
+    """Returns the amounts of a pod. It runs from the moment at which a kubelet sets `status.startTime`.
+
+    The end of the grace period only matters if the pod has no node, or its node is lost. `quotaapi.meter.nodes` explains why.
+    """
     spec, status = pod.get("spec") or {}, pod.get("status") or {}
-    end = _end_of_grace(pod["metadata"])
+    end = _end_of_grace(pod["metadata"]) if node_is_lost or not spec.get("nodeName") else None
     if has_finished(pod) or (end is not None and now_seconds > end):
         return Amounts({}, None)
     generation = pod["metadata"].get("generation", 0)

@@ -96,8 +96,13 @@ class Pricer:
         if not self._has_cost:
             self.prices = MeterPrices({})
 
-    def price(self, obj: Object, now_seconds: float, lookup: Lookup) -> Price:
-        """Returns the price at `now_seconds`, in seconds since 1970. Raises Unpriceable."""
+    def price(
+        self, obj: Object, now_seconds: float, lookup: Lookup, *, node_is_lost: bool = False
+    ) -> Price:
+        """Returns the price at `now_seconds`, in seconds since 1970. Raises Unpriceable.
+
+        `node_is_lost` is about the node that `terminating_on` returns.
+        """
         if self._name == meters.PODS and built_in.is_gated(obj):
             return self._price_of(obj, Amounts({}, None))
         read: set[ObjectKey] = set()
@@ -107,7 +112,7 @@ class Pricer:
             return lookup(key)
 
         try:
-            amounts = self._built_in(obj, now_seconds)
+            amounts = self._built_in(obj, now_seconds, node_is_lost)
             amounts = _plus(amounts, self._program.evaluate(obj, noting, self._cost_limit))
             _check_names({**amounts.charged, self._count: NANOS})
             price = self._price_of(obj, amounts, frozenset(read))
@@ -117,14 +122,21 @@ class Pricer:
             raise
         return price
 
-    def least_price(self, obj: Object, now_seconds: float, limited: Container[str]) -> Price:
+    def least_price(
+        self,
+        obj: Object,
+        now_seconds: float,
+        limited: Container[str],
+        *,
+        node_is_lost: bool = False,
+    ) -> Price:
         """Returns what an object is charged although it has no price: its count and its built-in amounts.
 
         If the object has too many metrics, the metrics that are not in `limited` are dropped first.
         """
         amounts = Amounts({}, None)
         with suppress(Unpriceable):
-            amounts = self._built_in(obj, now_seconds)
+            amounts = self._built_in(obj, now_seconds, node_is_lost)
         usage = _chargeable(amounts.charged)
         names = sorted(usage, key=lambda name: (self._is_dynamic(name), name not in limited, name))
         kept = {name: usage[name] for name in names[: MAX_NAMES - 1]}
@@ -133,6 +145,10 @@ class Pricer:
     def is_final(self, obj: Object) -> bool:
         """Reports whether no write can change the price any more: that of a finished pod, unless expressions add to it."""
         return self._is_built_in_pods and built_in.has_finished(obj)
+
+    def terminating_on(self, obj: Object) -> str:
+        """Returns the node whose loss would end the charge of a pod that is being deleted, or an empty string."""
+        return built_in.terminating_on(obj) if self._name == meters.PODS else ""
 
     def on_node(self, price: Price, labels: NodeLabels) -> Price:
         """Returns the price of a pod on a node with these labels."""
@@ -158,12 +174,12 @@ class Pricer:
         price = replace(price, node=node, own_cost=usage.get(COST, 0))
         return _at_rates(price, self.prices.highest(dict_at(obj, "spec", "nodeSelector")))
 
-    def _built_in(self, obj: Object, now_seconds: float) -> Amounts:
+    def _built_in(self, obj: Object, now_seconds: float, node_is_lost: bool) -> Amounts:
         usage: Usage = {}
         try:
             match self._name:
                 case meters.PODS:
-                    return built_in.pod_usage(obj, now_seconds)
+                    return built_in.pod_usage(obj, now_seconds, node_is_lost=node_is_lost)
                 case meters.VOLUME_CLAIMS:
                     in_shoot = self._shoot is not None
                     usage = volume_claim_usage(obj, in_shoot=in_shoot)

@@ -173,12 +173,26 @@ def test_a_finished_pod_is_only_counted(phase) -> None:
     assert pod_cost(pod(container(cpu=1, dongle=3), status={"phase": phase})) == {}
 
 
-def test_a_deleted_pod_is_only_counted_after_its_grace_period() -> None:
-    obj = pod(container(cpu=1))
+def test_a_deleted_pod_is_charged_after_its_grace_period_while_its_node_is_alive() -> None:
+    obj = pod(container(cpu=1), nodeName="node", status={"startTime": DELETED})
+    obj["metadata"] |= {"deletionTimestamp": DELETED, "deletionGracePeriodSeconds": 1}
+
+    found = price("pods", obj, parse_rfc3339(DELETED).timestamp() + 86400)
+
+    assert found.usage == found.running == running(cpu=1) | nanos({"count/pods": 1})
+    assert found.changes_at is None
+
+
+@pytest.mark.parametrize(("node", "is_lost"), [("", False), ("node", True)])
+def test_a_deleted_pod_without_a_kubelet_is_only_counted_after_its_grace_period(
+    node: str, is_lost: bool
+) -> None:
+    obj = pod(container(cpu=1), nodeName=node)
     obj["metadata"] |= {"deletionTimestamp": DELETED, "deletionGracePeriodSeconds": 30}
     end = parse_rfc3339(DELETED).timestamp() + 30
 
-    before, after = price("pods", obj, end), price("pods", obj, end + 1)
+    before = Pricer(a_meter()).price(obj, end, lookup_in(), node_is_lost=is_lost)
+    after = Pricer(a_meter()).price(obj, end + 1, lookup_in(), node_is_lost=is_lost)
 
     assert (before.usage, before.changes_at) == (running(cpu=1) | nanos({"count/pods": 1}), end)
     assert (after.usage, after.changes_at) == (nanos({"count/pods": 1}), None)

@@ -1,0 +1,3 @@
+{{- if and .Values.meter.enabled .Values.meter.deletionPolicy }}
+{{ .Files.Get "policies/deletion.yaml" }}
+{{- end }}

@@ -1,0 +1,100 @@
+"""Follows the nodes of a cluster for the Meter `pods`: which of them are lost, and the labels that its prices name.
+
+A pod's deletionTimestamp says nothing about its containers. A kubelet keeps the first grace period that it sees, so a
+user can delete a pod with 30 days of grace and then again with one second, and the containers keep running. They also
+do while a `postStart` hook hangs. A pod is therefore charged until it is gone or has finished.
+
+The exception is a pod on a *lost* node, which has no kubelet to finish it. Such a pod stops counting after its grace
+period, as it does under a ResourceQuota. A node is lost if it doesn't exist, or if its condition Ready is `Unknown`,
+which Kubernetes sets when the kubelet has stopped reporting. Tenants can cause neither through the API.
+
+A meter that may not read nodes can't tell, and treats every node as lost.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import Final, NamedTuple
+
+from apis.meta.unstructured import dict_at, find_condition
+from apis.meta.values import Object
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import Forbidden
+from quotaapi.kube.informer import Informer
+from quotaapi.kube.keys import Key
+from quotaapi.meter.context import Labels
+from quotaapi.meter.keys import ApiResource
+from quotaapi.meter.live_reads import read
+
+_NODES: Final = ApiResource("", "v1", "nodes")
+
+
+class Node(NamedTuple):
+    """The parts of a node that the meter keeps."""
+
+    labels: Labels
+    is_lost: bool
+
+
+class Nodes:
+    """A cache of the cluster's nodes, which is filled while `informer` runs. It keeps only the labels in `label_keys`.
+
+    `changed` is called when nodes have changed, with a function that tells whether a node's name is among them.
+    """
+
+    def __init__(
+        self,
+        cluster: KubeClient,
+        label_keys: Sequence[str],
+        changed: Callable[[Callable[[str], bool]], None],
+    ) -> None:
+        self._cluster = cluster
+        self._label_keys = label_keys
+        self._changed = changed
+        self._was_forbidden = False
+        self.informer = Informer(
+            cluster,
+            _NODES.path(),
+            self._convert,
+            self._node_changed,
+            listed=self._all_changed,
+            updated=self._notice_lost_access,
+        )
+
+    def get(self, name: str) -> Node | None:
+        """Returns the cached node, or None if there is none of that name."""
+        return self.informer.values.get(Key("", name))
+
+    def is_lost(self, name: str) -> bool:
+        """Reports whether the cache shows a node as lost. No node is lost before the first list."""
+        if self.informer.forbidden:
+            return True
+        node = self.get(name)
+        return self.informer.synced.is_set() if node is None else node.is_lost
+
+    async def read_is_lost(self, name: str) -> bool:
+        """Reads from the cluster whether a node is lost. Raises KubeError."""
+        try:
+            node = (await read(self._cluster, _NODES, Key("", name))).obj
+        except Forbidden:
+            return True
+        return node is None or self._convert(node).is_lost
+
+    def _convert(self, node: Object) -> Node:
+        labels = dict_at(node, "metadata", "labels")
+        ready = find_condition(node.get("status"), "Ready") or {}
+        return Node(
+            labels={key: labels[key] for key in self._label_keys if key in labels},
+            is_lost=ready.get("status") == "Unknown",
+        )
+
+    def _node_changed(self, key: Key, _before: Node | None) -> None:
+        # `_all_changed` covers all nodes of a list at once.
+        if self.informer.is_watching:
+            self._changed(lambda name: name == key.name)
+
+    def _all_changed(self) -> None:
+        self._changed(lambda _name: True)
+
+    def _notice_lost_access(self) -> None:
+        if self.informer.forbidden and not self._was_forbidden:
+            self._all_changed()
+        self._was_forbidden = self.informer.forbidden

@@ -1,0 +1,113 @@
+"""The deletion policy, behind a real kube-apiserver. `tests/node/test_hostile_tenants.py` adds a real kubelet."""
+
+import json
+from collections.abc import Iterator
+from functools import partial
+from uuid import uuid4
+
+import pytest
+
+from tests.builders import a_core, a_pod
+from tests.documented import example
+from tests.e2e.cluster import Object, RealCluster
+from tests.harness.server import ROOT
+
+pytestmark = pytest.mark.e2e
+
+POLICIES = ROOT / example("docs/security.md", "deletion-policy").split()[-1]
+METERED = "quota.garden.sapcloud.io/metered"
+
+
+@pytest.fixture
+def namespace(cluster: RealCluster) -> Iterator[str]:
+    """A metered namespace under the policy, in which the user `tenant` has the role `edit`."""
+    name = f"team-{uuid4().hex[:8]}"
+    cluster.kubectl("apply", "-f", str(POLICIES))
+    cluster.kubectl("create", "namespace", name)
+    cluster.kubectl("label", "namespace", name, f"{METERED}=true")
+    cluster.kubectl(
+        "create", "rolebinding", "edit", "-n", name, "--clusterrole=edit", "--user=tenant"
+    )
+    cluster.kubectl("wait", "-n", name, "serviceaccount/default", "--for=create", "--timeout=100s")
+    yield name
+    cluster.kubectl("delete", "-f", str(POLICIES))
+    cluster.kubectl("delete", "namespace", name, "--wait=false")
+
+
+def refusing_policy(
+    cluster: RealCluster, namespace: str, *arguments: str, body: object = None
+) -> str:
+    """Runs kubectl as the tenant. Returns the name of the policy that refused, or an empty string on success."""
+    stdin = json.dumps(body).encode()
+    done = cluster.kubectl("--as=tenant", "-n", namespace, *arguments, stdin=stdin, check=False)
+    if done.returncode == 0:
+        return ""
+    assert b"denied request" in done.stderr, done.stderr
+    assert b"resulted in error" not in done.stderr, done.stderr
+    return done.stderr.decode().partition("ValidatingAdmissionPolicy '")[2].partition("'")[0]
+
+
+def test_tenants_cannot_remove_what_is_in_use(cluster: RealCluster, namespace: str) -> None:
+    """This is one test, because kube-apiserver takes a moment to notice that policies were deleted and created again."""
+    check_types(cluster)
+    check_pods(cluster, namespace)
+    check_claims(cluster, namespace)
+
+
+def check_pods(cluster: RealCluster, namespace: str) -> None:
+    attempt = partial(refusing_policy, cluster, namespace)
+    force = ("--force", "--grace-period=0")
+
+    def pod(name: str, **spec: object) -> Object:
+        obj = a_pod(name, namespace)
+        obj["spec"] |= spec
+        return obj
+
+    def evict(seconds: int) -> str:
+        options = {"gracePeriodSeconds": seconds}
+        eviction = a_core("Eviction", "bound", namespace, deleteOptions=options)
+        path = f"/api/v1/namespaces/{namespace}/pods/bound/eviction?dryRun=All"
+        return attempt("create", "--raw", path, "-f-", body=eviction | {"apiVersion": "policy/v1"})
+
+    hasty = pod("hasty", terminationGracePeriodSeconds=0)
+    # Without a Node of this name, the garbage collector would delete the pod.
+    node = a_core("Node", namespace)
+    cluster.apply(node, pod("bound", nodeName=namespace), pod("unscheduled"))
+    try:
+        cluster.wait(lambda: bool(attempt("create", "--dry-run=server", "-f-", body=hasty)))
+        assert attempt("delete", "pod/bound", *force) == "quotaapi-pod-deletion"
+        assert attempt("delete", "pod/bound", "--grace-period=3600", "--wait=false") == ""
+        assert attempt("delete", "pod/bound", *force) == "quotaapi-pod-deletion"
+        cluster.wait(lambda: evict(0) == "quotaapi-pod-eviction")
+        assert evict(60) == ""
+        assert attempt("delete", "pod/bound", "--now", "--wait=false") == ""
+        assert attempt("delete", "pod/unscheduled", *force) == ""
+        cluster.kubectl("delete", "-n", namespace, "pod/bound", *force)
+    finally:
+        cluster.kubectl("delete", "node", namespace)
+
+
+def check_claims(cluster: RealCluster, namespace: str) -> None:
+    attempt = partial(refusing_policy, cluster, namespace)
+    size = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    volume = a_core("PersistentVolumeClaim", "data", namespace, spec=size)
+    devices = a_core("ResourceClaim", "gpu", namespace, spec={})
+    devices["apiVersion"] = "resource.k8s.io/v1"
+    devices["metadata"]["finalizers"] = ["resource.kubernetes.io/delete-protection"]
+    cluster.apply(volume, devices)
+    unprotect = ("--type=merge", '--patch={"metadata":{"finalizers":null}}', "--dry-run=server")
+
+    for claim in ("pvc/data", "resourceclaim/gpu"):
+        cluster.wait(partial(lambda name: bool(attempt("patch", name, *unprotect)), claim))
+        assert attempt("label", claim, "team=vision") == ""
+        cluster.kubectl("patch", "-n", namespace, claim, *unprotect)
+
+
+def check_types(cluster: RealCluster) -> None:
+    def statuses() -> list[Object]:
+        found = cluster.get("-f", str(POLICIES))["items"]
+        return [obj.get("status", {}) for obj in found if not obj["kind"].endswith("Binding")]
+
+    cluster.wait(lambda: all("typeChecking" in status for status in statuses()))
+
+    assert [status["typeChecking"] for status in statuses()] == [{}] * 4
