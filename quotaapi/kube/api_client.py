@@ -37,6 +37,8 @@ _LARGE_BYTES: Final = 1024 * 1024
 APPLY: Final = "application/apply-patch+yaml"
 """The media type of server-side apply. JSON bodies are valid, since JSON is YAML."""
 
+JSON_PATCH: Final = "application/json-patch+json"
+
 MERGE_PATCH: Final = "application/merge-patch+json"
 
 RELOAD_SECONDS: Final = 10.0

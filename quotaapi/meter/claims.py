@@ -1,9 +1,10 @@
 """Stores the `Holding` of an object as a QuotaClaim.
 
-Every write but a create compares the claim's resourceVersion.
+Every write compares the claim's resourceVersion, except for a create and `raise_status`.
 """
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any, NoReturn
 
@@ -14,9 +15,9 @@ from apis.garden.v1beta1.refusal_causes import objections_of, refusal_message, s
 from apis.garden.v1beta1.shoot import binding_of
 from apis.group import GARDEN_V1BETA1
 from apis.meta.types.selectors import escape_field_value
-from apis.meta.unstructured import dict_at, text_at
+from apis.meta.unstructured import at, dict_at, text_at
 from apis.meta.values import Object
-from quotaapi.kube.api_client import MERGE_PATCH
+from quotaapi.kube.api_client import JSON_PATCH, MERGE_PATCH
 from quotaapi.kube.errors import Conflict, Forbidden, NotFound, Refused
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.kube_api import KubeResponse
@@ -119,6 +120,41 @@ class ClaimStore:
                 before = replace(before, running={}, node=None)  # The pod has become inactive.
         await self._write_status(key, version, before, holding)
         return warnings
+
+    async def raise_status(self, key: Key, before: Holding, after: Holding) -> None:
+        """Stores `running` and `observed` of `after`, each only if it still has the value of `before`.
+
+        Other changes of the claim don't matter. Raises only KubeError.
+        """
+        if before == after:
+            return
+        # A refusal means that the claim is gone, or that another replica has written the field.
+        with suppress(Refused):
+            stored = (await self._server.request("GET", self._path(key))).body
+            claim = parse_claim(stored)
+            if claim.is_released:
+                return
+            if claim.holding.running == before.running != after.running:
+                node = after.node and node_status(after.node)
+                with suppress(Refused):
+                    await self._swap(key, stored, running=encode(after.running), node=node)
+            if claim.holding.observed == before.observed != after.observed:
+                await self._swap(key, stored, observed=encode(after.observed))
+
+    async def _swap(self, key: Key, stored: Object, **status: object) -> None:
+        """Sets fields of the status, if those and the claim's identity are still as in `stored`."""
+        compared = [("metadata", "uid"), ("metadata", "finalizers")]
+        compared += (("status", field) for field in status)
+        patch = [
+            {"op": "test", "path": f"/{part}/{field}", "value": at(stored, part, field)}
+            for part, field in compared
+        ]
+        patch += (
+            {"op": "add", "path": f"/status/{field}", "value": value}
+            for field, value in status.items()
+        )
+        path = f"{self._path(key)}/status"
+        await self._server.request("PATCH", path, patch, content_type=JSON_PATCH)
 
     async def release(self, key: Key, claim: Claim) -> None:
         """Deletes a claim and removes the meter's finalizer, unless the claim has changed since it was read."""

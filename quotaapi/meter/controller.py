@@ -171,7 +171,11 @@ class ClaimController:
             async with self._reading:
                 after = await self._confirmed(key, obj, now_seconds, claim, over)
         attribution = found.attribution if found else claim.attribution if claim else Attribution()
-        return await self._store(key, claim, after, attribution)
+        try:
+            return await self._store(key, claim, after, attribution)
+        except (Outdated, ClaimRefused):
+            await inventory.store.raise_status(key, before, rule.increases(before, after))
+            raise
 
     async def _store(
         self, key: Key, claim: Claim | None, after: rule.Holding, attribution: Attribution

@@ -33,6 +33,13 @@ the same read of the object, under the same comparison. Only the first start nee
 one write, of the status alone. Whatever stops the spending stores the uid, so a lagging watch cannot restart it.
 A claim of the `backlog` is created from the cache, and spends what the cache shows.
 
+**Reviews cannot hold up an increase.** Every review changes the claim, even if kube-apiserver refuses the write
+afterwards. A tenant who keeps repeating the create of an existing pod could therefore make the controller lose every
+comparison, and the pod would never start spending. So after a lost comparison, the controller still stores whatever
+has to rise (`increases`). It compares only the field that it changes, `running` or `observed`, with the value that it
+read before the object. This never lowers a charge. If the object has ended in the meantime, the write's own event
+makes the controller correct the claim.
+
 **Ended writes may stay in the claim.** Removing the record of a create that landed would double the
 cost of every object and change no amount. It is recognised as ended whenever it matters.
 """
@@ -187,7 +194,18 @@ def settle(
         return replace(holding, running=running, uid=uid if holding.running else holding.uid)
     asked = {m: min(n, target[m]) for m, n in holding.asked.items() if m in target}
     is_right = maximum(asked, holding.observed) == target
-    return Holding(asked, holding.observed if is_right else target, writes, running, uid=uid)
+    # The metrics of pending writes are left to `asked`, since together with the price they may be too many for one field.
+    observed = {m: n for m, n in target.items() if m in price or n > asked.get(m, 0)}
+    return Holding(asked, holding.observed if is_right else observed, writes, running, uid=uid)
+
+
+def increases(before: Holding, after: Holding) -> Holding:
+    """Returns `before` with the changes of `after` that raise the charge or the spending. They are all in the status."""
+    raised = {metric: after.charged[metric] for metric in excess(after.charged, before.charged)}
+    result = replace(before, observed=before.observed | raised)
+    if excess(after.running, before.running):
+        return replace(result, running=after.running, node=after.node)
+    return result
 
 
 def end(holding: Holding, uid: str, price: Usage) -> Holding | None:

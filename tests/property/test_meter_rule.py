@@ -157,6 +157,17 @@ class World:
                 yield
                 if claim_version == self.claim_version:
                     self.store(after)
+                    continue
+            yield
+            self.raise_status(claim, rule.increases(claim, after))
+
+    def raise_status(self, before: Holding, after: Holding) -> None:
+        """A replica has lost a comparison, and compares single fields instead."""
+        if self.claim.running == before.running != after.running:
+            self.has_run.append(after.running)
+            self.store(replace(self.claim, running=after.running))
+        if self.claim.observed == before.observed != after.observed:
+            self.store(replace(self.claim, observed=after.observed))
 
 
 @given(st.integers())
@@ -197,6 +208,23 @@ def test_settling_never_asks_for_more_and_is_final(holding, found, price, runnin
     assert not rule.excess(price, after.charged)
     assert after.running == running
     assert rule.settle(after, found, price, running, over) is after
+
+
+@given(holdings, versions, amounts, amounts)
+def test_the_increases_cover_the_object_and_lower_no_charge(holding, found, price, running) -> None:
+    after = rule.increases(holding, rule.settle(holding, found, price, running, ()))
+
+    assert not rule.excess(rule.maximum(price, holding.charged), after.charged)
+    assert not rule.excess(running, after.running)
+    assert in_spec(after, holding) == holding
+
+
+def test_pending_writes_take_no_room_among_the_observed_metrics() -> None:
+    claim = rule.admit(NOTHING, AdmittedWrite("1", Version("v", ""), {"invented": 1}))
+
+    after = rule.settle(claim, Version("u", "7"), {"a": 2}, {}, ())
+
+    assert (after.observed, after.charged) == ({"a": 2}, {"a": 2, "invented": 1})
 
 
 @given(amounts)

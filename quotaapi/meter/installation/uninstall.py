@@ -9,7 +9,7 @@ from apis.garden.v1beta1.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.meter_status import clusters_of
 from apis.meta.types.selectors import escape_field_value
 from apis.meta.values import Object
-from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.api_client import JSON_PATCH, KubeClient
 from quotaapi.kube.errors import Conflict, Invalid, NotFound
 from quotaapi.kube.listing import list_all
 from quotaapi.kube.objects import find
@@ -76,9 +76,7 @@ async def _withdraw(server: KubeClient, listed: Object, cluster: str) -> bool:
             {"op": "remove", "path": entry},
         ]
         with suppress(NotFound, Conflict, Invalid):
-            await server.request(
-                "PATCH", f"{path}/status", patch, content_type="application/json-patch+json"
-            )
+            await server.request("PATCH", f"{path}/status", patch, content_type=JSON_PATCH)
             return True
         meter = await find(server, path)
     raise InstallationError(f"the status of {path} keeps changing")

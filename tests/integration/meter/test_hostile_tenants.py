@@ -1,6 +1,13 @@
 """Tenants and department admins try to run pods for free."""
 
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+
+import pytest
+from aiohttp import web
+
 from tests.builders import a_core
+from tests.fakes.kube_apiserver import FakeKubeApiserver
 from tests.harness.api import Object
 from tests.harness.metered_cluster import MeteredCluster
 from tests.integration.meter.test_billing import STARTED, create, pod
@@ -8,6 +15,22 @@ from tests.waiting import until
 
 MERGE = {"Content-Type": "application/merge-patch+json"}
 LONG_DELETED = {"deletionTimestamp": "2020-01-01T00:00:00Z", "deletionGracePeriodSeconds": 1}
+
+
+class RacedCluster(FakeKubeApiserver):
+    """Runs `before_read` whenever the meter reads a single pod, which is between its read and its write of the claim."""
+
+    before_read: Callable[[], Awaitable[None]] | None = None
+
+    async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
+        if self.before_read and request.path.endswith("/pods") and "fieldSelector" in request.query:
+            await self.before_read()
+        return await super()._handle(request)
+
+
+@pytest.fixture
+def fake(tmp_path: Path) -> RacedCluster:
+    return RacedCluster(tmp_path)
 
 
 async def running(metered: MeteredCluster, team: str) -> dict[str, Object]:
@@ -58,3 +81,30 @@ async def test_a_deleted_pod_is_charged_unless_its_node_is_lost(metered: Metered
     await metered.kube.request("DELETE", "/api/v1/nodes/unhealthy")
     await until_running(metered, team, "silent")
     await metered.until_used(team, {"pods": "1"})
+
+
+async def test_repeating_a_create_holds_up_neither_spending_nor_charge(
+    metered: MeteredCluster, fake: RacedCluster
+) -> None:
+    async def repeat_create() -> None:
+        assert (await create(metered, pod("miner", team))).status == 409
+
+    async def spends_four_cpus() -> bool:
+        return (await running(metered, team))["miner"]["requests.cpu"] == "4"
+
+    team = await metered.namespace({"requests.cpu": "10"})
+    await metered.start_meter()
+    await metered.enforce()
+    assert (await create(metered, pod("miner", team))).status == 201
+    fake.before_read = repeat_create
+    await repeat_create()
+
+    await start(metered, team, "miner")
+    await until_running(metered, team, "miner")
+
+    # A price can also rise without a review.
+    resized = {"name": "main", "resources": {"requests": {"cpu": "4"}}}
+    await metered.patch_pod("miner/status", team, {"status": {"containerStatuses": [resized]}})
+    await metered.until_used(team, {"requests.cpu": "4"})
+    await until(spends_four_cpus)
+    fake.before_read = None
