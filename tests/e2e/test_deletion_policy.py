@@ -1,12 +1,12 @@
 """The deletion policy, behind a real kube-apiserver. `tests/node/test_hostile_tenants.py` adds a real kubelet."""
 
-import json
 from collections.abc import Iterator
 from functools import partial
 from uuid import uuid4
 
 import pytest
 
+from apis.meta.encoding import codec
 from tests.builders import a_core, a_pod
 from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
@@ -38,7 +38,7 @@ def refusing_policy(
     cluster: RealCluster, namespace: str, *arguments: str, body: object = None
 ) -> str:
     """Runs kubectl as the tenant. Returns the name of the policy that refused, or an empty string on success."""
-    stdin = json.dumps(body).encode()
+    stdin = codec.encode(body)
     done = cluster.kubectl("--as=tenant", "-n", namespace, *arguments, stdin=stdin, check=False)
     if done.returncode == 0:
         return ""
