@@ -30,11 +30,8 @@ def usage_path(namespace: str, name: str, *, member_of: str = "") -> str:
 async def read_report(get: Get, path: str, parameters: Mapping[str, str]) -> Object:
     """Reads all pages of a report, and joins their lists."""
     report = await get(path, parameters)
-    # Relative days would move if midnight came between two pages.
-    fixed = {name: value for name, value in parameters.items() if name not in ("month", "days")}
-    fixed |= {"from": report["from"], "to": report["to"]}
     while token := report.pop("continue", ""):
-        page = await get(path, fixed | {"continue": token})
+        page = await get(path, {**parameters, "continue": token})
         for name in report.keys() & LISTS:
             report[name] += page[name]
         report["continue"] = page.get("continue", "")

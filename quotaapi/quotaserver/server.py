@@ -18,7 +18,7 @@ from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.scheduler import QUEUE_NAME
 from admission.quota.view_cache import ViewCache
 from admission.shoots.reviewer import ShootReviewer
-from apis.garden.v1beta1.register import API_GROUP, APPLIED_QUOTA, QUOTA_REVIEW, SHOOT
+from apis.garden.v1beta1.register import API_GROUP, APPLIED_QUOTA, BILL, QUOTA_REVIEW, SHOOT
 from apis.meta import metrics
 from quotaapi.apiserver.composition import lifecycle
 from quotaapi.apiserver.composition.server import Implementation, Server
@@ -29,6 +29,8 @@ from quotaapi.apiserver.registry.store import Store
 from quotaapi.apiserver.registry.store_options import StoreOptions
 from quotaapi.quotaserver.admission_plugins import build_plugins
 from quotaapi.quotaserver.computed.applied_quota_rest import AppliedQuotaRest
+from quotaapi.quotaserver.computed.bill_rest import BillRest
+from quotaapi.quotaserver.computed.biller import Biller
 from quotaapi.quotaserver.computed.quota_review_rest import QuotaReviewRest
 from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
 from quotaapi.quotaserver.config import QuotaConfig
@@ -47,6 +49,9 @@ from quotaapi.quotaserver.subresources.usage import own_usage, quota_usage
 
 _VIEWS_PER_QUOTA = 10
 """The number of decoded bindings and charge targets that are cached for each cached quota."""
+
+_REPORT_VIEWS = 10_000
+"""The number of decoded quotas and selections that are cached for reports: twice as many as a large cluster has."""
 
 _QUEUE_DEPTH = metrics.sampled(
     "workqueue_depth",
@@ -107,6 +112,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
     controllers = server.registry.store_options(
         plugins.for_controllers, quota, for_controllers=True
     )
+    biller = _biller(config, server, metered)
     computed = computed_kinds(
         clients[SHOOT.plural],
         newest,
@@ -114,10 +120,11 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         resolver,
         metered,
         views,
+        biller,
         max_object_bytes=config.etcd_max_request_bytes,
         limit_ranges=config.enables("LimitRanger"),
     )
-    reporter = UsageReporter(reader, server.storage.store, dependencies, resolver)
+    reporter = UsageReporter(biller, dependencies, resolver)
     parts = QuotaServer(server, config, evaluator, resolver, controllers, resource_quotas)
     return Implementation(
         rests={**{plural: Store(options) for plural, options in clients.items()}, **computed},
@@ -141,6 +148,19 @@ def _evaluator(
         timeout_seconds=config.admission_timeout_seconds,
         max_object_bytes=config.etcd_max_request_bytes,
         views=views,
+    )
+
+
+def _biller(config: QuotaConfig, server: Server, metered: MeteredClusterReader) -> Biller:
+    return Biller(
+        reader=server.storage.stack.reader,
+        backend=server.storage.store,
+        namespaces=server.sources.namespaces,
+        metered=metered,
+        # Not those of admission: a report on all namespaces would replace everything in that cache.
+        views=ViewCache(_REPORT_VIEWS),
+        currency=config.currency,
+        billing_labels=config.billing_labels,
     )
 
 
@@ -172,6 +192,7 @@ def computed_kinds(
     resolver: SelectionResolver,
     metered: MeteredClusterReader,
     views: ViewCache,
+    biller: Biller,
     *,
     max_object_bytes: int,
     limit_ranges: bool = True,
@@ -183,6 +204,7 @@ def computed_kinds(
     bounds = LimitRanger(newest, newest, newest).bounds if limit_ranges else _unbounded
     return {
         APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies, resolver, metered),
+        BILL.plural: BillRest(biller, dependencies.clock),
         QUOTA_REVIEW.plural: QuotaReviewRest(shoots, reviewer, bounds),
     }
 

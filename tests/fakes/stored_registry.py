@@ -19,6 +19,7 @@ from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.apiserver.registry.store_options import StoreOptions, Validate
+from quotaapi.quotaserver.computed.biller import Biller
 from quotaapi.quotaserver.lookups import CacheReferenceIndex, NewestRecords
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
@@ -27,6 +28,8 @@ from storage.interface import Reader
 from storage.stack import build
 from tests.fakes.memory_backend import MemoryBackend
 from tests.fakes.namespaces import FakeNamespaces
+
+BILLING_LABELS = ("team", "department", "cost-center")
 
 
 async def _nothing(_attributes: Attributes) -> None:
@@ -45,6 +48,8 @@ class StoredRegistry:
     dependencies: Dependencies
     namespaces: FakeNamespaces
     resolver: SelectionResolver
+    biller: Biller
+    evaluator: QuotaEvaluator
 
 
 @asynccontextmanager
@@ -69,7 +74,9 @@ async def a_stored_registry(
         jitter=lambda: 0.5,
     )
     namespaces = FakeNamespaces()
-    resolver = SelectionResolver(stack.reader, stack.transactor, namespaces, ViewCache())
+    resolver = SelectionResolver(
+        stack.reader, stack.transactor, namespaces, ViewCache(), BILLING_LABELS
+    )
     dependencies = Dependencies(CacheReferenceIndex(stack.reader), resolver, clock, new_uid)
     evaluator = QuotaEvaluator(stack.transactor, dependencies, CHARGED_KINDS)
     offload = ThreadOffload()
@@ -91,20 +98,32 @@ async def a_stored_registry(
         for resource in RESOURCES
         if resource.is_stored
     }
+    metered = MeteredClusterReader(stack.reader, resolver, namespaces, clock)
+    biller = Biller(
+        reader=stack.reader,
+        backend=backend,
+        namespaces=namespaces,
+        metered=metered,
+        views=ViewCache(),
+        billing_labels=BILLING_LABELS,
+    )
     computed = computed_kinds(
         stores[SHOOT.plural].options,
         NewestRecords(stack.reader, stack.transactor),
         dependencies,
         resolver,
-        MeteredClusterReader(stack.reader, resolver, namespaces, clock),
+        metered,
         evaluator.views,
+        biller,
         max_object_bytes=1024 * 1024,
     )
     served: Mapping[str, Rest] = {**stores, **computed}
     tasks = [asyncio.ensure_future(stack.reflector.run()), asyncio.ensure_future(evaluator.run())]
     try:
         assert await stack.reflector.wait_until_synced(10.0)
-        yield StoredRegistry(served, backend, stack.reader, dependencies, namespaces, resolver)
+        yield StoredRegistry(
+            served, backend, stack.reader, dependencies, namespaces, resolver, biller, evaluator
+        )
     finally:
         for task in tasks:
             task.cancel()

@@ -92,7 +92,7 @@ def _names(doc: str, item: str) -> ListOf:
 
 _ROW_NAME = String(
     doc="The namespace, the value of the label, or the quota as `NAMESPACE/NAME`. It is empty for "
-    "spending without the label or without a quota."
+    "spending without the label."
 )
 
 _CORRECTION = Struct(
@@ -128,7 +128,7 @@ _ROW = Struct(
 
 _PRESENT = {
     "charged": _amounts("The amounts that are in use, whether running or pending."),
-    "running": _amounts("The part of `charged` that is running, and so is being billed."),
+    "running": _amounts("The amounts that are running, and so are being billed."),
     "pending": _amounts("The part of `charged` that is still waiting, and so is not being billed."),
 }
 
@@ -173,7 +173,7 @@ BILL_FIELDS: Final = {
         values=String(doc="How to format the metric's amounts.", enum=tuple(map(str, Unit))),
     ),
     "restricted": _names(
-        "The metrics that have a limit or a budget in an existing quota that this bill may name.",
+        "The metrics that have a limit or a budget in a quota that now applies to this bill's namespaces, and that the bill may name.",
         "The name of a metric.",
     ),
     "warnings": _names("Reasons why this bill may not be what you expect.", "A sentence."),

@@ -28,6 +28,9 @@ from apis.meta.values import Object
 DATE_INDEX: Final = "date"
 """The index of the watch cache that finds Corrections by `spec.date`."""
 
+DAY_INDEX: Final = "day"
+"""The index that finds the Corrections of one namespace on one day, as `date/namespace`."""
+
 MAX_REASON_LENGTH: Final = 1024
 
 _SPEC = Struct(
@@ -138,5 +141,10 @@ CORRECTION = Resource(
         "spec.namespace": lambda obj: text_at(obj, "spec", "namespace"),
         "spec.date": lambda obj: text_at(obj, "spec", "date"),
     },
-    indexes={DATE_INDEX: lambda obj: (text_at(obj, "spec", "date"),)},
+    indexes={
+        DATE_INDEX: lambda obj: (text_at(obj, "spec", "date"),),
+        DAY_INDEX: lambda obj: (
+            f"{text_at(obj, 'spec', 'date')}/{text_at(obj, 'spec', 'namespace')}",
+        ),
+    },
 )

@@ -2,6 +2,7 @@
 
 from apis.garden.v1beta1 import quotadecision, usagereport
 from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA as APPLIED_QUOTA
+from apis.garden.v1beta1.bill import BILL as BILL
 from apis.garden.v1beta1.cloudprofile import CLOUD_PROFILE as CLOUD_PROFILE
 from apis.garden.v1beta1.correction import CORRECTION as CORRECTION
 from apis.garden.v1beta1.meter import METER as METER
@@ -20,6 +21,7 @@ from apis.meta.resource import Resource
 
 RESOURCES: tuple[Resource, ...] = (
     APPLIED_QUOTA,
+    BILL,
     CLOUD_PROFILE,
     CORRECTION,
     CROSS_SECRET_BINDING,

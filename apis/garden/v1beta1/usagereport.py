@@ -1,12 +1,14 @@
-"""UsageReport: who uses a quota, and what each project has spent. The subresource `usage` returns it.
+"""UsageReport: who uses a quota at present. The subresource `usage` returns it.
 
 `quotas/NAME/usage` reports on all projects, and `appliedquotas/NAME/usage` only on the namespace of the request.
+The former can also include the quota's bill, for people who have no right to read the bills of its namespaces.
 """
 
 from typing import Final
 
 from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA
-from apis.garden.v1beta1.budget import UNITS_DOC
+from apis.garden.v1beta1.bill import BILL_FIELDS, BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.bill import PARAMETERS as BILL_PARAMETERS
 from apis.garden.v1beta1.common import quota_reference
 from apis.garden.v1beta1.quota import QUOTA, SCOPES
 from apis.garden.v1beta1.quotaclaim import INACTIVE, PENDING, QUOTA_CLAIM, RUNNING, STATE_DOC
@@ -38,14 +40,15 @@ LISTS: Final = (GROUPS, "projects", "requests", "bindings", DESCENDANTS, "object
 """The lists of a report, in the order in which pages return them."""
 
 HISTORY: Final = "history"
-"""The value of the parameter `include` that adds the days to `projects`."""
+
+BILL: Final = "bill"
+"""The value of the parameter `include` that adds the field of this name. Pages return it after the lists."""
 
 WORKLOAD: Final = "workload"
 CREATOR: Final = "creator"
 LABEL_PREFIX: Final = "label:"
 """The values of the parameter `groupBy`. The key of a label follows the prefix."""
 
-DEFAULT_DAYS: Final = 30
 DEFAULT_LIMIT: Final = 500
 MAX_LIMIT: Final = 5000
 
@@ -60,12 +63,7 @@ OBJECT_FIELDS: Final = (
 """The fields of the items of `objects` that a field selector may name."""
 
 PARAMETERS: Final = {
-    "month": ("string", "The days of this month in UTC, such as `2026-11`."),
-    "from": ("string", "The first day, such as `2026-11-09`."),
-    "to": ("string", "The last day. Defaults to today."),
-    "days": ("integer", f"The number of days that end with `to`. Defaults to {DEFAULT_DAYS}."),
     "project": ("string", "Report only on this namespace."),
-    "metrics": ("string", "Only these metrics in `spent` and `history`, separated by commas."),
     "expiresBefore": ("string", "Only the objects that expire before this time, in RFC 3339."),
     "fieldSelector": (
         "string",
@@ -73,7 +71,8 @@ PARAMETERS: Final = {
     ),
     "groupBy": (
         "string",
-        f"Add up the objects in `{GROUPS}`, by `{WORKLOAD}`, `{CREATOR}` or `{LABEL_PREFIX}KEY`.",
+        f"Add up the objects in `{GROUPS}`, by `{WORKLOAD}`, `{CREATOR}` or `{LABEL_PREFIX}KEY`. "
+        f"With `include={BILL}`, group the bill instead: by `{BY_NAMESPACE}`, `{LABEL_PREFIX}KEY` or `{BY_QUOTA}`.",
     ),
     "sortBy": (
         "string",
@@ -82,15 +81,20 @@ PARAMETERS: Final = {
     ),
     "include": (
         "string",
-        f"The parts to return, separated by commas: {', '.join((*LISTS, HISTORY))}. Defaults to all; "
+        f"The parts to return, separated by commas: {', '.join((*LISTS, BILL))}. Defaults to all lists; "
         "with `groupBy` to the groups, and otherwise with `sortBy` to the objects.",
     ),
     "limit": (
         "integer",
         f"The most items in all lists together: {DEFAULT_LIMIT} by default, {MAX_LIMIT} at most. "
-        "A page with much history has fewer.",
+        "A page with very many metrics has fewer.",
     ),
     "continue": ("string", "The `continue` of the previous page."),
+    **{
+        name: (kind, f"Only for `include={BILL}`. {description}")
+        for name, (kind, description) in BILL_PARAMETERS.items()
+        if name in ("from", "to", "interval", "metrics")
+    },
 }
 """The query parameters, each with its type and description."""
 
@@ -124,26 +128,13 @@ def _amounts(doc: str) -> MapOf:
     return MapOf(doc=doc, values=QuantityText(doc="The amount of the metric.", canonical=False))
 
 
-_SPAN = Struct(
-    doc="One day, or several consecutive days on each of which the same was spent.",
-    fields={
-        "date": String(doc="The first day in UTC, such as `2026-11-09`."),
-        "days": Integer(doc="The number of days.", minimum=1),
-        "spent": _amounts("What was spent on each of the days, by metric, rounded down."),
-    },
-)
-
 _PROJECT = Struct(
-    doc="A namespace to which the quota applies, or which has spent on it from `from` to `to`.",
+    doc="A namespace to which the quota applies.",
     fields={
         "name": namespace_name("The name of the namespace."),
         "charged": _amounts("What it is charged now, of all metrics, limited or not."),
         "rate": _amounts("What it spends now. Unlike `charged`, this leaves out pods that wait."),
         "applied": _field(APPLIED_QUOTA, "status"),
-        "spent": _amounts(f"What it has spent from `from` to `to`, rounded down. {UNITS_DOC}"),
-        HISTORY: ListOf(
-            doc="The days in order, without those on which nothing was spent.", items=_SPAN
-        ),
     },
 )
 
@@ -205,18 +196,16 @@ _GROUP = Struct(
 )
 
 USAGE_REPORT: Final = Struct(
-    doc="Who uses a quota, and what each project has spent. It is computed for each request.",
+    doc="Who uses a quota at present. It is computed for each request.",
     fields={
         "quotaRef": quota_reference("The quota."),
         "scope": String(doc="The scope of the quota.", enum=SCOPES),
         "selectsNamespaces": Boolean(doc="Whether the quota has a namespaceSelector."),
         "spec": _field(APPLIED_QUOTA, "spec"),
-        "asOf": String(doc="The time until which spending is counted.", format=Format.DATE_TIME),
-        "from": String(doc="The first day of `spent` and `history`, in UTC."),
-        "to": String(doc="The last day of `spent` and `history`, in UTC."),
+        "asOf": String(doc="The time that this report describes.", format=Format.DATE_TIME),
         "projects": ListOf(
             doc="The projects, by name. `applied` is the status of a project's AppliedQuota, with its "
-            "limits, grants and budget; it is absent if the quota no longer applies.",
+            "limits, grants and budget.",
             items=_PROJECT,
         ),
         "requests": ListOf(doc="The requests for more of the quota.", items=_REQUEST),
@@ -224,9 +213,14 @@ USAGE_REPORT: Final = Struct(
         DESCENDANTS: ListOf(doc="The quotas into which it is divided.", items=_DESCENDANT),
         "objects": ListOf(doc="The objects that are charged on the quota.", items=_OBJECT),
         GROUPS: ListOf(doc="The sums of all objects that match, by `groupBy`.", items=_GROUP),
+        BILL: Struct(
+            doc=f"The days that belong to this quota, if `include` has `{BILL}`. Days of an earlier quota "
+            "with the same name are left out. It names only this quota and its descendants.",
+            fields=BILL_FIELDS,
+        ),
         "continue": String(
-            doc="Present if the lists go on in another page. Pass it as the parameter `continue`, with "
-            "this page's `from` and `to`. Each page shows the state at the time of its own request."
+            doc="Present if the report goes on in another page. Pass it as the parameter `continue`. "
+            "Each page shows the state at the time of its own request."
         ),
     },
 )

@@ -223,6 +223,8 @@ def _parameters(operation: OpenAPIOperation, dialect: OpenApiVersion) -> list[Ob
     if not operation.action:
         return listed
     own = operation.subresource.query if operation.subresource else {}
+    if operation.action == "list" and operation.resource is not None:
+        own = operation.resource.list_parameters
     query = {**parameters.PRETTY, **parameters.QUERY[operation.action], **own}
     return listed + [
         parameters.described(name, query, place="query", type_in_schema=within) for name in query

@@ -1,7 +1,8 @@
 """The verbs of one resource, as the HTTP endpoints see them. `store` implements them for stored kinds."""
 
+from collections.abc import Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from apis.meta.encoding.codec import Decoded
@@ -21,7 +22,10 @@ from storage.interface import Page, Predicate, Subscription
 
 @valueclass
 class ListQuery:
-    """The decoded query parameters of a list or watch. `resource_version` is None if it was absent or empty."""
+    """The decoded query parameters of a list or watch. `resource_version` is None if it was absent or empty.
+
+    For a kind that declares `list_parameters`, `parameters` has all parameters of a list as they were given.
+    """
 
     labels: LabelSelector
     fields: FieldSelector
@@ -31,6 +35,7 @@ class ListQuery:
     continue_token: str = ""
     spec_changes_only: bool = False
     """Whether a watch leaves out updates that keep the object's generation."""
+    parameters: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
 
 @dataclass(slots=True)

@@ -4,11 +4,12 @@ from collections import Counter, defaultdict
 
 from admission.quota.usage import Usage, add, decode, encode, without_adjustments
 from admission.quota.view_cache import ViewCache
-from apis.garden.storage_keys import namespace_ledgers_prefix, split_object_key
+from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.quota import MAX_DEPTH, PARENT_INDEX, QUOTA, Scope
 from apis.garden.v1beta1.usagereport import revealed
 from apis.meta.storage.record import Record
 from apis.meta.values import Object
+from quotaapi.quotaserver.computed.ledger_indexes import selected_ledgers
 from storage.interface import Reader
 
 
@@ -31,12 +32,10 @@ class Descendants:
         self.records = list(found.values())
         self._namespaces = Counter[str]()
         self._charged: defaultdict[str, Usage] = defaultdict(dict)
-        ledgers = reader.cached(namespace_ledgers_prefix(project)) if found else None
-        for ledger in ledgers or ():
-            for quota in views.selection(ledger).quotas:
-                if quota.key in found:
-                    self._namespaces[quota.uid] += 1
-                    add(self._charged[quota.uid], without_adjustments(decode(ledger.header.charge)))
+        for quota in map(views.quota, self.records):
+            for ledger in selected_ledgers(reader, views, quota, project):
+                self._namespaces[quota.uid] += 1
+                add(self._charged[quota.uid], without_adjustments(decode(ledger.header.charge)))
 
     def item(self, record: Record) -> Object:
         """Returns the report's item for one of `records`."""

@@ -22,8 +22,8 @@ from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.quotaserver.computed.usage_query import Position, UsageQuery
 
-Items = AsyncGenerator[tuple[Position, Object | None, int], None]
-"""Items in order, each with the number of amounts that were read for it. None stands for one that is left out."""
+Items = AsyncGenerator[tuple[Position, Object], None]
+"""Items in order, each with its position."""
 
 _FIELD_PATHS: Final = {
     name: (f"spec.{name}" if "Ref." in name else name).split(".") for name in OBJECT_FIELDS
@@ -52,7 +52,7 @@ async def objects(records: Sequence[Record], query: UsageQuery, after: Position)
     async for some in in_parts([record for _, record in placed]):
         for record, position in zip(some, positions, strict=False):
             if item := _wanted_item(record, query):
-                yield position, item, 0
+                yield position, item
 
 
 async def groups(records: Sequence[Record], query: UsageQuery, after: Position) -> Items:
@@ -67,7 +67,7 @@ async def groups(records: Sequence[Record], query: UsageQuery, after: Position) 
     placed = (((*_rank(sums[it], query.sort_by), *it.split("/")), it) for it in sums)
     for position, name in sorted(each for each in placed if each[0] > after):
         group = {"name": name, "count": counts[name], "charged": encode(sums[name])}
-        yield position, group, len(sums[name])
+        yield position, group
 
 
 def _rank(usage: Usage, sort_by: str) -> Position:

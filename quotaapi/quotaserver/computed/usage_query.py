@@ -1,10 +1,11 @@
 """The decoded parameters of a request for a UsageReport."""
 
 from collections.abc import Collection
-from datetime import date, datetime
+from datetime import datetime
 
 from apis.meta.types.selectors import FieldSelector
 from apis.meta.values import valueclass
+from quotaapi.quotaserver.computed.bill_query import BillQuery
 
 Position = tuple[str, ...]
 """The place of an item in its list: its project and, unless it is one, its resource and name.
@@ -15,17 +16,15 @@ A group has the parts of its name instead. In a sorted list, the rank of the ite
 
 @valueclass
 class UsageQuery:
-    """The parameters of a request. `metrics` and `expires_before` are None if they filter nothing.
+    """The parameters of a request. `expires_before` is None if it filters nothing, and `bill` if no bill is included.
 
     `group_by` and `sort_by` are empty if they were not given.
-    The days are from `first` to `last` inclusive. The page begins in the list `start`, after the position `after`.
+    The page begins in the list `start`, after the position `after`. If `start` is the bill, the lists are complete.
     """
 
     now: datetime
-    first: date
-    last: date
     project: str
-    metrics: Collection[str] | None
+    bill: BillQuery | None
     expires_before: datetime | None
     fields: FieldSelector
     group_by: str

@@ -1,26 +1,25 @@
-"""Computes the pages of a UsageReport, from the watch cache and from the history in etcd.
+"""Computes the pages of a UsageReport from the watch cache.
 
-The lists of a report are one sequence of items, and a page is a part of it. A page ends after `limit` items,
-or once it has `MAX_AMOUNTS` amounts of history, so its size and its time are bounded whatever the range of days.
+The lists of a report are one sequence of items, and a page is a part of it that ends after `limit` items, or
+once it has `MAX_AMOUNTS` amounts. The bill, if it is included, comes with the last of those pages and may continue.
 Pages hold no revision: each shows the present state from where the previous one ended.
 """
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
+from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
 from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.applied_quotas import AppliedQuotas, applied_spec
-from admission.quota.books import Span
 from admission.quota.charge_targets import usage_name
 from admission.quota.dependencies import Dependencies
-from admission.quota.spending import millis_of
 from admission.quota.usage import decode, encode, rate_of, without_adjustments
-from admission.quota.view_cache import ViewCache
 from admission.quota.views import QuotaView
 from apis.garden.storage_keys import (
+    idle_spending_prefix,
     namespace_ledgers_prefix,
     namespace_of_ledger,
     object_key,
@@ -28,27 +27,31 @@ from apis.garden.storage_keys import (
     split_object_key,
 )
 from apis.garden.v1beta1.appliedquota import with_currency
-from apis.garden.v1beta1.register import APPLIED_QUOTA, BY_PLURAL, QUOTA, QUOTA_REQUEST
+from apis.garden.v1beta1.register import APPLIED_QUOTA, BY_PLURAL, QUOTA, QUOTA_REQUEST, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.garden.v1beta1.usagereport import DESCENDANTS, GROUPS, HISTORY, KIND, LISTS
+from apis.garden.v1beta1.usagereport import BILL, DESCENDANTS, GROUPS, KIND, LISTS
 from apis.meta import errors
 from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Unavailable
+from apis.meta.types.names import dns1123_label
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.registry import interpret
 from quotaapi.quotaserver.computed import usage_items, usage_objects
+from quotaapi.quotaserver.computed.biller import Biller
 from quotaapi.quotaserver.computed.descendants import Descendants
-from quotaapi.quotaserver.computed.history_reader import CachedLedger, HistoryReader
+from quotaapi.quotaserver.computed.ledger_indexes import selected_ledgers
 from quotaapi.quotaserver.computed.usage_objects import Items, position_of
 from quotaapi.quotaserver.computed.usage_query import Position, UsageQuery
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
-from storage.interface import Backend, Facts, ListOptions, Reader
+from storage.interface import Facts, ListOptions, Reader
 
 MAX_AMOUNTS: Final = 50_000
-"""About 2 MB of JSON. A year of one project with seven metrics has 2,555."""
+"""About 2 MB of JSON. Only items with very many metrics reach it."""
 
-_CONCURRENT_READS: Final = 8
+_PROJECTS_PER_STEP: Final = 25
+"""How many projects are reported on before other tasks get to run: a few milliseconds of work."""
 
 
 @valueclass
@@ -62,30 +65,19 @@ class _Users:
     record: Record
     quota: QuotaView
     links: Mapping[str, Sequence[Record]]
-    ledgers: Mapping[str, CachedLedger]
 
 
 class UsageReporter:
-    """Computes pages of UsageReports, without their metadata. Its methods raise StatusError.
-
-    A page ends once `max_amounts` amounts of history have been read for it.
-    """
+    """Computes pages of UsageReports, without their metadata. Its methods raise StatusError."""
 
     def __init__(
-        self,
-        reader: Reader,
-        backend: Backend,
-        dependencies: Dependencies,
-        resolver: SelectionResolver,
-        *,
-        max_amounts: int = MAX_AMOUNTS,
+        self, biller: Biller, dependencies: Dependencies, resolver: SelectionResolver
     ) -> None:
-        self._reader = reader
-        self._history = HistoryReader(reader, backend)
+        self._biller = biller
+        self._reader: Reader = biller.reader
+        self._views = biller.views
         self._dependencies = dependencies
         self._resolver = resolver
-        self._max_amounts = max_amounts
-        self._views = ViewCache()
 
     def now(self) -> datetime:
         return self._dependencies.clock()
@@ -96,40 +88,57 @@ class UsageReporter:
             quota = await self._reader.get(object_key(QUOTA.plural, namespace, name))
             if quota is None:
                 raise errors.not_found(QUOTA, name)
-            return await self._page(await self._users(quota, query.project), query)
+            return await self._page(self._users(quota, query.project), query)
         except interpret.LOWER_ERRORS as error:
             raise interpret.read_error(error) from error
 
     async def of_applied_quota(self, name: str, query: UsageQuery) -> Object:
-        """Reports on `query.project` alone, also if the quota no longer applies to it.
+        """Reports on `query.project` alone.
 
-        A quota that does not apply and that the project has never used is not found, so that members cannot probe
-        for quotas.
+        A quota that does not apply to the project is not found, so that its users cannot probe for quotas.
         """
         try:
-            quotas = await self._reader.list(resource_prefix(QUOTA.plural), ListOptions())
-            for quota in quotas.records:
-                if usage_name(*split_object_key(quota.key)[1:]) == name:
-                    users = await self._users(quota, query.project)
-                    if users.links or users.ledgers or await self._selects(quota, query.project):
-                        return await self._page(users, query)
+            key = await self._applied_key(name, query.project)
+            if key and (quota := await self._reader.get(key)) is not None:
+                users = self._users(quota, query.project)
+                if users.links or await self._selects(quota, query.project):
+                    return await self._page(users, query)
         except interpret.LOWER_ERRORS as error:
             raise interpret.read_error(error) from error
         raise errors.not_found(APPLIED_QUOTA, name)
 
+    async def _applied_key(self, name: str, project: str) -> str:
+        """Returns the key of the quota whose AppliedQuota would have a name, or an empty string."""
+        namespace, _, quota_name = name.partition(".")
+        if not dns1123_label(namespace):
+            return object_key(QUOTA.plural, namespace, quota_name) if quota_name else ""
+        # A very long name begins with a digest, so it can only be compared with those of the project's quotas.
+        keys = [quota.key for quota in (await self._resolver.expected(project)).quotas]
+        for ledger in self._cached(namespace_ledgers_prefix(project)):
+            keys += (quota.key for quota in self._views.selection(ledger).quotas)
+        for plural in BINDING_PLURALS.values():
+            for binding in self._cached(resource_prefix(plural, project)):
+                keys += self._views.binding(binding).quota_keys
+        return next((key for key in keys if usage_name(*split_object_key(key)[1:]) == name), "")
+
+    def _cached(self, prefix: str) -> Sequence[Record]:
+        if (records := self._reader.cached(prefix)) is None:
+            raise Unavailable("the watch cache has not been loaded")
+        return records
+
     async def _selects(self, quota: Record, project: str) -> bool:
         """Reports whether a quota selects a namespace, even if no ledger says so yet."""
-        return any(
-            each.key == quota.key for each in (await self._resolver.expected(project)).quotas
-        )
+        expected = await self._resolver.expected(project)
+        return any(selecting.key == quota.key for selecting in expected.quotas)
 
-    async def _users(self, record: Record, project: str) -> _Users:
-        quota, links = self._views.quota(record), dict[str, list[Record]]()
-        ledgers = await self._history.projects(quota.namespace, quota.name)
+    def _users(self, record: Record, project: str) -> _Users:
+        if not self._reader.synced:
+            raise Unavailable("the watch cache has not been loaded")
+        quota = self._views.quota(record)
+        links: dict[str, list[Record]] = {}
         if quota.selects:
-            for ledger in self._reader.cached(namespace_ledgers_prefix(project)) or ():
-                if any(each.uid == quota.uid for each in self._views.selection(ledger).quotas):
-                    links[namespace_of_ledger(ledger.key)] = [ledger]
+            for ledger in selected_ledgers(self._reader, self._views, quota, project):
+                links[namespace_of_ledger(ledger.key)] = [ledger]
         else:
             for plural in BINDING_PLURALS.values():
                 for each in self._reader.by_index(
@@ -138,8 +147,7 @@ class UsageReporter:
                     links.setdefault(split_object_key(each.key)[1], []).append(each)
         if project:
             links = {project: links[project]} if project in links else {}
-            ledgers = {project: ledgers[project]} if project in ledgers else {}
-        return _Users(record, quota, links, ledgers)
+        return _Users(record, quota, links)
 
     async def _page(self, users: _Users, query: UsageQuery) -> Object:
         sources: Mapping[str, Callable[[_Users, UsageQuery, Position], Items]] = {
@@ -152,58 +160,62 @@ class UsageReporter:
         }
         lists: dict[str, list[Object]] = {name: [] for name in LISTS if name in query.include}
         report = with_currency(_heading(users, query), self._dependencies.currency) | lists
-        count, amounts, token = 0, 0, ""
-        for name in filter(lists.__contains__, LISTS[LISTS.index(query.start) :]):
+        count = 0
+        amounts = 0
+        token = ""
+        remaining = () if query.start == BILL else LISTS[LISTS.index(query.start) :]
+        for name in filter(lists.__contains__, remaining):
             after = query.after if name == query.start else ()
             async with aclosing(sources[name](users, query, after)) as items:
-                async for position, item, read in items:
-                    if count >= query.limit or amounts >= self._max_amounts:
+                async for position, item in items:
+                    if count >= query.limit or amounts >= MAX_AMOUNTS:
                         return report | {"continue": token}
-                    if item is not None:
-                        lists[name].append(item)
-                        count += 1
-                    amounts += read
+                    lists[name].append(item)
+                    count += 1
+                    amounts += len(item.get("charged", ()))
                     token = "/".join((name, *position))
-        return report
+        return report | await self._bill(users.quota, query)
 
-    async def _projects(self, users: _Users, query: UsageQuery, after: Position) -> Items:
-        names = [name for name in sorted({*users.links, *users.ledgers}) if (name,) > after]
-        for start in range(0, len(names), _CONCURRENT_READS):
-            some = names[start : start + _CONCURRENT_READS]
-            read = await asyncio.gather(*(self._spans(users.ledgers.get(n), query) for n in some))
-            for name, (spans, amounts) in zip(some, read, strict=True):
-                yield (name,), self._project(users, name, spans, query), amounts
+    async def _bill(self, quota: QuotaView, query: UsageQuery) -> Object:
+        """Returns the fields `bill` and `continue`, as far as the report has them."""
+        if query.bill is None:
+            return {}
+        name = f"{quota.namespace}/{quota.name}"
+        asked = replace(query.bill, namespace=query.project, quota=name, quota_uid=quota.uid)
+        page = await self._biller.page(asked)
+        if not page.continue_token:
+            return {BILL: page.fields}
+        return {BILL: page.fields, "continue": f"{BILL}/{page.continue_token}"}
 
-    async def _spans(
-        self, ledger: CachedLedger | None, query: UsageQuery
-    ) -> tuple[list[Span], int]:
-        """Returns the history of a project, and the number of amounts in it before `metrics` was applied."""
-        if ledger is None:
-            return [], 0
-        days = await self._history.days(ledger, query.first, query.last, millis_of(query.now))
-        return usage_items.spans_of(days, query.metrics), sum(map(len, days.values()))
+    async def _projects(self, users: _Users, _query: UsageQuery, after: Position) -> Items:
+        names = [name for name in sorted(users.links) if (name,) > after]
+        for number, name in enumerate(names, 1):
+            for item in self._project(users, name):
+                yield (name,), item
+            if number % _PROJECTS_PER_STEP == 0:
+                await asyncio.sleep(0)
 
-    def _project(
-        self, users: _Users, name: str, spans: list[Span], query: UsageQuery
-    ) -> Object | None:
-        if name not in users.links and not spans:
-            return None
+    def _project(self, users: _Users, name: str) -> Iterator[Object]:
+        """Yields the item of a project, unless the quota has just stopped applying to it."""
+        suffix = "/" + usage_name(users.quota.namespace, users.quota.name)
+        prefixes = resource_prefix(QUOTA_USAGE.plural, name), idle_spending_prefix(name)
+        ledgers = [
+            record
+            for prefix in prefixes
+            for record in self._cached(prefix)
+            if record.key.endswith(suffix)
+        ]
         applied = AppliedQuotas(name, CHARGED_KINDS, self._views, self._dependencies)
-        ledger = users.ledgers[name].record if name in users.ledgers else None
-        for record in filter(None, (*users.links.get(name, ()), ledger)):
+        for record in (*users.links[name], *ledgers):
             applied.add(record)
-        item: Object = {"name": name, "charged": {}, "rate": {}}
-        item["spent"] = usage_items.total_of(spans)
+        charge = (ledgers[0].header.charge or {}) if ledgers else {}
         for obj in applied.objects({users.record.key: users.record}):
-            item["applied"] = obj["status"]
-            charge = (ledger.header.charge or {}) if ledger else {}
-            item |= {
+            yield {
+                "name": name,
                 "charged": without_adjustments(charge),
                 "rate": encode(rate_of(decode(charge))),
+                "applied": obj["status"],
             }
-        if HISTORY in query.include:
-            item[HISTORY] = usage_items.history_of(spans)
-        return item
 
     async def _requests(self, users: _Users, query: UsageQuery, after: Position) -> Items:
         def is_for_quota(facts: Facts) -> bool:
@@ -213,17 +225,17 @@ class UsageReporter:
         prefix = resource_prefix(QUOTA_REQUEST.plural, query.project)
         page = await self._reader.list(prefix, ListOptions(0, predicate=is_for_quota))
         async for position, record in _in_order(page.records, after):
-            yield position, usage_items.request_item(record), 0
+            yield position, usage_items.request_item(record)
 
     async def _bindings(self, users: _Users, _query: UsageQuery, after: Position) -> Items:
         bindings = [] if users.quota.selects else [b for each in users.links.values() for b in each]
         async for position, record in _in_order(bindings, after):
-            yield position, usage_items.binding_item(record), 0
+            yield position, usage_items.binding_item(record)
 
     async def _descendants(self, users: _Users, query: UsageQuery, after: Position) -> Items:
         descendants = Descendants(self._reader, self._views, users.record, query.project)
         async for position, record in _in_order(descendants.records, after):
-            yield position, descendants.item(record), 0
+            yield position, descendants.item(record)
 
     async def _objects(self, users: _Users, query: UsageQuery, after: Position) -> Items:
         # An unsorted page needs only the projects that it comes to.
@@ -274,8 +286,6 @@ def _heading(users: _Users, query: UsageQuery) -> Object:
         "selectsNamespaces": quota.selects,
         "spec": applied_spec(users.record.object()),
         "asOf": format_rfc3339(query.now),
-        "from": query.first.isoformat(),
-        "to": query.last.isoformat(),
     }
 
 

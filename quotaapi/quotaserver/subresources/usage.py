@@ -4,32 +4,25 @@ It has a right of its own, `get` on `quotas/usage`: members need `get` on a quot
 the other projects.
 """
 
-import re
 from contextlib import suppress
 from dataclasses import replace
-from datetime import date, datetime, timedelta
+from datetime import datetime
 from typing import Final
 
 from aiohttp import web
 
-from admission.quota.history import KEPT_DAYS
-from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.usagereport import (
-    DEFAULT_DAYS,
+    BILL,
     DEFAULT_LIMIT,
     GROUPS,
-    HISTORY,
     LISTS,
     MAX_LIMIT,
     OBJECT_FIELDS,
+    PARAMETERS,
     is_grouping,
 )
-from apis.meta import errors
-from apis.meta.errors import StatusError
-from apis.meta.field_errors import go_quote
-from apis.meta.types.names import dns1123_label
 from apis.meta.types.selectors import FieldSelector
-from apis.meta.types.times import month_around, parse_rfc3339
+from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
 from quotaapi.apiserver.endpoints.handlers.verbs import Api
 from quotaapi.apiserver.endpoints.request import query
@@ -38,12 +31,19 @@ from quotaapi.apiserver.endpoints.request.negotiation import Representation, acc
 from quotaapi.apiserver.endpoints.request.query import Query
 from quotaapi.apiserver.endpoints.response import respond
 from quotaapi.apiserver.registry.rest import Rest
+from quotaapi.quotaserver.computed.bill_query import (
+    BillQuery,
+    bill_query,
+    invalid,
+    metric_parameter,
+    namespace_parameter,
+    refuse_unknown,
+)
 from quotaapi.quotaserver.computed.usage_query import UsageQuery
 from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
 
-_DAY: Final = re.compile(r"2[0-9]{3}-[0-9]{2}-[0-9]{2}")
 _MAX_SELECTOR: Final = 1024
-_PARTS: Final = (*LISTS, HISTORY)
+_PARTS: Final = (*LISTS, BILL)
 
 
 async def quota_usage(
@@ -53,7 +53,7 @@ async def quota_usage(
     info, representation = exchange.info, accepted(exchange.header("Accept"))
     asked = usage_query(query.parse(info.query), reporter.now())
     report = await reporter.of_quota(info.namespace, info.name, asked)
-    return _respond(exchange, representation, asked, report)
+    return _respond(exchange, representation, report)
 
 
 async def own_usage(
@@ -63,50 +63,46 @@ async def own_usage(
     info, representation = exchange.info, accepted(exchange.header("Accept"))
     asked = usage_query(query.parse(info.query), reporter.now())
     if asked.project not in ("", info.namespace):
-        raise _invalid("project", asked.project, "the namespace of the request, or absent")
-    include = {GROUPS, "projects", HISTORY, "objects"}.intersection(asked.include)
+        raise invalid("project", asked.project, "the namespace of the request, or absent")
+    if asked.bill is not None:
+        raise invalid("include", BILL, "one of the lists. For a namespace's bill, list its bills")
+    include = {GROUPS, "projects", "objects"}.intersection(asked.include)
     own = replace(asked, project=info.namespace, include=include)
-    return _respond(exchange, representation, own, await reporter.of_applied_quota(info.name, own))
+    return _respond(exchange, representation, await reporter.of_applied_quota(info.name, own))
 
 
-def _respond(
-    exchange: Exchange, representation: Representation, asked: UsageQuery, report: Object
-) -> web.Response:
+def _respond(exchange: Exchange, representation: Representation, report: Object) -> web.Response:
     report["metadata"] = {"namespace": exchange.info.namespace, "name": exchange.info.name}
-    response = respond.value(exchange, report, Representation(representation.media_type))
-    if asked.first < (oldest := asked.now.date() - timedelta(KEPT_DAYS)):
-        respond.add_warnings(response, [f"the history before {oldest} is no longer kept"])
-    return response
+    return respond.value(exchange, report, Representation(representation.media_type))
 
 
 def usage_query(given: Query, now: datetime) -> UsageQuery:
     """Decodes `apis.garden.v1beta1.usagereport.PARAMETERS`. Raises a 400 that names the wrong one."""
-    project = query.first(given, "project")
-    if project and dns1123_label(project):
-        raise _invalid("project", project, "the name of a namespace")
     token = query.first(given, "continue")
     start, *after = (token or LISTS[0]).split("/")
-    if start not in LISTS:
-        raise _invalid("continue", token, "the field continue of the previous page")
+    if start not in _PARTS:
+        raise invalid("continue", token, "the field continue of the previous page")
     if (limit := query.integer(given, "limit") or DEFAULT_LIMIT) < 0:
-        raise _invalid("limit", str(limit), "positive")
-    first, last = _days(given, now.date())
-    metrics = query.first(given, "metrics")
-    group_by, sort_by = query.first(given, "groupBy"), query.first(given, "sortBy")
-    if group_by and not is_grouping(group_by):
-        raise _invalid("groupBy", group_by, "workload, creator, or label: and the key of a label")
+        raise invalid("limit", str(limit), "positive")
+    group_by = query.first(given, "groupBy")
+    sort_by = query.first(given, "sortBy")
     default = GROUPS if group_by else "objects" if sort_by else ""
     parts = _parts(query.first(given, "include") or default)
+    bill: BillQuery | None = None
+    if BILL in parts:
+        refuse_unknown(given, PARAMETERS)
+        bill = bill_query(given, now, "/".join(after) if start == BILL else "")
+        group_by = ""
+    elif group_by and not is_grouping(group_by):
+        raise invalid("groupBy", group_by, "workload, creator, or label: and the key of a label")
     return UsageQuery(
         now=now,
-        first=first,
-        last=last,
-        project=project,
-        metrics={_metric("metrics", it) for it in metrics.split(",")} if metrics else None,
+        project=namespace_parameter(given, "project"),
+        bill=bill,
         expires_before=_time(given, "expiresBefore"),
         fields=_fields(query.first(given, "fieldSelector")),
         group_by=group_by,
-        sort_by=sort_by and _metric("sortBy", sort_by),
+        sort_by=sort_by and metric_parameter("sortBy", sort_by),
         include=parts | {GROUPS} if group_by else parts - {GROUPS},
         limit=min(limit, MAX_LIMIT),
         start=start,
@@ -114,51 +110,12 @@ def usage_query(given: Query, now: datetime) -> UsageQuery:
     )
 
 
-def _days(given: Query, today: date) -> tuple[date, date]:
-    """Returns the first and the last day."""
-    if len(given.keys() & {"month", "from", "days"}) > 1 or given.keys() >= {"month", "to"}:
-        raise errors.bad_request("give either month, or from and to, or days and to")
-    if "month" in given:
-        month = query.first(given, "month")
-        if (first := _parsed_day(f"{month}-01")) is None:
-            raise _invalid("month", month, "a month such as 2026-11")
-        return first, month_around(first)[1] - timedelta(1)
-    last = _day(given, "to") if "to" in given else today
-    if "from" in given:
-        if (first := _day(given, "from")) > last:
-            raise _invalid("from", first.isoformat(), f"{last} or earlier")
-        return first, last
-    days = query.integer(given, "days")
-    if days is not None and not 1 <= days <= KEPT_DAYS:
-        raise _invalid("days", str(days), f"between 1 and {KEPT_DAYS}")
-    return last - timedelta((days or DEFAULT_DAYS) - 1), last
-
-
-def _day(given: Query, name: str) -> date:
-    if (day := _parsed_day(query.first(given, name))) is None:
-        raise _invalid(name, query.first(given, name), "a day such as 2026-11-09")
-    return day
-
-
-def _parsed_day(text: str) -> date | None:
-    with suppress(ValueError):
-        if _DAY.fullmatch(text):
-            return date.fromisoformat(text)
-    return None
-
-
 def _time(given: Query, name: str) -> datetime | None:
     text = query.first(given, name)
     try:
         return parse_rfc3339(text) if text else None
     except ValueError:
-        raise _invalid(name, text, "a time such as 2026-11-09T12:00:00Z") from None
-
-
-def _metric(parameter: str, name: str) -> str:
-    if (metric := canonical_metric(name)) is None:
-        raise _invalid(parameter, name, "the name of a metric, such as gpu or cost")
-    return metric
+        raise invalid(name, text, "a time such as 2026-11-09T12:00:00Z") from None
 
 
 def _fields(text: str) -> FieldSelector:
@@ -166,15 +123,11 @@ def _fields(text: str) -> FieldSelector:
         if len(text) <= _MAX_SELECTOR:
             return FieldSelector.parse(text, OBJECT_FIELDS)
     expected = f"a selector of at most {_MAX_SELECTOR} characters on {', '.join(OBJECT_FIELDS)}"
-    raise _invalid("fieldSelector", text, expected)
+    raise invalid("fieldSelector", text, expected)
 
 
 def _parts(text: str) -> set[str]:
-    parts = set(text.split(",") if text else _PARTS)
+    parts = set(text.split(",") if text else LISTS)
     if unknown := parts.difference(_PARTS):
-        raise _invalid("include", min(unknown), f"one of {', '.join(_PARTS)}")
-    return parts | {"projects"} if HISTORY in parts else parts
-
-
-def _invalid(name: str, value: str, expected: str) -> StatusError:
-    return errors.bad_request(f"invalid {name} {go_quote(value[:64])}: must be {expected}")
+        raise invalid("include", min(unknown), f"one of {', '.join(_PARTS)}")
+    return parts

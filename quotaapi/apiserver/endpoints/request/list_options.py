@@ -55,6 +55,7 @@ def list_query(resource: Resource, text: str) -> ListQuery:
         match=parameters.first(query, "resourceVersionMatch"),
         limit=limit,
         continue_token=token,
+        parameters=query if resource.list_parameters else parameters.EMPTY,
     )
 
 

@@ -48,8 +48,12 @@ def test_every_kind_is_of_the_group_that_keys_are_built_for() -> None:
     assert {(r.group, r.version) for r in RESOURCES} == {(GROUP, VERSION)}
 
 
-def test_only_cloud_profiles_and_meters_have_no_namespace() -> None:
-    assert [r.kind for r in RESOURCES if not r.namespaced] == ["CloudProfile", "Meter"]
+def test_only_cloud_profiles_corrections_and_meters_have_no_namespace() -> None:
+    assert [r.kind for r in RESOURCES if not r.namespaced] == [
+        "CloudProfile",
+        "Correction",
+        "Meter",
+    ]
 
 
 def test_only_the_server_writes_the_ledger() -> None:

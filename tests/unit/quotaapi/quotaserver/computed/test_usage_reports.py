@@ -1,74 +1,28 @@
 """UsageReports: what they say, to whom, and in which pages."""
 
-from collections.abc import AsyncIterator, Mapping
-from datetime import UTC, date, datetime, timedelta
-from urllib.parse import urlencode
+from collections.abc import AsyncIterator
+from datetime import timedelta
 
 import pytest
 import pytest_asyncio
 
+from admission.quota.charge_targets import usage_name
 from apis.garden.v1beta1.shoot import EXPIRATION
-from apis.garden.v1beta1.usagereport import LISTS
-from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
-from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from quotaapi.apiserver.endpoints.request import query
-from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
-from quotaapi.console.usage_reports import daily_spending, read_report
-from quotaapi.quotaserver.computed.usage_reporter import MAX_AMOUNTS, UsageReporter
+from quotaapi.quotaserver.computed import usage_reporter
 from quotaapi.quotaserver.subresources.usage import usage_query
 from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_request, a_shoot
-from tests.fakes.registry_rig import USER
-from tests.fakes.stored_registry import StoredRegistry, a_stored_registry
-from tests.harness.api import PLURALS
+from tests.unit.quotaapi.quotaserver.computed.world import START, World, a_world, costs
 
 ONE, TWO = "garden-one", "garden-two"
-
-
-class World:
-    """A registry whose clock only the test moves. It begins at noon, three days before February."""
-
-    registry: StoredRegistry
-
-    def __init__(self) -> None:
-        self.now = datetime(2026, 1, 29, 12, tzinfo=UTC)
-        self.max_amounts = MAX_AMOUNTS
-        self.pages: list[Object] = []
-
-    async def have(self, *objects: Object) -> None:
-        for obj in objects:
-            rest, namespace = self.registry.served[PLURALS[obj["kind"]]], obj["metadata"]
-            await rest.create(USER, namespace.get("namespace", ""), Decoded(obj), WriteOptions())
-
-    async def delete(self, plural: str, namespace: str, name: str) -> None:
-        await self.registry.served[plural].delete(USER, namespace, name, DeleteOptions())
-
-    async def report(self, name: str = "quota", **parameters: str) -> Object:
-        return await read_report(self._page, name, parameters)
-
-    async def _page(self, name: str, parameters: Mapping[str, str]) -> Object:
-        """Returns the page of a quota, or that of an AppliedQuota if the name has a dot."""
-        registry, asked = self.registry, usage_query(query.parse(urlencode(parameters)), self.now)
-        reporter = UsageReporter(
-            registry.reader,
-            registry.backend,
-            registry.dependencies,
-            registry.resolver,
-            max_amounts=self.max_amounts,
-        )
-        if "." in name:
-            return await reporter.of_applied_quota(name, asked)
-        page = await reporter.of_quota("garden-trial", name, asked)
-        self.pages.append({each: [*page.get(each, ())] for each in LISTS})
-        return page
 
 
 @pytest_asyncio.fixture
 async def world() -> AsyncIterator[World]:
     """Two projects on one quota. They pay 0.50 and 1.00 an hour."""
-    made = World()
-    async with a_stored_registry(clock=lambda: made.now) as made.registry:
+    async with a_world() as made:
         await made.have(a_priced_profile(small="0.5"), a_quota(scope="project"))
         for machines, namespace in enumerate((ONE, TWO), 1):
             binding = a_binding(namespace=namespace, quotas=["quota"])
@@ -80,41 +34,31 @@ def names(items: list[Object]) -> list[str]:
     return [f"{each['metadata']['namespace']}/{each['metadata']['name']}" for each in items]
 
 
-async def test_a_month_has_its_own_days_and_idle_days_are_one_span(world: World) -> None:
-    world.now += timedelta(days=4)
-    await world.have(a_claim(metrics={"cost": "2"}, namespace=ONE))
-    world.now += timedelta(hours=1)
-
-    january = await world.report(month="2026-01", metrics="cost")
-    february = await world.report(month="2026-02", metrics="cost")
-
-    assert january["projects"][0]["history"] == [
-        {"date": "2026-01-29", "days": 1, "spent": {"cost": "6"}},
-        {"date": "2026-01-30", "days": 2, "spent": {"cost": "12"}},
-    ]
-    assert [each["spent"] for each in january["projects"]] == [{"cost": "30"}, {"cost": "60"}]
-    assert [each["spent"] for each in february["projects"]] == [{"cost": "20.5"}, {"cost": "37"}]
-    assert daily_spending(february, "cost") == {
-        date(2026, 2, 1): 36 * NANOS,
-        date(2026, 2, 2): 215 * NANOS // 10,
-    }
-
-
-async def test_a_project_that_has_left_stays_in_the_days_on_which_it_has_spent(
-    world: World,
-) -> None:
+async def test_a_project_that_has_left_stays_only_in_the_bill(world: World) -> None:
     world.now += timedelta(hours=2)
     await world.delete("shoots", ONE, "shoot")
     await world.delete("crosssecretbindings", ONE, "binding")
     world.now += timedelta(days=10)
 
-    left, stayed = (await world.report(month="2026-01"))["projects"]
-    own = await world.report("garden-trial.quota", project=ONE)
+    report = await world.report(include="projects,bill", to="2026-01-31")
 
-    assert (left["spent"]["cost"], left["charged"], "applied" in left) == ("1", {}, False)
+    (stayed,) = report["projects"]
     assert (stayed["charged"]["cost"], stayed["applied"]["left"]) == ("1", {"cpu": "16"})
-    assert own["projects"] == [left]
-    assert [each["name"] for each in (await world.report(days="3"))["projects"]] == [TWO]
+    assert costs(report["bill"]) == [(ONE, "1"), (TWO, "60")]
+    assert "bill" not in await world.report()
+    with pytest.raises(StatusError, match="not found"):
+        await world.report("garden-trial.quota", project=ONE)
+
+
+@pytest.mark.parametrize("name", ["a.b", "x" * 253])
+async def test_a_project_finds_its_report_by_the_name_of_the_applied_quota(
+    world: World, name: str
+) -> None:
+    await world.have(a_quota(name=name), a_binding(name="other", namespace=ONE, quotas=[name]))
+
+    report = await world.report(usage_name("garden-trial", name), project=ONE)
+
+    assert (report["quotaRef"]["name"], report["projects"][0]["name"]) == (name, ONE)
 
 
 async def test_a_project_that_has_deleted_everything_still_has_its_budget_spent(
@@ -128,7 +72,7 @@ async def test_a_project_that_has_deleted_everything_still_has_its_budget_spent(
     await world.delete("shoots", "garden-idle", "shoot")
     world.now += timedelta(hours=1)
 
-    (idle,) = (await world.report("trial"))["projects"]
+    (idle,) = (await world.report("garden-trial/trial"))["projects"]
 
     budget = idle["applied"]["budget"]["metrics"]["machines"]
     assert (idle["charged"], budget["spent"], budget["state"]) == ({}, "3", "Exhausted")
@@ -173,11 +117,10 @@ async def test_a_quota_with_a_selector_reports_on_everything_in_its_namespaces(
     team = a_quota(name="team", scope="shared", selects={"team": "blue"})
     world.registry.namespaces.put("ci", {"team": "blue"})
     await world.have(team, a_claim(metrics={"pods": "3"}, namespace="ci", binding=None))
-    world.now += timedelta(hours=2)
 
-    report = await world.report("team")
+    report = await world.report("garden-trial/team")
 
-    assert [(each["name"], each["spent"]["pods"]) for each in report["projects"]] == [("ci", "6")]
+    assert [(item["name"], item["rate"]["pods"]) for item in report["projects"]] == [("ci", "3")]
     assert (names(report["objects"]), report["bindings"]) == (["ci/claim"], [])
 
 
@@ -231,11 +174,12 @@ async def test_objects_and_groups_are_sorted_over_all_projects_and_pages(
     assert await groups("label:team", project=ONE) == [("", 1, None), ("x", 1, "3")]
 
 
-async def test_a_page_ends_when_it_has_enough_history(world: World) -> None:
-    world.now += timedelta(days=10)
-    world.max_amounts = 50
+async def test_a_page_ends_when_it_has_enough_amounts(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(usage_reporter, "MAX_AMOUNTS", 2)
 
-    report = await world.report(include="history")
+    report = await world.report(include="projects")
 
     assert [len(page["projects"]) for page in world.pages] == [1, 1]
     assert [each["name"] for each in report["projects"]] == [ONE, TWO]
@@ -250,14 +194,12 @@ async def test_a_project_cannot_tell_the_quotas_of_others_from_missing_ones(worl
 @pytest.mark.parametrize(
     ("given", "message"),
     [
-        ("month=2026-13", 'invalid month "2026-13": must be a month such as 2026-11'),
-        ("month=2026-01&days=3", "give either month, or"),
-        ("month=2026-01&to=2026-01-03", "give either month, or"),
-        ("from=2026-02-01&to=2026-01-01", "must be 2026-01-01 or earlier"),
-        ("to=0001-01-01", 'invalid to "0001-01-01"'),
-        ("days=0", "must be between 1 and 400"),
+        ("include=bill&month=2026-01", 'unknown parameter "month"'),
+        ("include=bill&quota=platform/sales", 'unknown parameter "quota"'),
+        ("include=bill&groupBy=workload", 'invalid groupBy "workload"'),
+        ("include=bill&continue=bill/x", 'invalid continue "x"'),
         ("project=a/b", 'invalid project "a/b"'),
-        ("metrics=gpu,gups", 'invalid metrics "gups"'),
+        ("include=bill&metrics=gpu,gups", 'invalid metrics "gups"'),
         ("include=secrets", "must be one of groups, projects, "),
         ("expiresBefore=soon", 'invalid expiresBefore "soon"'),
         ("fieldSelector=createdBy=x", 'invalid fieldSelector "createdBy=x"'),
@@ -270,6 +212,6 @@ async def test_a_project_cannot_tell_the_quotas_of_others_from_missing_ones(worl
 )
 def test_a_wrong_parameter_is_named(given: str, message: str) -> None:
     with pytest.raises(StatusError, match=message) as raised:
-        usage_query(query.parse(given), World().now)
+        usage_query(query.parse(given), START)
 
     assert raised.value.code == 400

@@ -1,0 +1,129 @@
+"""Decodes the parameters of a request for a bill (`apis.garden.v1beta1.bill.PARAMETERS`)."""
+
+import re
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from datetime import date, datetime
+from typing import Final
+
+from apis.garden.v1beta1.bill import BY_NAMESPACE, DAY, is_bill_grouping
+from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.meta import errors
+from apis.meta.errors import StatusError
+from apis.meta.field_errors import go_quote
+from apis.meta.types.names import dns1123_label, dns1123_subdomain
+from apis.meta.values import valueclass
+from quotaapi.apiserver.endpoints.request import query
+from quotaapi.apiserver.endpoints.request.query import Query
+
+_DATE: Final = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
+
+_STANDARD_PARAMETERS: Final = frozenset({
+    "allowWatchBookmarks", "continue", "fieldSelector", "includeObject", "labelSelector", "limit", "pretty",
+    "resourceVersion", "resourceVersionMatch", "timeout", "timeoutSeconds", "watch",
+})  # fmt: skip
+"""The parameters that Kubernetes clients add to their requests."""
+
+
+@valueclass
+class BillQuery:
+    """One page of a bill, as it was asked for. It covers the days from `first` to `last` inclusive.
+
+    `quota` is `namespace/name`. If `quota_uid` is set, other quotas that had this name do not count. These two and
+    `namespace` are empty if they filter nothing, and so is `metrics`.
+    """
+
+    now: datetime
+    first: date
+    last: date
+    group_by: str = BY_NAMESPACE
+    by_day: bool = False
+    namespace: str = ""
+    quota: str = ""
+    quota_uid: str = ""
+    metrics: frozenset[str] = frozenset()
+
+    def has_metric(self, metric: str) -> bool:
+        return not self.metrics or metric in self.metrics
+
+
+def bill_query(given: Query, now: datetime, continue_token: str = "") -> BillQuery:
+    """Decodes the parameters of a bill. Raises a 400 that names the wrong one.
+
+    `continue_token` is that of the previous page, which is the first day of the next one.
+    """
+    last = _date(given, "to") or now.date()
+    first = _date(given, "from") or last.replace(day=1)
+    if first > last:
+        raise invalid("from", first.isoformat(), f"{last} or earlier, or to must be later")
+    if continue_token:
+        following = _parsed_date(continue_token)
+        if following is None or following > last:
+            raise invalid("continue", continue_token, "the token of the previous page")
+        first = following
+    group_by = query.first(given, "groupBy") or BY_NAMESPACE
+    if not is_bill_grouping(group_by):
+        raise invalid("groupBy", group_by, "namespace, quota, or label: and the key of a label")
+    interval = query.first(given, "interval")
+    if interval not in ("", DAY):
+        raise invalid("interval", interval, f"{DAY}, or absent for one sum of all days")
+    metrics = filter(None, query.first(given, "metrics").split(","))
+    return BillQuery(
+        now=now,
+        first=first,
+        last=last,
+        group_by=group_by,
+        by_day=interval == DAY,
+        namespace=namespace_parameter(given, "namespace"),
+        quota=_quota(query.first(given, "quota")),
+        metrics=frozenset(metric_parameter("metrics", name) for name in metrics),
+    )
+
+
+def refuse_unknown(given: Iterable[str], known: Collection[str]) -> None:
+    """Raises 400 for a parameter that is not `known`. Ignoring it would return a plausible bill for another question."""
+    if unknown := set(given).difference(known, _STANDARD_PARAMETERS):
+        name = go_quote(min(unknown)[:64])
+        raise errors.bad_request(f"unknown parameter {name}: use {', '.join(known)}")
+
+
+def namespace_parameter(given: Query, parameter: str) -> str:
+    """Returns the namespace that a parameter names, or an empty string. Raises 400."""
+    name = query.first(given, parameter)
+    if name and dns1123_label(name):
+        raise invalid(parameter, name, "the name of a namespace")
+    return name
+
+
+def metric_parameter(parameter: str, name: str) -> str:
+    """Returns the canonical name of a metric that a parameter names. Raises 400."""
+    if (metric := canonical_metric(name)) is None:
+        raise invalid(parameter, name, "the name of a metric, such as gpu or cost")
+    return metric
+
+
+def invalid(parameter: str, value: str, expected: str) -> StatusError:
+    """Returns the 400 for a parameter's value."""
+    return errors.bad_request(f"invalid {parameter} {go_quote(value[:64])}: must be {expected}")
+
+
+def _quota(text: str) -> str:
+    namespace, _, name = text.partition("/")
+    if text and (dns1123_label(namespace) or dns1123_subdomain(name)):
+        raise invalid("quota", text, "the namespace and name of a quota, such as platform/research")
+    return text
+
+
+def _date(given: Query, parameter: str) -> date | None:
+    text = query.first(given, parameter)
+    parsed = _parsed_date(text)
+    if text and parsed is None:
+        raise invalid(parameter, text, "a day such as 2026-11-09")
+    return parsed
+
+
+def _parsed_date(text: str) -> date | None:
+    with suppress(ValueError):
+        if _DATE.fullmatch(text):
+            return date.fromisoformat(text)
+    return None

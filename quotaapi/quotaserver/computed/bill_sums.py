@@ -1,0 +1,224 @@
+"""Adds days and corrections up to the rows and totals of a bill. It does no I/O.
+
+Amounts are integers, in nanos of a metric times hours, and each day was rounded once when it was recorded. So every sum
+here is exact: the rows add up to the total in any grouping, and the bills of adjacent ranges add up to the bill of the
+whole range. Only `roundedCost` is rounded again, and in such a way that a column of cents still adds up to its total.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import date
+from typing import Final
+
+from admission.quota.books import Day, Owners
+from admission.quota.usage import Usage, rate_of, without_adjustments
+from apis.garden.v1beta1.amounts import decimal_text
+from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.metric_names import COST
+from apis.meta.types.quantity import NANOS
+from apis.meta.values import Object, valueclass
+from quotaapi.quotaserver.computed.bill_query import BillQuery
+from quotaapi.quotaserver.computed.bill_shares import shares
+
+_CENT: Final = NANOS // 100
+
+Amounts = dict[str, int]
+
+
+@valueclass
+class CorrectionLine:
+    """A Correction. `spent` is signed, and `details` is the field `correction` of its rows."""
+
+    spent: Mapping[str, int]
+    details: Object
+
+
+@dataclass(slots=True)
+class _Group:
+    """The sums of one row, and the corrections that follow it."""
+
+    spent: Amounts = field(default_factory=dict)
+    labels: Mapping[str, str] = field(default_factory=dict)
+    corrections: list[CorrectionLine] = field(default_factory=list)
+
+
+class BillSums:
+    """The sums of one page of a bill. Add the dates in order, and then read `rows` and `totals`."""
+
+    def __init__(self, query: BillQuery) -> None:
+        self._query = query
+        self._groups: defaultdict[tuple[str, str], _Group] = defaultdict(_Group)
+        self._days: dict[date, Amounts] = {}
+
+    @property
+    def group_count(self) -> int:
+        """The number of rows so far, without those of corrections."""
+        return len(self._groups)
+
+    def add(
+        self,
+        when: date,
+        days: Mapping[str, Day],
+        corrections: Mapping[str, Sequence[CorrectionLine]],
+    ) -> None:
+        """Adds one date. `days` has the day of each account, and `corrections` those of each namespace."""
+        row_date = when.isoformat() if self._query.by_day else ""
+        total: Amounts = {}
+        for share in shares(self._query, {account: day.owners for account, day in days.items()}):
+            spent = self._wanted(days[share.account].spent)
+            lines = self._wanted_lines(corrections.get(share.account, ()))
+            if not spent and not lines:
+                continue
+            _add(total, spent)
+            for line in lines:
+                _add(total, line.spent)
+            for name in share.groups:
+                group = self._groups[row_date, name]
+                _add(group.spent, spent)
+                group.labels = share.labels
+                group.corrections += lines
+        if total:
+            self._days[when] = total
+
+    def metrics(self) -> set[str]:
+        """Returns all metrics of the rows."""
+        return {metric for total in self._days.values() for metric in total}
+
+    def rows(self) -> Iterator[Object]:
+        """Yields the field `rows`, one item at a time."""
+        groups = sorted(self._groups.items())
+        costs = [
+            spent[COST]
+            for _, group in groups
+            for spent in (group.spent, *(line.spent for line in group.corrections))
+            if COST in spent
+        ]
+        overlap = self._query.group_by == BY_QUOTA
+        rounded = iter(map(_nearest_cent, costs) if overlap else round_to_cents(costs))
+        for (row_date, name), group in groups:
+            common: Object = {"name": name, "date": row_date} if row_date else {"name": name}
+            if self._query.group_by == BY_NAMESPACE:
+                common["labels"] = dict(group.labels)
+            row = common | _spending(group.spent, rounded)
+            if group.corrections:
+                net = _sum((group.spent, *(line.spent for line in group.corrections)))
+                row["net"] = _texts(net)
+            yield row
+            for line in group.corrections:
+                yield common | _spending(line.spent, rounded) | {"correction": line.details}
+
+    def totals(self) -> Object:
+        """Returns the fields `total` and `days`. Rows by quota overlap, so they have neither."""
+        if self._query.group_by == BY_QUOTA:
+            return {}
+        total = _sum(self._days.values())
+        days = [
+            {"date": when.isoformat(), "spent": _texts(spent)} for when, spent in self._days.items()
+        ]
+        return {"total": _spending(total, iter([_nearest_cent(total.get(COST, 0))])), "days": days}
+
+    def _wanted(self, spent: Mapping[str, int]) -> Mapping[str, int]:
+        if not self._query.metrics:
+            return spent
+        return {metric: nanos for metric, nanos in spent.items() if metric in self._query.metrics}
+
+    def _wanted_lines(self, lines: Sequence[CorrectionLine]) -> list[CorrectionLine]:
+        return [
+            CorrectionLine(spent, line.details)
+            for line in lines
+            if (spent := self._wanted(line.spent))
+        ]
+
+
+class PresentUsage:
+    """The field `inUse` of a bill, from the present owners and the stored charge of each account."""
+
+    def __init__(
+        self, query: BillQuery, owners: Mapping[str, Owners], charges: Mapping[str, Usage]
+    ) -> None:
+        self._query = query
+        self._total: Usage = {}
+        self._groups: defaultdict[str, Usage] = defaultdict(dict)
+        self._quotas: dict[str, list[str]] = {}
+        for share in shares(query, owners):
+            # A stored charge also has adjustments, such as `-cpu`, and those add up like metrics.
+            charge = {
+                name: nanos
+                for name, nanos in charges[share.account].items()
+                if query.has_metric(name.lstrip("+-"))
+            }
+            _add(self._total, charge)
+            for name in share.groups:
+                _add(self._groups[name], charge)
+                if query.group_by == BY_NAMESPACE:
+                    self._quotas[name] = [quota.name for quota in share.quotas]
+
+    def metrics(self) -> set[str]:
+        """Returns all metrics of the rows."""
+        return {name.lstrip("+-") for name in self._total}
+
+    def rows(self) -> Iterator[Object]:
+        """Yields the field `inUse.rows`, one item at a time."""
+        for name, charge in sorted(self._groups.items()):
+            row = {"name": name} | _in_use(charge)
+            yield row | {"quotas": self._quotas[name]} if name in self._quotas else row
+
+    def totals(self) -> Object:
+        """Returns the field `inUse.total`, which rows by quota do not have."""
+        return {} if self._query.group_by == BY_QUOTA else {"total": _in_use(self._total)}
+
+
+def round_to_cents(amounts: Sequence[int]) -> list[int]:
+    """Rounds signed nanos to whole cents, such that they add up to the exact sum rounded half up.
+
+    All are rounded down first. The missing cents then go to those that lost the most.
+    """
+    rounded = [nanos - nanos % _CENT for nanos in amounts]
+    missing = (_nearest_cent(sum(amounts)) - sum(rounded)) // _CENT
+    by_loss = sorted(range(len(amounts)), key=lambda index: rounded[index] - amounts[index])
+    for index in by_loss[:missing]:
+        rounded[index] += _CENT
+    return rounded
+
+
+def _nearest_cent(nanos: int) -> int:
+    return (nanos + _CENT // 2) // _CENT * _CENT
+
+
+def _spending(spent: Mapping[str, int], rounded: Iterator[int]) -> Object:
+    """Returns the fields `spent` and `roundedCost`. If there is a cost, it takes the next of `rounded`."""
+    fields: Object = {"spent": _texts(spent)}
+    if COST in spent:
+        fields["roundedCost"] = _text(next(rounded), is_money=True)
+    return fields
+
+
+def _in_use(charge: Usage) -> Object:
+    pending = {name[1:]: nanos for name, nanos in charge.items() if name.startswith("-")}
+    return {
+        "charged": _texts(without_adjustments(charge)),
+        "running": _texts(rate_of(charge)),
+        "pending": _texts(pending),
+    }
+
+
+def _add(sums: Amounts, amounts: Mapping[str, int]) -> None:
+    for metric, nanos in amounts.items():
+        sums[metric] = sums.get(metric, 0) + nanos
+
+
+def _sum(parts: Iterable[Mapping[str, int]]) -> Amounts:
+    sums: Amounts = {}
+    for amounts in parts:
+        _add(sums, amounts)
+    return sums
+
+
+def _texts(amounts: Mapping[str, int]) -> dict[str, str]:
+    return {metric: _text(amounts[metric]) for metric in sorted(amounts)}
+
+
+def _text(nanos: int, *, is_money: bool = False) -> str:
+    digits = decimal_text(abs(nanos), is_money=is_money)
+    return f"-{digits}" if nanos < 0 else digits

@@ -1,0 +1,234 @@
+"""Computes the pages of a bill: it feeds the days (`days_reader.py`) to the sums (`bill_sums.py`), and adds the heading."""
+
+import asyncio
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import aclosing
+from dataclasses import dataclass, replace
+from datetime import date, timedelta
+from typing import Final
+
+from admission.enforcement import PATIENCE
+from admission.quota.books import Books
+from admission.quota.history import KEPT_DAYS
+from admission.quota.usage import QuotaLimit
+from admission.quota.view_cache import ViewCache
+from apis.garden.storage_keys import namespace_ledger_key, object_key
+from apis.garden.v1beta1.bill import LABEL_PREFIX, PAGE_ROWS, Unit, unit_of
+from apis.garden.v1beta1.correction import CORRECTION, DATE_INDEX, DAY_INDEX, amounts_of
+from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.quota import QUOTA
+from apis.meta.storage.record import Record
+from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object, valueclass
+from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
+from quotaapi.quotaserver.computed.bill_query import BillQuery
+from quotaapi.quotaserver.computed.bill_shares import visible_quotas
+from quotaapi.quotaserver.computed.bill_sums import BillSums, CorrectionLine, PresentUsage
+from quotaapi.quotaserver.computed.days_reader import DaysReader
+from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
+from storage.interface import Backend, Reader
+
+_ROWS_PER_STEP: Final = 250
+"""How many rows are formatted before other tasks get to run: a few milliseconds of work."""
+
+
+@valueclass
+class BillPage:
+    """The fields of a Bill, and the token of the next page, which is empty if this is the last."""
+
+    fields: Object
+    continue_token: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Biller:
+    """Computes pages of bills. Its methods raise the errors of storage, and StatusError.
+
+    A bill by day ends its page after the date that takes it to `page_rows` rows.
+    """
+
+    reader: Reader
+    backend: Backend
+    namespaces: NamespaceSource
+    metered: MeteredClusterReader
+    views: ViewCache
+    currency: str = ""
+    billing_labels: Sequence[str] = ()
+    page_rows: int = PAGE_ROWS
+
+    async def page(self, query: BillQuery) -> BillPage:
+        """Returns a page with all days that match the query. The caller must have the right to see those."""
+        days = DaysReader(self.reader, self.backend, query)
+        return await self._page(query, days, await days.ledgers(), date.min, [])
+
+    async def page_within_namespace(self, query: BillQuery) -> BillPage:
+        """Returns a page for someone whose right is only in `query.namespace`.
+
+        An earlier namespace of the same name may have been another team's. So its days are left out, and so is its
+        ledger, until the new namespace has taken that over.
+        """
+        name = query.namespace
+        days = DaysReader(self.reader, self.backend, query)
+        ledgers = await days.ledgers()
+        namespace = await self.namespaces.live_namespace(name)
+        if namespace is None:
+            warning = f"the namespace {name} does not exist, so only the bill of all namespaces has its days"
+            return await self._page(query, days, [], date.max, [warning])
+        if self._is_inherited(ledgers, name, text_at(namespace, "metadata", "uid")):
+            ledgers = []
+        created = text_at(namespace, "metadata", "creationTimestamp")
+        since = parse_rfc3339(created).date() if created else date.min
+        warning = f"this bill begins on {since}, when the namespace {name} was created"
+        return await self._page(
+            query, days, ledgers, since, [warning] if query.first < since else []
+        )
+
+    def _is_inherited(self, ledgers: Sequence[Record], namespace: str, uid: str) -> bool:
+        """Reports whether a namespace's ledger is still that of an earlier namespace of the same name."""
+        key = namespace_ledger_key(namespace)
+        stored = (self.views.selection(ledger).uid for ledger in ledgers if ledger.key == key)
+        return bool(uid) and next(stored, "") not in ("", uid)
+
+    async def _page(
+        self,
+        query: BillQuery,
+        days: DaysReader,
+        ledgers: Sequence[Record],
+        since: date,
+        warnings: Sequence[str],
+    ) -> BillPage:
+        books = await days.books(ledgers)
+        sums, last = await self._sums(query, days, books, since)
+        page = replace(query, last=last)
+        metrics = sums.metrics()
+        fields = {"rows": await _collected(sums.rows()), **sums.totals()}
+        if last >= query.now.date():
+            present = _present_usage(query, books)
+            metrics |= present.metrics()
+            fields["inUse"] = {"rows": await _collected(present.rows()), **present.totals()}
+        heading = self._heading(page, metrics, await self._limits(query, books))
+        heading["warnings"] = [*warnings, *self._warnings(page), *await self._meter_warnings(page)]
+        token = (last + timedelta(1)).isoformat() if last < query.last else ""
+        return BillPage(heading | fields, token)
+
+    async def _sums(
+        self, query: BillQuery, reader: DaysReader, books: Mapping[str, Books], since: date
+    ) -> tuple[BillSums, date]:
+        """Returns the sums of the page, and its last day. No day before `since` counts."""
+        today = query.now.date()
+        first = max(query.first, since, today - timedelta(KEPT_DAYS))
+        last = min(query.last, today)
+        sums = BillSums(query)
+        corrected = set(self.reader.index_values(CORRECTION.plural, DATE_INDEX))
+        async with aclosing(reader.days(books, first, last)) as dates:
+            async for when, days in dates:
+                has_corrections = when.isoformat() in corrected
+                sums.add(when, days, self._corrections(when, days if has_corrections else ()))
+                if query.by_day and sums.group_count >= self.page_rows and when < last:
+                    return sums, when
+        return sums, query.last
+
+    def _corrections(self, when: date, accounts: Iterable[str]) -> dict[str, list[CorrectionLine]]:
+        """Returns the corrections of the accounts on a date, oldest first."""
+        found = {}
+        for account in accounts:
+            records = self.reader.by_index(CORRECTION.plural, DAY_INDEX, f"{when}/{account}")
+            corrections = sorted((record.object() for record in records), key=_creation)
+            found[account] = [_correction_line(correction) for correction in corrections]
+        return found
+
+    async def _limits(self, query: BillQuery, books: Mapping[str, Books]) -> list[QuotaLimit]:
+        """Returns the limits and budgets of the quotas that apply to the bill's accounts now, and that it may name."""
+        quotas = {
+            (quota.name, quota.uid)
+            for of_account in books.values()
+            for quota in visible_quotas(query, of_account.owners)
+        }
+        if query.quota_uid:
+            quotas.add((query.quota, query.quota_uid))
+        limits: list[QuotaLimit] = []
+        for name, uid in quotas:
+            key = object_key(QUOTA.plural, *name.split("/"))
+            record = await self.reader.get(key, resource_version=0)
+            if record is not None and (view := self.views.quota(record)).uid == uid:
+                limits += (*view.limits, *(view.budget.limits if view.budget else ()))
+        return [limit for limit in limits if query.has_metric(limit.metric)]
+
+    def _heading(self, query: BillQuery, metrics: set[str], limits: Sequence[QuotaLimit]) -> Object:
+        # A name such as example.com/disk does not tell that it is a size, but the suffix of its limit does.
+        sizes = {limit.metric for limit in limits if limit.format == "BinarySI"}
+        ordered = sorted(metrics, key=lambda metric: (metric != COST, metric))
+        return {
+            "from": query.first.isoformat(),
+            "to": query.last.isoformat(),
+            "asOf": format_rfc3339(query.now),
+            **({"currency": self.currency} if self.currency else {}),
+            "groupBy": query.group_by,
+            "billingLabels": list(self.billing_labels),
+            "units": {
+                name: str(Unit.BYTES if name in sizes else unit_of(name)) for name in ordered
+            },
+            "restricted": sorted({limit.metric for limit in limits}),
+        }
+
+    def _warnings(self, query: BillQuery) -> Iterator[str]:
+        """Yields the warnings about the query. They do not depend on any spending, so they cannot reveal it."""
+        oldest = query.now.date() - timedelta(KEPT_DAYS)
+        if query.first < oldest:
+            yield f"the days before {oldest} are no longer kept"
+        key = query.group_by.removeprefix(LABEL_PREFIX)
+        if key != query.group_by and key not in self.billing_labels:
+            known = ", ".join(self.billing_labels) or "none"
+            yield (
+                f"{key} is not a billing label, so it is not being recorded. The billing labels are: {known}. "
+                "An administrator can add others with the server's flag --billing-labels"
+            )
+
+    async def _meter_warnings(self, query: BillQuery) -> list[str]:
+        """Returns a warning for each Meter that has been out of order on the bill's days, and still is."""
+        metering = await self.metered.metering(cached=True)
+        return [
+            f"the Meter {meter.name} has not been ready since {format_rfc3339(since)}, so spending "
+            f"from then on may be wrong: `kubectl describe meter {meter.name}` says why"
+            for meter in metering.meters.values()
+            if (since := meter.unready_since) is not None
+            and since + PATIENCE <= query.now
+            and since.date() <= query.last
+        ]
+
+
+def _present_usage(query: BillQuery, books: Mapping[str, Books]) -> PresentUsage:
+    """Returns the usage of the accounts that have some, and of the idle namespaces that a quota selects."""
+    present = {
+        account: of_account
+        for account, of_account in books.items()
+        if of_account.used or (of_account.owners.quotas and "/" not in account)
+    }
+    owners = {account: of_account.owners for account, of_account in present.items()}
+    charges = {account: of_account.used for account, of_account in present.items()}
+    return PresentUsage(query, owners, charges)
+
+
+def _creation(correction: Object) -> str:
+    return text_at(correction, "metadata", "creationTimestamp")
+
+
+def _correction_line(correction: Object) -> CorrectionLine:
+    spec = correction["spec"]
+    details = {
+        "name": correction["metadata"]["name"],
+        **{name: spec[name] for name in ("namespace", "date", "reason")},
+        "createdBy": text_at(correction, "status", "createdBy"),
+    }
+    return CorrectionLine(amounts_of(correction), details)
+
+
+async def _collected(rows: Iterable[Object]) -> list[Object]:
+    """Returns the rows as a list, and lets other tasks run while they are formatted."""
+    collected = []
+    for row in rows:
+        collected.append(row)
+        if len(collected) % _ROWS_PER_STEP == 0:
+            await asyncio.sleep(0)
+    return collected

@@ -1,0 +1,220 @@
+"""Reads the days of the accounts that a bill may include, one date at a time.
+
+**Each day is counted once, without holding a revision.** A day begins in a ledger, and the leader later moves it to the
+history in one transaction (`admission.quota.books`). This reader takes the ledgers from the watch cache first, and
+reads the history from etcd afterwards. A day that moves in between is found in both places, and the history wins. A
+day that had already left the cached ledger was in the history before we looked. The opposite order could miss it.
+
+**Reads grow with the answer.** The history is ordered by date and then by account, so:
+
+* the whole company's bill reads one range for each date;
+* a namespace's bill reads its own keys, for many dates in one request;
+* a quota's bill first looks up its accounts, in the index of the cached ledgers and in each month's list of members,
+  and then reads their keys in the same way.
+
+This module only narrows down what is read. It may return days that do not belong in the bill, such as those before a
+namespace joined the quota. `bill_shares.py` decides what is included.
+
+**Memory is bounded by one date**, however long the range is. Dates that are in the future or no longer kept are not
+read at all.
+"""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping, Sequence
+from datetime import date, timedelta
+from itertools import groupby
+from typing import Final
+
+from admission.quota.books import Books, Day
+from admission.quota.charge_targets import usage_name
+from admission.quota.history import account_of, books_of, read_day
+from admission.quota.spending import millis_of
+from apis.garden.storage_keys import (
+    day_key,
+    days_prefix,
+    idle_spending_prefix,
+    members_prefix,
+    namespace_ledgers_prefix,
+    resource_prefix,
+)
+from apis.garden.v1beta1.quotausage import QUOTA_USAGE
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Unavailable
+from quotaapi.apiserver.offload import in_parts
+from quotaapi.quotaserver.computed.bill_query import BillQuery
+from quotaapi.quotaserver.computed.bill_shares import is_about_quotas
+from quotaapi.quotaserver.computed.ledger_indexes import IDLE_BY_USAGE, LEDGERS_BY_QUOTA
+from storage.interface import Backend, Reader
+from storage.paging import read_pages
+
+_KEYS_PER_READ: Final = 500
+"""Decoding this many records takes about ten milliseconds, during which no other task runs."""
+
+DaysOfDate = tuple[date, dict[str, Day]]
+"""A date, and the day of each account that has spent something on it."""
+
+
+class DaysReader:
+    """Reads the books and the history for one bill. Its methods raise Unavailable and StorageError."""
+
+    def __init__(self, reader: Reader, backend: Backend, query: BillQuery) -> None:
+        self._reader = reader
+        self._backend = backend
+        self._query = query
+
+    async def ledgers(self) -> list[Record]:
+        """Returns the cached ledgers that the bill may need. Call this before `days`."""
+        # The cache gets a moment to catch up. In an etcd with other tenants it may never reach the newest revision.
+        await self._reader.current_version()
+        if not self._reader.synced:
+            raise Unavailable("the watch cache has not been loaded")
+        quota = self._query.quota
+        if self._query.namespace or not quota:
+            prefixes = (
+                namespace_ledgers_prefix(self._query.namespace),
+                resource_prefix(QUOTA_USAGE.plural, self._query.namespace),
+                idle_spending_prefix(self._query.namespace),
+            )
+            return _with_books(record for prefix in prefixes for record in self._cached(prefix))
+        usages = self._reader.by_index(QUOTA_USAGE.plural, "quota", quota)
+        idle = self._reader.by_hidden_index(IDLE_BY_USAGE, _usage_of(quota))
+        bound = _with_books((*usages, *idle))
+        return [
+            *self._reader.by_hidden_index(LEDGERS_BY_QUOTA, quota),
+            *bound,
+            *self._namespace_ledgers(account_of(record.key) for record in bound),
+        ]
+
+    async def books(self, ledgers: Sequence[Record]) -> dict[str, Books]:
+        """Returns the books in the ledgers by account, advanced to the time of the bill."""
+        now_millis = millis_of(self._query.now)
+        found = {}
+        async for some in in_parts(ledgers):
+            for ledger in some:
+                if (books := books_of(ledger)) is not None:
+                    found[account_of(ledger.key)] = books.advanced(now_millis)
+        return found
+
+    async def days(
+        self, books: Mapping[str, Books], first: date, last: date
+    ) -> AsyncGenerator[DaysOfDate, None]:
+        """Yields each date from `first` to `last` inclusive. `books` are those of `ledgers`."""
+        open_days = _OpenDays(first, last)
+        open_days.add(books)
+        dates = [first + timedelta(number) for number in range((last - first).days + 1)]
+        for _, grouped in groupby(dates, key=lambda when: when.month):
+            of_month = list(grouped)
+            accounts = await self._accounts(books, of_month[0])
+            if accounts is None:
+                recorded = self._ranges(of_month)
+            else:
+                # The day of a quota with bindings has no labels, so it needs its namespace's day.
+                of_namespaces = self._namespace_ledgers(accounts - books.keys())
+                open_days.add(await self.books(of_namespaces), since=of_month[0])
+                accounts |= {account.partition("/")[0] for account in accounts}
+                recorded = self._keys(of_month, sorted(accounts))
+            async for when, days in recorded:
+                yield when, open_days.take(when) | days
+                await asyncio.sleep(0)
+
+    async def _accounts(self, books: Mapping[str, Books], month: date) -> set[str] | None:
+        """Returns the accounts to read in a month, or None if only a range can find them."""
+        namespace = self._query.namespace
+        quota = self._query.quota
+        if namespace and quota:
+            return {namespace, f"{namespace}/{_usage_of(quota)}"}
+        if not quota:
+            return {namespace} if namespace and not is_about_quotas(self._query) else None
+        accounts = set(books)
+        prefix = members_prefix(month, quota)
+        async for page in read_pages(self._backend, prefix, revision=0, max_keys=_KEYS_PER_READ):
+            accounts.update(record.key.removeprefix(prefix) for record in page)
+        return accounts
+
+    async def _ranges(self, dates: Sequence[date]) -> AsyncGenerator[DaysOfDate, None]:
+        """Yields the recorded days of all accounts, or of all those in the bill's namespace."""
+        namespace = self._query.namespace
+        for when in dates:
+            prefix = days_prefix(when)
+            days = {}
+            within = prefix
+            if namespace:
+                days = (await self._read([when], [namespace]))[when]
+                within = f"{prefix}{namespace}/"
+            async for page in read_pages(
+                self._backend, within, revision=0, max_keys=_KEYS_PER_READ
+            ):
+                for record in page:
+                    days[record.key.removeprefix(prefix)] = read_day(record)
+            yield when, days
+
+    async def _keys(
+        self, dates: Sequence[date], accounts: Sequence[str]
+    ) -> AsyncGenerator[DaysOfDate, None]:
+        """Yields the recorded days of the given accounts. If those are few, several dates share a request."""
+        step = max(1, _KEYS_PER_READ // max(1, len(accounts)))
+        for start in range(0, len(dates), step):
+            for of_date in (await self._read(dates[start : start + step], accounts)).items():
+                yield of_date
+
+    async def _read(
+        self, dates: Sequence[date], accounts: Sequence[str]
+    ) -> dict[date, dict[str, Day]]:
+        found: dict[date, dict[str, Day]] = {when: {} for when in dates}
+        wanted = [(day_key(when, name), when, name) for when in dates for name in accounts]
+        for start in range(0, len(wanted), _KEYS_PER_READ):
+            some = wanted[start : start + _KEYS_PER_READ]
+            _, snapshots = await self._backend.read([key for key, _, _ in some])
+            for key, when, account in some:
+                if (record := snapshots[key].record) is not None:
+                    found[when][account] = read_day(record)
+        return found
+
+    def _namespace_ledgers(self, accounts: Iterable[str]) -> list[Record]:
+        """Returns the ledgers of the namespaces of those accounts that belong to a quota with bindings."""
+        if self._query.namespace:
+            return []  # `ledgers` has returned it already.
+        namespaces = {account.partition("/")[0] for account in accounts if "/" in account}
+        return [
+            ledger for name in namespaces for ledger in self._cached(namespace_ledgers_prefix(name))
+        ]
+
+    def _cached(self, prefix: str) -> Sequence[Record]:
+        if (records := self._reader.cached(prefix)) is None:
+            raise Unavailable("the watch cache has not been loaded")
+        return records
+
+
+class _OpenDays:
+    """The days that are still in ledgers. It holds only the next day of each, since a ledger can span any number."""
+
+    def __init__(self, first: date, last: date) -> None:
+        self._first = first
+        self._last = last
+        self._next: defaultdict[date, dict[str, tuple[Day, Iterator[Day]]]] = defaultdict(dict)
+
+    def add(self, books: Mapping[str, Books], since: date | None = None) -> None:
+        for account, of_account in books.items():
+            self._queue(account, of_account.days(since or self._first, self._last))
+
+    def take(self, when: date) -> dict[str, Day]:
+        """Returns the days of a date by account. Dates must be taken in order."""
+        days = {}
+        for account, (day, following) in self._next.pop(when, {}).items():
+            days[account] = day
+            self._queue(account, following)
+        return days
+
+    def _queue(self, account: str, days: Iterator[Day]) -> None:
+        if (day := next(days, None)) is not None:
+            self._next[day.date][account] = (day, days)
+
+
+def _with_books(records: Iterable[Record]) -> list[Record]:
+    return [record for record in records if record.header.books is not None]
+
+
+def _usage_of(quota: str) -> str:
+    namespace, _, name = quota.partition("/")
+    return usage_name(namespace, name)

@@ -1,0 +1,47 @@
+"""Finds the hidden records of one quota in the watch cache, so that its reports do not look at those of others."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from admission.quota.history import books_of
+from admission.quota.view_cache import ViewCache
+from admission.quota.views import QuotaView
+from apis.garden.storage_keys import IDLE_SPENDING, NAMESPACE_LEDGERS, namespace_ledgers_prefix
+from apis.meta.storage.record import Record
+from storage.interface import HiddenIndex, Reader
+
+
+def _ended_days(ledger: Record) -> object:
+    return (ledger.header.books or {}).get("ended")
+
+
+def _owning_quotas(ledger: Record) -> set[str]:
+    books = books_of(ledger)
+    if books is None:
+        return set()
+    owners = (books.owners, *(span.owners for span in books.ended))
+    return {quota.name for of_day in owners for quota in of_day.quotas}
+
+
+LEDGERS_BY_QUOTA: Final = HiddenIndex(
+    NAMESPACE_LEDGERS, lambda ledger: (ledger.body, _ended_days(ledger)), _owning_quotas
+)
+"""The ledgers of namespaces, by `namespace/name` of each quota that selects them or that owns a day in their books."""
+
+IDLE_BY_USAGE: Final = HiddenIndex(
+    IDLE_SPENDING, lambda _record: None, lambda record: (record.key.rpartition("/")[2],)
+)
+"""The records of idle spending, by the name of their QuotaUsage."""
+
+
+def selected_ledgers(
+    reader: Reader, views: ViewCache, quota: QuotaView, namespace: str = ""
+) -> Iterator[Record]:
+    """Yields the ledgers of the namespaces that a quota selects, in key order; at most that of `namespace` if it is given."""
+    if namespace:
+        candidates = reader.cached(namespace_ledgers_prefix(namespace)) or ()
+    else:
+        candidates = reader.by_hidden_index(LEDGERS_BY_QUOTA, f"{quota.namespace}/{quota.name}")
+    for ledger in candidates:
+        if any(selecting.uid == quota.uid for selecting in views.selection(ledger).quotas):
+            yield ledger

@@ -1,0 +1,148 @@
+"""The sums of a bill agree with each other, whatever was spent and however it is grouped."""
+
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import replace
+from datetime import UTC, date, datetime, timedelta
+from fractions import Fraction
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from admission.quota.books import Day, Owners, OwningQuota
+from apis.meta.types.quantity import NANOS
+from apis.meta.values import Object
+from quotaapi.quotaserver.computed.bill_query import BillQuery
+from quotaapi.quotaserver.computed.bill_sums import (
+    BillSums,
+    CorrectionLine,
+    PresentUsage,
+    round_to_cents,
+)
+
+DATES = [date(2026, 1, 30) + timedelta(number) for number in range(4)]
+WHOLE = BillQuery(datetime(2026, 3, 1, tzinfo=UTC), DATES[0], DATES[-1])
+CENT = NANOS // 100
+
+ROOT = OwningQuota("p/root", "1")
+CHILD = OwningQuota("p/child", "2", "p/root")
+GRANDCHILD = OwningQuota("p/grandchild", "3", "p/child")
+OTHER = OwningQuota("p/other", "4")
+BOUND = OwningQuota("p/other", "5")
+"""A quota with bindings, which had the name of a quota with a selector."""
+
+Dates = dict[date, tuple[dict[str, Day], dict[str, list[CorrectionLine]]]]
+
+metrics = st.sampled_from(["cost", "cpu"])
+amounts = st.dictionaries(metrics, st.integers(1, 10**20) | st.integers(1, 3 * CENT), min_size=1)
+signed = st.integers(-3 * CENT, 3 * CENT).filter(bool)
+lines = st.builds(CorrectionLine, st.dictionaries(metrics, signed, min_size=1), st.just({}))
+owners = st.builds(
+    Owners,
+    st.sampled_from([(), (ROOT,), (OTHER,), (ROOT, OTHER, CHILD), (ROOT, CHILD, GRANDCHILD)]),
+    st.dictionaries(st.just("team"), st.sampled_from(["x", "y"])),
+)
+queries = st.builds(
+    replace,
+    st.just(WHOLE),
+    group_by=st.sampled_from(["namespace", "label:team"]),
+    by_day=st.booleans(),
+    quota=st.sampled_from(["", "p/root", "p/child", "p/other"]),
+    metrics=st.frozensets(metrics),
+)
+
+
+@st.composite
+def histories(draw: st.DrawFn) -> Dates:
+    history: Dates = {}
+    for when in DATES:
+        days = {}
+        corrections = {}
+        for namespace in sorted(draw(st.sets(st.sampled_from("abc")))):
+            days[namespace] = Day(when, draw(amounts), draw(owners))
+            corrections[namespace] = draw(st.lists(lines, max_size=2))
+            if draw(st.booleans()):
+                days[f"{namespace}/p.other"] = Day(when, draw(amounts), Owners((BOUND,)))
+        history[when] = days, corrections
+    return history
+
+
+def bill_of(history: Dates, query: BillQuery) -> Object:
+    sums = BillSums(query)
+    for when, (days, corrections) in history.items():
+        if query.first <= when <= query.last:
+            sums.add(when, days, corrections)
+    return {"rows": list(sums.rows()), **sums.totals()}
+
+
+def sum_of(items: Iterable[Object]) -> dict[str, Fraction]:
+    total: dict[str, Fraction] = {}
+    for item in items:
+        for metric, text in item["spent"].items():
+            total[metric] = total.get(metric, 0) + Fraction(text)
+    return {metric: amount for metric, amount in total.items() if amount}
+
+
+@given(histories(), queries)
+def test_rows_days_and_rounded_costs_add_up_to_the_total(history: Dates, query: BillQuery) -> None:
+    bill = bill_of(history, query)
+
+    assert sum_of(bill["rows"]) == sum_of(bill["days"]) == sum_of([bill["total"]])
+    rounded = sum(Fraction(row.get("roundedCost", 0)) for row in bill["rows"])
+    assert rounded == Fraction(bill["total"].get("roundedCost", 0))
+
+
+@given(histories(), st.sampled_from(["namespace", "label:team"]))
+def test_the_total_has_each_namespace_and_correction_once(history: Dates, group_by: str) -> None:
+    expected = Counter[str]()
+    for days, corrections in history.values():
+        for namespace, of_namespace in corrections.items():
+            for spent in (days[namespace].spent, *(line.spent for line in of_namespace)):
+                expected.update(spent)
+
+    total = bill_of(history, replace(WHOLE, group_by=group_by))["total"]
+
+    assert {name: Fraction(text) * NANOS for name, text in total["spent"].items()} == expected
+
+
+@given(histories(), queries, st.sampled_from(DATES[1:]))
+def test_adjacent_ranges_add_up(history: Dates, query: BillQuery, cut: date) -> None:
+    earlier = bill_of(history, replace(query, last=cut - timedelta(1)))
+    later = bill_of(history, replace(query, first=cut))
+
+    assert sum_of([earlier["total"], later["total"]]) == sum_of([bill_of(history, query)["total"]])
+
+
+@given(histories(), st.sampled_from([ROOT, CHILD, GRANDCHILD, OTHER]))
+def test_the_row_of_a_quota_is_the_total_of_its_bill(history: Dates, quota: OwningQuota) -> None:
+    rows = bill_of(history, replace(WHOLE, group_by="quota"))["rows"]
+    own = bill_of(history, replace(WHOLE, quota=quota.name))
+
+    assert sum_of(row for row in rows if row["name"] == quota.name) == sum_of([own["total"]])
+
+
+@given(histories())
+def test_the_bill_of_a_quota_names_only_its_descendants(history: Dates) -> None:
+    bill = bill_of(history, replace(WHOLE, group_by="quota", quota=CHILD.name))
+
+    assert {row["name"] for row in bill["rows"]} <= {CHILD.name, GRANDCHILD.name}
+
+
+@given(st.lists(st.integers(-5 * CENT, 5 * CENT)))
+def test_rounding_moves_each_amount_by_less_than_a_cent(exact: list[int]) -> None:
+    rounded = round_to_cents(exact)
+
+    assert all(nanos % CENT == 0 for nanos in rounded)
+    assert all(abs(after - before) < CENT for before, after in zip(exact, rounded, strict=True))
+    assert abs(sum(rounded) - sum(exact)) <= CENT // 2
+
+
+def test_pending_amounts_are_in_use_but_not_running() -> None:
+    charges = {"a": {"cpu": 4 * NANOS, "-cpu": 3 * NANOS}, "b": {"cpu": NANOS, "pods": NANOS}}
+    query = replace(WHOLE, metrics=frozenset({"cpu"}))
+
+    present = PresentUsage(query, dict.fromkeys(charges, Owners()), charges)
+
+    assert present.totals() == {
+        "total": {"charged": {"cpu": "5"}, "running": {"cpu": "2"}, "pending": {"cpu": "3"}}
+    }

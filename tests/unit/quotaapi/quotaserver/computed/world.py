@@ -1,0 +1,149 @@
+"""A registry with a clock that only the test moves, for tests of usage reports and bills."""
+
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from urllib.parse import urlencode
+
+from admission.interface import FencingToken
+from admission.quota.spending import millis_of
+from admission.quota.write_rules.namespace_change import NamespaceChange
+from apis.garden.v1beta1.register import BILL, BY_KIND
+from apis.garden.v1beta1.usagereport import LISTS
+from apis.meta.encoding.codec import Decoded
+from apis.meta.storage.transaction import Put, Transaction
+from apis.meta.values import Object
+from quotaapi.apiserver.endpoints.request import query
+from quotaapi.apiserver.endpoints.request.list_options import list_query
+from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
+from quotaapi.controllers.bookkeeping import record_days
+from quotaapi.controllers.context import ControllerContext
+from quotaapi.quotaserver.computed.bill_rest import BillRest
+from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
+from quotaapi.quotaserver.subresources.usage import usage_query
+from tests.builders import a_claim, an_object
+from tests.fakes.controllers import context_of
+from tests.fakes.registry_rig import USER
+from tests.fakes.stored_registry import StoredRegistry, a_stored_registry
+
+START = datetime(2026, 1, 29, 12, tzinfo=UTC)
+"""Noon, three days before February."""
+
+_LEADER = ".internal/leader"
+
+
+class World:
+    """The registry, the leader's work on it, and its reports. `pages` has the lists of each page that was read."""
+
+    registry: StoredRegistry
+    token: FencingToken
+
+    def __init__(self) -> None:
+        self.now = START
+        self.pages: list[Object] = []
+
+    def wait(self, *, days: int = 0, hours: int = 0) -> None:
+        self.now += timedelta(days=days, hours=hours)
+
+    async def have(self, *objects: Object) -> None:
+        for obj in objects:
+            rest = self.registry.served[BY_KIND[obj["kind"]].plural]
+            namespace = obj["metadata"].get("namespace", "")
+            await rest.create(USER, namespace, Decoded(obj), WriteOptions())
+
+    async def delete(self, plural: str, namespace: str, name: str) -> None:
+        await self.registry.served[plural].delete(USER, namespace, name, DeleteOptions())
+
+    async def create_namespace(self, name: str, cost: str, **labels: str) -> None:
+        """Creates a namespace, or replaces it with a new one, with a claim that costs this much per hour."""
+        namespaces = self.registry.namespaces
+        namespaces.put(name, labels, uid=f"{name}-{self.now:%j%H}")
+        namespaces.cluster[name]["metadata"]["creationTimestamp"] = f"{self.now:%FT%TZ}"
+        if cost:
+            await self.have(a_claim(metrics={"cost": cost}, namespace=name, binding=None))
+
+    async def relabel(self, name: str, **labels: str) -> None:
+        self.registry.namespaces.cluster[name]["metadata"]["labels"] = labels
+        await self.follow(name)
+
+    async def follow(self, *namespaces: str) -> None:
+        """Updates the selections of namespaces, as the leader does."""
+        for name in namespaces:
+            change = NamespaceChange(await self.registry.resolver.resolve(name))
+            await self._leader().write_ledgers(change)
+
+    async def record_days(self) -> None:
+        """Moves the days that have ended to the history, as the leader does."""
+        await self.registry.reader.current_version()
+        await record_days(self._leader(), millis_of(self.now))
+
+    async def correct(self, name: str, namespace: str, day: str, cost: str) -> None:
+        spec = {"namespace": namespace, "date": day, "metrics": {"cost": cost}}
+        await self.have(an_object("Correction", name=name, spec=spec | {"reason": f"why {name}"}))
+
+    async def bill_pages(self, within: str, parameters: str, page_rows: int) -> list[Object]:
+        """Lists the bills of all namespaces, or `within` one. `parameters` is the query of the URL."""
+        rest = BillRest(replace(self.registry.biller, page_rows=page_rows), lambda: self.now)
+        asked = list_query(BILL, parameters)
+        bills = []
+        while True:
+            page = await rest.list(within, asked)
+            bills += [record.object() for record in page.records]
+            if not page.continue_token:
+                return bills
+            asked = replace(asked, continue_token=page.continue_token)
+
+    async def bill(self, parameters: str = "", *, within: str = "") -> Object:
+        """Returns the cost of this year, unless `parameters` ask for something else."""
+        defaults = "&from=2026-01-01&metrics=cost"
+        (bill,) = await self.bill_pages(within, (parameters + defaults).lstrip("&"), 1000)
+        return bill
+
+    async def quota_bill(self, quota: str, **parameters: str) -> Object:
+        """Returns the bill of this year in the usage report of the quota `namespace/name`."""
+        page = await self.page(quota, {"include": "bill", "from": "2026-01-01"} | parameters)
+        bill: Object = page["bill"]
+        return bill
+
+    async def report(self, name: str = "garden-trial/quota", **parameters: str) -> Object:
+        """Reads all pages of a usage report, and joins their lists."""
+        report = await self.page(name, parameters)
+        token = report.pop("continue", "")
+        while token:
+            page = await self.page(name, parameters | {"continue": token})
+            for field in report.keys() & LISTS:
+                report[field] += page[field]
+            token = page.get("continue", "")
+        return report
+
+    async def page(self, name: str, parameters: Mapping[str, str]) -> Object:
+        """Returns a page for the quota `namespace/name`, or for an AppliedQuota if the name has no slash."""
+        registry = self.registry
+        asked = usage_query(query.parse(urlencode(parameters)), self.now)
+        reporter = UsageReporter(registry.biller, registry.dependencies, registry.resolver)
+        namespace, _, quota = name.partition("/")
+        if not quota:
+            return await reporter.of_applied_quota(name, asked)
+        page = await reporter.of_quota(namespace, quota, asked)
+        self.pages.append({field: [*page.get(field, ())] for field in LISTS})
+        return page
+
+    def _leader(self) -> ControllerContext:
+        context = context_of(self.registry.served)
+        return replace(context, evaluator=self.registry.evaluator, fencing_token=lambda: self.token)
+
+
+@asynccontextmanager
+async def a_world() -> AsyncIterator[World]:
+    world = World()
+    async with a_stored_registry(clock=lambda: world.now) as world.registry:
+        taken = await world.registry.backend.commit(Transaction({}, [Put(_LEADER, b"{}")]))
+        world.token = FencingToken(_LEADER, taken.revision)
+        await world.registry.reader.current_version()
+        yield world
+
+
+def costs(bill: Object) -> list[tuple[str, str]]:
+    """Returns the name and the cost of each row of a bill."""
+    return [(row["name"], row["spent"]["cost"]) for row in bill["rows"]]
