@@ -1,11 +1,12 @@
-/* Spending: the ledgers of two projects and their quota's total, written by two replicas with any clocks.
+/* The running sums of a budget: the ledgers of two namespaces and their quota's total, written by two replicas with any clocks.
  *
  *   Replica   admission/quota/spending.py, spending_ledgers.py, balances.py
  *
- * A replica reads, takes any time from its clock, and commits at any later moment, or never. Its write makes a project
- * use one unit more or less. With WAITING, a unit may also be a claim that waits: it is charged, and spends only once
- * it has started. `waiting` is the adjustment `-metric` in a ledger. A project that uses nothing has no QuotaUsage, so the guard of that key can hold again,
- * and its spending is in a second record. Days and months only divide the same sum, and are left out.
+ * A replica reads, takes any time from its clock, and commits at any later moment, or never. Its write makes a namespace
+ * (`project`) use one unit more or less. With WAITING, a unit may also be a claim that waits: it is charged, and spends only once
+ * it has started. `waiting` is the adjustment `-metric` in a ledger. A namespace that uses nothing has no QuotaUsage, so the guard
+ * of that key can hold again, and its spending is in a second record. Months only divide the same sum, and are left out.
+ * books.pml has the days.
  */
 
 #ifndef WRITES
