@@ -156,11 +156,3 @@ def parse_ledger_key(key: str) -> tuple[str, str, str] | None:
             return "quotas", namespace, name
         case _:
             return None
-
-
-HISTORY = f"{UNCACHED}history/"
-
-
-def parse_history_key(key: str) -> tuple[str, str]:
-    name, namespace, day = key.removeprefix(HISTORY).split("/")
-    return object_key("quotausages", namespace, name), day

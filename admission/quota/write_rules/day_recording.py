@@ -3,6 +3,7 @@
 The days' records, their index entries and the ledger are one transaction, so a day is always in exactly one of the two
 places. A day normally has no record yet. It can have one if its ledger was removed, and a replica whose clock was
 behind then created it again on the same day. The amounts are added in that case, so that neither part is lost.
+The day keeps its owners, because bills and Corrections may already have relied on them.
 """
 
 from collections.abc import Mapping
@@ -106,7 +107,9 @@ class DayRecording:
     def _record(self, balances: Balances, day: Day) -> None:
         key, *index_keys = self._keys_of(day)
         if (existing := balances.read(key)) is not None:
-            day = replace(day, spent=added(read_day(existing).spent, day.spent))
+            recorded = read_day(existing)
+            day = replace(recorded, spent=added(recorded.spent, day.spent))
+            index_keys = []
         balances.put(key, encode_day(day), NO_HEADER)
         for index_key in index_keys:
             if balances.read(index_key) is None:

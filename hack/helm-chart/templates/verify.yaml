@@ -43,8 +43,11 @@ spec:
               requests:
                 cpu: 100m
                 memory: 128Mi
+              {{- with dig "limits" "memory" "" .Values.resources }}
+              # It needs less memory for each object than a server does.
               limits:
-                memory: 512Mi
+                memory: {{ . }}
+              {{- end }}
             {{- include "quotaapi.container" . | nindent 12 }}
             {{- with include "quotaapi.etcdMount" . }}
             volumeMounts:

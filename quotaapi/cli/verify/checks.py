@@ -27,6 +27,7 @@ from quotaapi.cli.verify.stored_objects import (
     sums_of,
     text_of_sums,
 )
+from quotaapi.cli.verify.stored_spending import wrong_metrics
 
 NO_BALANCE = LedgerBalance()
 _CHARGED = " and ".join(CHARGED_KINDS)
@@ -48,6 +49,11 @@ class Findings:
     def compare(self, subject: str, what: str, expected: Sums, found: Sums) -> None:
         if any(expected[m] != found[m] for m in expected.keys() | found.keys()):
             self.add(subject, what, text_of_sums(expected), text_of_sums(found))
+
+    def compare_spent(self, subject: str, what: str, expected: Sums, found: Sums) -> None:
+        """Compares sums over time, which are shown as the integers that are stored."""
+        for metric in wrong_metrics(expected, found):
+            self.add(subject, f"{metric} {what}", expected[metric], found[metric])
 
 
 def check(state: VerifiedState, affected: Affected, findings: Findings) -> None:

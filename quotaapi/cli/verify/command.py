@@ -25,8 +25,8 @@ from storage.interface import StorageError
 SHOWN_VIOLATIONS = 20
 DESCRIPTION = (
     "Check at every revision in etcd's history that all quotas and ledgers equal the sum of the charges "
-    "of the stored shoots and claims, and that what they have spent, and its daily history, equal those sums "
-    "over time. The verification can run while servers are running, and only reads, except for the key "
+    "of the stored shoots and claims, and that budgets and the bill equal those sums over time, with their "
+    "corrections. The verification can run while servers are running, and only reads, except for the key "
     "that --continue needs. Exit codes: "
     "0, all balances are exact; 1, violations were found; 2, the history is empty or cannot be read."
 )
@@ -64,6 +64,11 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
         help="also report revisions that raised a usage above its limit, except by repricing, "
         "by what a claim has observed, or by a namespace that joins a quota",
     )  # fmt: skip
+    add(
+        "--history", action="store_true",
+        help="also read all recorded days of the bill, and check their index and their corrections; "
+        "without it, a day is checked only in the revision that records it",
+    )  # fmt: skip
     add("--json", action="store_true", help="print the result as one JSON object")
     options = parser.parse_args(arguments)
     check_etcd_flags(parser, options)
@@ -83,7 +88,8 @@ async def _run(options: argparse.Namespace) -> int:
         async with etcd_client(options) as client:
             store = EtcdStore(client, prefix=options.etcd_prefix)
             first = await load_checkpoint(store) if options.continued else options.from_revision
-            span = await verify(store, RevisionRange(first, options.to_revision), verifier, report)
+            wanted = RevisionRange(first, options.to_revision)
+            span = await verify(store, wanted, verifier, report, with_history=options.history)
             if options.continued:
                 await save_checkpoint(store, span.last)
     except (Unreadable, EmbeddedEtcdError, StorageError, Unavailable, OSError) as error:

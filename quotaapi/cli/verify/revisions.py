@@ -1,12 +1,11 @@
 """Reads etcd's history of a prefix, revision by revision, and passes it to a verifier."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 
-from apis.garden.storage_keys import HISTORY
-from apis.meta.storage.keys import INTERNAL
+from apis.meta.storage.keys import INTERNAL, UNCACHED
 from apis.meta.storage.record import Record
 from quotaapi.cli.verify.stored_objects import LedgerViolation
 from quotaapi.cli.verify.verifier import Verifier
@@ -21,7 +20,6 @@ further watch without events may take twice as long, up to this. The limit is be
 `storage.etcd.watch` writes the progress key, since a verification must not write."""
 IDLE_ROUNDS = 12
 """Watches in a row without events, after which the verification fails."""
-_PAGE_KEYS = 500
 
 
 class Unreadable(Exception):
@@ -41,9 +39,12 @@ async def verify(
     span: RevisionRange,
     verifier: Verifier,
     report: Callable[[LedgerViolation], None],
+    *,
+    with_history: bool = False,
 ) -> RevisionRange:
     """Checks every revision of a span. Returns the span with its actual limits.
 
+    `with_history` also reads all recorded days at the last revision, which takes longer the older the store is.
     Raises Unreadable, StorageError, Unavailable.
     """
     newest = await backend.current_revision()
@@ -54,17 +55,19 @@ async def verify(
     if last > newest:
         raise Unreadable(f"revision {last} does not exist yet: the newest is {newest}")
     try:
-        violations = verifier.load(first, await _read_all(backend, first))
-        async for page in read_pages(backend, HISTORY, revision=first, max_keys=_PAGE_KEYS):
-            verifier.spending.add_history(page)
+        async for page in _read_present(backend, first):
+            verifier.add(page)
     except Expired:
         oldest = await _oldest(backend, newest)
         raise Unreadable(
             f"revision {first} is compacted: the oldest that etcd has is {oldest}"
         ) from None
-    for violation in (*violations, *verifier.check_history(first)):
+    for violation in verifier.load(first):
         report(violation)
     await _follow(backend, RevisionRange(first, last), verifier, report)
+    if with_history:
+        for violation in await _check_history(backend, last, verifier):
+            report(violation)
     if not (verifier.versions or verifier.statistics.changes):
         raise Unreadable(f"there are no keys from revision {first} to {last}")
     return RevisionRange(first, last)
@@ -84,14 +87,28 @@ async def _oldest(backend: Backend, last: int) -> int:
     return low
 
 
-async def _read_all(backend: Backend, revision: int) -> Sequence[Record]:
-    """Returns everything but the history of spending, which may be many times as large."""
-    found: list[Record] = []
-    async for page in read_pages(backend, "", revision=revision, max_keys=_PAGE_KEYS):
-        found += (record for record in page if record.key < HISTORY)
-        if page and page[-1].key >= HISTORY:
-            break
+def _read_present(backend: Backend, revision: int) -> AsyncIterator[Sequence[Record]]:
+    """Yields everything but the history of spending, which may be many times as large."""
+    return read_pages(backend, "", revision=revision, end_before=UNCACHED)
+
+
+async def _look_up(backend: Backend, keys: Iterable[str], revision: int) -> dict[str, Record]:
+    """Returns the records that existed under `keys` at a past revision."""
+    found: dict[str, Record] = {}
+    for key in keys:
+        page = await backend.range(key, end_before=key + "\0", revision=revision)
+        found.update((record.key, record) for record in page.records)
     return found
+
+
+async def _check_history(
+    backend: Backend, revision: int, verifier: Verifier
+) -> list[LedgerViolation]:
+    check = verifier.history_check(revision)
+    async for page in read_pages(backend, UNCACHED, revision=revision):
+        check.add(page)
+    check.finish()
+    return verifier.counted(check.findings)
 
 
 async def _follow(
@@ -116,7 +133,7 @@ async def _follow(
                 if revision > span.last:
                     return
                 reached = max(reached, revision)
-                for violation in _check(verifier, revision, events):
+                for violation in await _check(backend, verifier, revision, events):
                     report(violation)
                 if reached == span.last:
                     return
@@ -127,11 +144,15 @@ async def _follow(
             raise Unreadable(f"no history after revision {reached}")
 
 
-def _check(verifier: Verifier, revision: int, events: Sequence[RawEvent]) -> list[LedgerViolation]:
+async def _check(
+    backend: Backend, verifier: Verifier, revision: int, events: Sequence[RawEvent]
+) -> list[LedgerViolation]:
     """Returns the violations of a revision, including wrong positions of events, by which watches resume."""
     if not events:
         return []
-    found = verifier.apply(revision, [(event.key, event.record) for event in events])
+    changes = [(event.key, event.record) for event in events]
+    history = await _look_up(backend, verifier.wanted_history(changes), revision - 1)
+    found = verifier.apply(revision, changes, history)
     for index, event in enumerate(events):
         if event.position != index:
             found.append(
@@ -156,10 +177,13 @@ async def _history(
 
 
 async def _is_complete(backend: Backend, last: int, verifier: Verifier) -> bool:
-    stored = {r.key: r.mod_revision for r in await _read_all(backend, last)}
-    read = verifier.versions
-    return _without_internal(stored) == _without_internal(read)
-
-
-def _without_internal(versions: dict[str, int]) -> dict[str, int]:
-    return {key: v for key, v in versions.items() if not key.startswith(INTERNAL)}
+    """Returns whether the verifier has the same version of every object and ledger as etcd at the last revision."""
+    unseen = sum(not key.startswith(INTERNAL) for key in verifier.versions)
+    async for page in _read_present(backend, last):
+        for record in page:
+            if record.key.startswith(INTERNAL):
+                continue
+            if verifier.versions.get(record.key) != record.mod_revision:
+                return False
+            unseen -= 1
+    return unseen == 0

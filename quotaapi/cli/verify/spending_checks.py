@@ -1,200 +1,125 @@
-"""Checks what ledgers have spent, and the history of it.
+"""Checks the running sums of budgets.
 
-At the first revision, the days of each project must add up to its ledger. Each later write of a ledger must add
-exactly its previous rate, times the time that has passed on the ledger, and store exactly the days that have
-ended. A project and its quota's total must change at the same time, so that the total stays the sum of the projects.
+Each write of a ledger must add exactly its previous rate, multiplied by the time that has passed on the ledger. The
+signed term beside those sums changes only by the Corrections of the same revision. The sums of a namespace move between
+its QuotaUsage and two hidden records, and must survive that as long as their quota exists. A namespace and its quota's
+total must change at the same time, so that the total stays the sum of the namespaces.
 """
 
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from collections import Counter
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from dataclasses import replace
 
-from admission.quota.history import KEPT_DAYS
-from admission.quota.spending import MAX_IDLE_NAMES
-from apis.garden.storage_keys import (
-    HISTORY,
-    IDLE_SPENDING,
-    idle_spending_key,
-    object_key,
-    parse_history_key,
-    resource_prefix,
-    usage_of_idle_spending,
-)
+from apis.garden.storage_keys import RETIRED_SPENDING, object_key
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
 from apis.meta.storage.record import Record
 from quotaapi.cli.verify.checks import Findings
-from quotaapi.cli.verify.stored_objects import Change, Sums, sums_of
+from quotaapi.cli.verify.step import QUOTAS, USAGES, Step, account_of, keys_of
+from quotaapi.cli.verify.stored_books import StoredCorrection
+from quotaapi.cli.verify.stored_objects import sums_of
 from quotaapi.cli.verify.stored_spending import (
-    DAY,
-    Days,
+    HOUR,
+    PeriodSums,
     StoredSpending,
     carried_to,
     date_of,
-    day_number,
-    read_days,
     read_spending,
 )
 
-_QUOTAS, _USAGES = resource_prefix("quotas"), resource_prefix("quotausages")
+BudgetCorrections = Mapping[str, Sequence[StoredCorrection]]
+"""The Corrections of a revision, by the key of each Quota or QuotaUsage whose running sums they must change."""
 
 
-@dataclass(slots=True)
-class _Period:
-    """The sums of a project's days from the time `start` on: of the day that contains it, and of the later ones."""
-
-    name: str
-    start: int
-    stored: Sums
-    first: Sums = field(default_factory=Counter)
-    later: Sums = field(default_factory=Counter)
-
-    def add(self, day: int, spent: Sums) -> None:
-        if day * DAY >= self.start:
-            self.later.update(spent)
-        elif day == self.start // DAY:
-            self.first.update(spent)
+def wanted_history(step: Step) -> Iterator[str]:
+    """Yields the keys of the retired sums that a revision changes, or that it must take back."""
+    for key, record in step.changes.items():
+        if key.startswith(RETIRED_SPENDING):
+            yield key
+        elif record and record.header.spending and (account := account_of(key)):
+            *cached, retired = keys_of(account)
+            if not any(map(read_spending, map(step.before, cached))):
+                yield retired
 
 
-class SpendingVerifier:
-    """Follows the records with spending, and checks them.
-
-    History may have been pruned if it is too old at `now_seconds`, in Unix seconds, or at the time of any ledger.
-    """
-
-    def __init__(self, now_seconds: int) -> None:
-        self._now_millis = now_seconds * 1000
-        self._records: dict[str, Record] = {}
-        self._periods: dict[str, tuple[_Period, ...]] = {}
-
-    def load(self, records: Iterable[Record]) -> None:
-        """Starts with the ledgers of a revision. Call `add_history`, and then `check_history`."""
-        prefixes = (_QUOTAS, _USAGES, IDLE_SPENDING)
-        self._records = {r.key: r for r in records if r.key.startswith(prefixes)}
-        for key, record in self._records.items():
-            if (stored := read_spending(record)) is None:
-                continue
-            self._now_millis = max(self._now_millis, stored.at)
-            if not key.startswith(_QUOTAS):
-                today = stored.at // DAY
-                month = max((today - date_of(today).day + 1) * DAY, stored.since)
-                periods = (
-                    _Period("month", month, stored.month),
-                    _Period("total", stored.since, stored.total),
-                )
-                self._periods[_ledger_key(key)] = periods
-                self._add_days(_ledger_key(key), {**stored.ended, today: stored.day}.items())
-
-    def add_history(self, records: Iterable[Record]) -> None:
-        for record in records:
-            self._add_days(parse_history_key(record.key)[0], read_days(record.object()["spans"]))
-
-    def _add_days(self, usage: str, days: Iterable[tuple[int, Sums]]) -> None:
-        for day, spent in days:
-            for period in self._periods.get(usage, ()):
-                period.add(day, spent)
-
-    def check_history(self, findings: Findings) -> None:
-        """Compares the ledgers with their days. The first day may also have the spending of an earlier quota."""
-        for key, periods in self._periods.items():
-            for period in periods:
-                if self._may_be_pruned(period.start // DAY):
-                    continue
-                findings.checks += 1
-                least, most = period.later, period.later + period.first
-                is_trimmed = count_names(most | period.stored) >= MAX_IDLE_NAMES
-                for metric in most | period.stored:
-                    found = period.stored[metric]
-                    if not least[metric] <= found <= most[metric] and (
-                        is_fixed_name(metric) or not is_trimmed
-                    ):
-                        what = f"{period.name} of {metric}, as the sum of its days"
-                        findings.add(key, what, most[metric], found)
-        self._periods = {}
-
-    def _may_be_pruned(self, day: int) -> bool:
-        return day < self._now_millis // DAY - KEPT_DAYS
-
-    def apply(self, changes: Iterable[Change], findings: Findings) -> None:
-        """Applies the changes of a revision, and checks the ledgers that it writes."""
-        before: dict[str, Record | None] = {}
-        history: dict[str, Days] = defaultdict(dict)
-        for key, record in changes:
-            if key.startswith(HISTORY):
-                usage, last = parse_history_key(key)
-                if record is not None:
-                    history[usage].update(read_days(record.object()["spans"]))
-                elif not self._may_be_pruned(day_number(last)):
-                    findings.add(key, "history", f"to stay for {KEPT_DAYS} days", "its removal")
-            elif key.startswith((_QUOTAS, _USAGES, IDLE_SPENDING)):
-                before.setdefault(_ledger_key(key), self._ledger(_ledger_key(key)))
-                self._records.pop(key, None)
-                if record is not None:
-                    self._records[key] = record
-        for key in history.keys() - before.keys():
-            findings.add(key, "history", "to be written with its ledger", "it alone")
-        for key, old in before.items():
-            self._check_write(key, old, history.get(key, {}), findings)
-            self._check_time_of_total(key, before, findings)
-
-    def _ledger(self, key: str) -> Record | None:
-        if key in self._records or key.startswith(_QUOTAS):
-            return self._records.get(key)
-        return self._records.get(idle_spending_key(key))
-
-    def _check_write(self, key: str, old: Record | None, history: Days, findings: Findings) -> None:
-        new, is_total = self._ledger(key), key.startswith(_QUOTAS)
-        before, after = read_spending(old), read_spending(new)
-        if after is None:
-            if before and not (new is None and (is_total or self._may_be_pruned(before.at // DAY))):
-                findings.add(key, "spending", "to be kept", "none")
-            return
-        findings.checks += 1
-        self._now_millis = max(self._now_millis, after.at)
-        if before is None:
-            before = StoredSpending(after.uid, after.since, after.since, Counter())
-        if after.at < before.at:
-            findings.add(key, "time of spending", f"at least {before.at}", after.at)
-            return
-        expected = carried_to(before, after.at)
-        if after.uid != before.uid:
-            expected = replace(expected, month=Counter(), total=Counter())
-        _compare(key, "spent in the month", expected.month, after.month, findings)
-        _compare(key, "spent in total", expected.total, after.total, findings)
-        if not is_total:
-            _compare(key, "spent on the day", expected.day, after.day, findings)
-            found = {**history, **after.ended}
-            for day in sorted(expected.ended.keys() | found.keys()):
-                wanted, stored = expected.ended.get(day, Counter()), found.get(day, Counter())
-                _compare(key, f"spent on {date_of(day)}", wanted, stored, findings)
-
-    def _check_time_of_total(
-        self, key: str, written: Mapping[str, Record | None], findings: Findings
-    ) -> None:
-        old, new = written[key], self._ledger(key)
-        usage = next((r for r in (old, new) if r and r.key.startswith(_USAGES)), None)
-        own = read_spending(new)
-        if (
-            usage is None
-            or own is None
-            or own.charge == sums_of(old.header.charge if old else None)
-        ):
-            return
-        quota = object_key("quotas", *quota_of(usage.object()))
-        total = read_spending(self._records.get(quota)) if quota in written else None
-        if total is not None and total.uid == own.uid and total.at != own.at:
-            findings.add(key, "time of spending", f"{total.at}, as in {quota}", own.at)
+def check_spending(
+    step: Step, corrections: BudgetCorrections, quota_uids: Container[str], findings: Findings
+) -> None:
+    """Checks the running sums that a revision writes, or should have written. `quota_uids` are those after it."""
+    totals = {key for key in step.changes if key.startswith(QUOTAS)}
+    accounts = filter(None, map(account_of, step.changes))
+    usages = {USAGES + account for account in accounts if "/" in account}
+    for ledger in sorted(totals | usages | corrections.keys()):
+        keys = keys_of(ledger.removeprefix(USAGES)) if ledger.startswith(USAGES) else (ledger,)
+        olds = _holders(keys, step.before, quota_uids)
+        news = _holders(keys, step.after, quota_uids)
+        for copy in news[1:]:
+            findings.add(ledger, "spending", "in one record", f"also in {copy.key}")
+        before = read_spending(olds[0]) if olds else None
+        after = read_spending(news[0]) if news else None
+        if before and (after is None or after.uid != before.uid) and before.uid in quota_uids:
+            is_retired = olds[0].key.startswith(RETIRED_SPENDING)
+            if not (is_retired and date_of(before.at) <= step.oldest_day):
+                findings.add(ledger, "spending", "to be kept while its quota exists", "none")
+        if after is not None:
+            _check_write(ledger, before, after, corrections.get(ledger, ()), findings)
+            _check_time_of_total(step, ledger, after, findings)
+        elif ledger in corrections:
+            findings.add(ledger, "spending", "a correction", "none")
 
 
-def _ledger_key(key: str) -> str:
-    """Returns the key of a Quota or QuotaUsage, also for the idle spending of the latter."""
-    return usage_of_idle_spending(key) if key.startswith(IDLE_SPENDING) else key
+def _holders(
+    keys: Sequence[str], read: Callable[[str], Record | None], quota_uids: Container[str]
+) -> list[Record]:
+    """Returns the records under `keys` that have running sums, without the retired sums of deleted quotas."""
+    return [
+        record
+        for record in filter(None, map(read, keys))
+        if (stored := record.header.spending)
+        and (stored["uid"] in quota_uids or not record.key.startswith(RETIRED_SPENDING))
+    ]
 
 
-def _compare(key: str, what: str, expected: Sums, found: Sums, findings: Findings) -> None:
-    """Compares sums. One that is full may have dropped names."""
-    is_full = count_names(found) >= MAX_IDLE_NAMES
-    for metric in sorted(expected.keys() | found.keys()):
-        is_dropped = is_full and metric not in found and not is_fixed_name(metric)
-        if expected[metric] != found[metric] and not is_dropped:
-            findings.add(key, f"{metric} {what}", expected[metric], found[metric])
+def _check_write(
+    key: str,
+    before: StoredSpending | None,
+    after: StoredSpending,
+    corrections: Sequence[StoredCorrection],
+    findings: Findings,
+) -> None:
+    findings.checks += 1
+    if before is None or before.uid != after.uid:
+        before = StoredSpending(after.uid, after.since, after.since)
+    if after.at < before.at:
+        findings.add(key, "time of spending", f"at least {before.at}", after.at)
+        return
+    expected = _corrected(carried_to(before, after.at), corrections)
+    findings.compare_spent(key, "spent in the month", expected.spent.month, after.spent.month)
+    findings.compare_spent(key, "spent in total", expected.spent.total, after.spent.total)
+    month, total = after.corrected.month, after.corrected.total
+    findings.compare_spent(key, "corrected in the month", expected.corrected.month, month)
+    findings.compare_spent(key, "corrected in total", expected.corrected.total, total)
+
+
+def _corrected(spending: StoredSpending, corrections: Sequence[StoredCorrection]) -> StoredSpending:
+    """Returns the running sums with Corrections added to their signed term."""
+    sums = PeriodSums(Counter(spending.corrected.month), Counter(spending.corrected.total))
+    for correction in corrections:
+        amounts = {metric: hours * HOUR for metric, hours in correction.spent.items()}
+        sums.total.update(amounts)
+        if correction.date.replace(day=1) == date_of(spending.at).replace(day=1):
+            sums.month.update(amounts)
+    return replace(spending, corrected=sums)
+
+
+def _check_time_of_total(step: Step, key: str, own: StoredSpending, findings: Findings) -> None:
+    """Checks that a change of a QuotaUsage's charge has the same time as the change of its quota's total."""
+    old = step.before(key)
+    usage = old or step.after(key)
+    if not key.startswith(USAGES) or usage is None:
+        return
+    if own.charge == sums_of(old.header.charge if old else None):
+        return
+    quota = object_key("quotas", *quota_of(usage.object()))
+    total = read_spending(step.changes.get(quota))
+    if total is not None and total.uid == own.uid and total.at != own.at:
+        findings.add(key, "time of spending", f"{total.at}, as in {quota}", own.at)

@@ -78,6 +78,7 @@ class VerifiedState:
         self.charged: dict[str, StoredCharge] = {}
         self.bindings: dict[str, frozenset[str]] = {}
         self.quotas: dict[str, StoredQuota] = {}
+        self.quota_uids: set[str] = set()
         self.usages: dict[str, StoredUsage] = {}
         self.ledgers: dict[str, LedgerBalance] = {}
         self.grants: dict[str, StoredGrant] = {}
@@ -219,6 +220,10 @@ class VerifiedState:
         old, new = self.quotas.pop(key, None), None
         if record is not None:
             new = self.quotas[key] = read_quota(record)
+        if old is not None:
+            self.quota_uids.discard(old.uid)
+        if new is not None:
+            self.quota_uids.add(new.uid)
         if old is None or new is None or old.uid != new.uid:
             for quota, sign in ((old, -1), (new, 1)):
                 for namespace in self._selected.get((key, quota.uid), ()) if quota else ():

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import Any
 
 from admission.quota.charged_kind import ChargedKind
@@ -66,7 +67,7 @@ class StoredCharge:
     """An object of a charged kind. `body` is a hash of the object, to recognise repricing.
 
     `observed` is the part of a claim's charge that no limit applies to. `spends` is what the object says that it
-    spends, or None if that is its charge.
+    spends, or None if that is its charge. Equal values are shared between objects, and must not be changed.
     """
 
     bindings: tuple[str, ...]
@@ -137,11 +138,25 @@ class StoredGrant:
 
 
 def read_charged(kind: ChargedKind, record: Record) -> StoredCharge:
-    balance = LedgerBalance(sums_of(record.header.charge), 1)
     obj = record.object()
-    observed = _observed(obj) if kind.resource is QUOTA_CLAIM else _NOTHING
-    spends = _running(obj) if kind.resource is QUOTA_CLAIM else None
+    observed = _NOTHING
+    spends = None
+    if kind.resource is QUOTA_CLAIM:
+        observed = _shared(_observed(obj)).charge
+        if (running := _running(obj)) is not None:
+            spends = _shared(running).charge
+    balance = _shared(sums_of(record.header.charge))
     return StoredCharge(kind.bindings(obj), balance, hash(record.body), observed, spends)
+
+
+def _shared(sums: Sums) -> LedgerBalance:
+    """Returns the balance of one object. The pods of a workload have equal amounts, so sharing them saves most memory."""
+    return _balance_of(tuple(sums.items()))
+
+
+@lru_cache(maxsize=4096)
+def _balance_of(amounts: tuple[tuple[str, int], ...]) -> LedgerBalance:
+    return LedgerBalance(Counter(dict(amounts)), 1)
 
 
 def _running(claim: Object) -> Sums | None:

@@ -1,77 +1,109 @@
-"""Reads stored spending, and adds it up day by day. It shares no code with the server, so that it finds the server's errors."""
+"""Reads the running sums of budgets, and advances them in time.
+
+This repeats the server's arithmetic in a different way on purpose, so that it finds the server's errors.
+"""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from datetime import date
-from typing import Any, Final
+from typing import Final
 
+from admission.quota.spending import MAX_IDLE_NAMES
+from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
 from apis.meta.storage.record import Record
 from quotaapi.cli.verify.stored_objects import Sums, rate_of, sums_of
 
-DAY: Final = 86_400_000
+HOUR: Final = 3_600_000
 """In milliseconds, like all times of spending."""
+DAY: Final = 24 * HOUR
 _EPOCH: Final = date(1970, 1, 1).toordinal()
 
-Days = dict[int, Sums]
-"""Number of a day since 1970 -> what was spent on it, in nanos times milliseconds."""
+
+@dataclass(frozen=True, slots=True)
+class PeriodSums:
+    """An amount for the current month and for the whole life of a quota, in nanos times milliseconds."""
+
+    month: Sums = field(default_factory=Counter)
+    total: Sums = field(default_factory=Counter)
 
 
 @dataclass(frozen=True, slots=True)
 class StoredSpending:
-    """The spending of a ledger until the time `at`. Its `charge` gives the rate from then on."""
+    """What was spent under the quota with `uid` until the time `at`. `corrected` is the signed sum of Corrections.
+
+    `charge` gives the rate from `at` on.
+    """
 
     uid: str
     since: int
     at: int
-    charge: Sums
-    day: Sums = field(default_factory=Counter)
-    month: Sums = field(default_factory=Counter)
-    total: Sums = field(default_factory=Counter)
-    ended: Days = field(default_factory=dict)
+    charge: Sums = field(default_factory=Counter)
+    spent: PeriodSums = PeriodSums()
+    corrected: PeriodSums = PeriodSums()
 
 
 def read_spending(record: Record | None) -> StoredSpending | None:
+    """Returns the running sums in the header of a record, or None if it has none."""
     if record is None or (stored := record.header.spending) is None:
         return None
-    day, month, total = (
-        +Counter({metric: int(text.split()[column]) for metric, text in stored["sums"].items()})
-        for column in range(3)
-    )
-    charge, ended = sums_of(record.header.charge), dict(read_days(stored.get("ended", ())))
     return StoredSpending(
-        stored["uid"], stored["since"], stored["at"], charge, day, month, total, ended
+        uid=stored["uid"],
+        since=stored["since"],
+        at=stored["at"],
+        charge=sums_of(record.header.charge),
+        spent=_read_periods(stored["sums"]),
+        corrected=_read_periods(stored.get("corrected", {})),
     )
 
 
-def read_days(spans: Iterable[Mapping[str, Any]]) -> Iterator[tuple[int, Sums]]:
-    for span in spans:
-        daily = Counter({metric: int(text) for metric, text in span["daily"].items()})
-        for day in range(day_number(span["first"]), day_number(span["last"]) + 1):
-            yield day, daily
-
-
-def day_number(text: str) -> int:
-    return date.fromisoformat(text).toordinal() - _EPOCH
-
-
-def date_of(day: int) -> date:
-    return date.fromordinal(day + _EPOCH)
+def _read_periods(stored: Mapping[str, str]) -> PeriodSums:
+    sums = PeriodSums()
+    for metric, text in stored.items():
+        month, total = map(int, text.split())
+        if month:
+            sums.month[metric] = month
+        if total:
+            sums.total[metric] = total
+    return sums
 
 
 def carried_to(before: StoredSpending, until: int) -> StoredSpending:
-    """Returns the spending that a ledger must have at the time `until`, with all the days that have ended."""
-    at, ended, rate = before.at, dict(before.ended), rate_of(before.charge)
-    day, month, total = Counter(before.day), Counter(before.month), Counter(before.total)
-    while at < until:
-        step = min(until - at, DAY - at % DAY)
-        for sums in (day, month, total):
-            sums.update({metric: nanos * step for metric, nanos in rate.items()})
-        at += step
-        if at % DAY == 0:
-            if day:
-                ended[at // DAY - 1] = day
-            day = Counter()
-            if date_of(at // DAY).day == 1:
-                month = Counter()
-    return StoredSpending(before.uid, before.since, at, before.charge, day, month, total, ended)
+    """Returns the running sums that a ledger must have at the time `until`, if nothing is corrected."""
+    spent = PeriodSums(Counter(before.spent.month), Counter(before.spent.total))
+    corrected = before.corrected
+    for end, amounts in daily_steps(rate_of(before.charge), before.at, until):
+        spent.month.update(amounts)
+        spent.total.update(amounts)
+        if end % DAY == 0 and date_of(end).day == 1:
+            spent.month.clear()
+            corrected = PeriodSums(total=corrected.total)
+    return replace(before, at=until, spent=spent, corrected=corrected)
+
+
+def daily_steps(rate: Sums, start: int, until: int) -> Iterator[tuple[int, Sums]]:
+    """Cuts a span of time at each midnight. Yields the end of each piece, and what is spent in it at `rate`."""
+    while start < until:
+        end = min(until, start - start % DAY + DAY)
+        yield end, Counter({metric: nanos * (end - start) for metric, nanos in rate.items()})
+        start = end
+
+
+def date_of(millis: int) -> date:
+    return date.fromordinal(millis // DAY + _EPOCH)
+
+
+def end_of(day: date) -> int:
+    """Returns the midnight at which a day ends, in Unix milliseconds."""
+    return (day.toordinal() - _EPOCH + 1) * DAY
+
+
+def wrong_metrics(expected: Sums, found: Sums) -> list[str]:
+    """Returns the metrics in which two sums differ. A sum that has reached its limit of names may have dropped some."""
+    has_dropped = count_names(found) >= MAX_IDLE_NAMES
+    return [
+        metric
+        for metric in sorted(expected.keys() | found.keys())
+        if expected[metric] != found[metric]
+        and not (has_dropped and metric not in found and not is_fixed_name(metric))
+    ]

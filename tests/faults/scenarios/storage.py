@@ -11,8 +11,8 @@ from pathlib import Path
 
 import aiohttp
 
-from apis.garden.storage_keys import HISTORY, IDLE_SPENDING
-from apis.meta.storage.keys import INTERNAL
+from apis.garden.storage_keys import IDLE_SPENDING, NAMESPACE_LEDGERS
+from apis.meta.storage.keys import INTERNAL, UNCACHED
 from tests.etcd_process import EtcdProcess
 from tests.faults.filling import call
 from tests.faults.load import Load
@@ -81,14 +81,15 @@ async def _make_room(etcd_url: str) -> None:
 
 
 async def keys(etcd_url: str) -> list[str]:
-    """The keys of all objects and ledgers, without the spending that outlasts them."""
+    """The keys of all objects and ledgers, without the spending and the books that outlast them."""
     found = await call(
         etcd_url,
         "kv/range",
         {"key": _base64("/registry/"), "range_end": _base64("/registry0"), "keys_only": True},
     )
     names = [base64.b64decode(each["key"]).decode() for each in found.get("kvs", ())]
-    others = tuple(f"/registry/{prefix}" for prefix in (INTERNAL, IDLE_SPENDING, HISTORY))
+    prefixes = (INTERNAL, IDLE_SPENDING, NAMESPACE_LEDGERS, UNCACHED)
+    others = tuple(f"/registry/{prefix}" for prefix in prefixes)
     return [name for name in names if not name.startswith(others)]
 
 

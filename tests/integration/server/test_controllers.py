@@ -13,7 +13,7 @@ import pytest
 import requests
 
 from quotaapi.cli.verify.revisions import RevisionRange, verify
-from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
+from quotaapi.cli.verify.stored_objects import Change
 from quotaapi.cli.verify.verifier import Verifier
 from quotaapi.controllers.leader_election import TTL_SECONDS
 from tests.builders import MACHINES, a_binding, a_profile, a_quota, a_shoot
@@ -161,9 +161,9 @@ class Largest(Verifier):
 
     largest = 0
 
-    def apply(self, revision: int, changes: Sequence[Change]) -> list[LedgerViolation]:
+    def wanted_history(self, changes: Sequence[Change]) -> set[str]:
         self.largest = max(self.largest, len(changes))
-        return super().apply(revision, changes)
+        return super().wanted_history(changes)
 
 
 async def largest_transaction(etcd_url: str) -> int:

@@ -11,6 +11,7 @@ from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.recount import Recount
 from admission.quota.view_cache import ViewCache
 from apis.garden.storage_keys import object_key
+from apis.meta.storage.record import Record
 from apis.meta.values import Object
 from quotaapi.cli.verify.verifier import Verifier
 from tests import builders
@@ -38,6 +39,7 @@ class SelectionMachine(BalancesMachine):
         self.resolved: dict[str, tuple[str, set[str]]] = {}
         """The uid of each namespace that has a ledger, and the uids of its quotas."""
         self.verifier = Verifier(growth=True)
+        self.verified: dict[str, Record] = {}
         return self.pure
 
     @initialize()
@@ -193,12 +195,11 @@ class SelectionMachine(BalancesMachine):
         recount = Recount(CHARGED_KINDS, ViewCache())
         recount.add(records.values())
         assert [finding for finding in recount.findings() if finding is not None] == []
-        written = [
-            r for r in records.values() if self.verifier.versions.get(r.key) != r.mod_revision
-        ]
-        removed = [(key, None) for key in self.verifier.versions.keys() - records.keys()]
+        written = [record for key, record in records.items() if self.verified.get(key) != record]
+        removed = [(key, None) for key in self.verified.keys() - records.keys()]
         changes = [*removed, *((r.key, r) for r in sorted(written, key=lambda r: r.position))]
-        assert self.verifier.apply(self.pure.revision, changes) == []
+        assert self.verifier.apply(self.pure.revision, changes, self.verified) == []
+        self.verified = dict(records)
 
 
 TestSelections = SelectionMachine.TestCase

@@ -28,6 +28,7 @@ QUOTAS = ("q1", "q2", "q3")
 BINDINGS = ("b1", "b2")
 METRICS = ("cpu", "cpus", "loadbalancers", "disk.standard", "storage.standard", "shoots")
 CHARGED = ("cpu", "loadbalancer", "storage.standard")
+NO_DAYS = {"at": 0, "today": {}}
 
 
 @dataclass(frozen=True)
@@ -106,7 +107,7 @@ def render_namespace_ledgers(objects: Objects) -> Values:
     found: Values = {}
     for namespace in NAMESPACES:
         if charges := [c for (ns, _), (_, c) in objects.shoots.items() if ns == namespace]:
-            header = Header(charge=texts(total(charges)), count=len(charges))
+            header = Header(charge=texts(total(charges)), count=len(charges), books=NO_DAYS)
             found[namespace_ledger_key(namespace)] = (Selection(namespace).body, header)
     return found
 

@@ -53,7 +53,11 @@ def at(revision: int, *, limit: int, used: int, machines: int = 0, more: int = 0
         (
             namespace,
             Record(
-                namespace, revision, 0, Selection("garden-dev").body, Header(charge, len(shoots))
+                namespace,
+                revision,
+                0,
+                Selection("garden-dev").body,
+                Header(charge, len(shoots), books={"at": 0, "today": {}}),
             ),
         ),
         *(

@@ -1,99 +1,281 @@
-"""The verification finds spending and history that differ from the charges over time."""
+"""The verification accepts what the engine writes, and finds each kind of damage to budgets, books and the history."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from copy import deepcopy
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, date, datetime, timedelta
+from functools import cache
 
 import pytest
 
-from apis.garden.storage_keys import HISTORY, history_prefix
+from admission.quota.write_rules.idle_spending import IdleDisposal
+from apis.garden.storage_keys import (
+    corrected_key,
+    day_key,
+    idle_spending_key,
+    members_prefix,
+    namespace_ledger_key,
+    object_key,
+    retired_spending_key,
+)
+from apis.meta.encoding.codec import encode
 from apis.meta.storage.record import Record
+from apis.meta.values import Object
 from quotaapi.cli.verify.verifier import Verifier
-from tests.builders import a_binding, a_claim, a_quota
-from tests.fakes.leader_replica import QUOTA, USAGE
+from tests.builders import a_binding, a_claim, a_quota, an_object
 from tests.fakes.quota_simulator import QuotaSimulator
 
 Records = dict[str, Record]
-Tampering = Callable[[Records], object]
-OLDER, NEWER = (history_prefix(USAGE) + day for day in ("2026-01-02", "2026-01-05"))
+Damage = Callable[[Records, Records], object]
+"""Gets the records before and after a revision, and changes the latter."""
+
+NAMESPACE = "garden-dev"
+FIRST_DAY = date(2026, 1, 30)
+LEDGER = namespace_ledger_key(NAMESPACE)
+TOTAL = object_key("quotas", "garden-trial", "shared")
+OTHER_TOTAL = object_key("quotas", "garden-trial", "bound")
+USAGE = object_key("quotausages", NAMESPACE, "garden-trial.each")
+BOUND_USAGE = object_key("quotausages", NAMESPACE, "garden-trial.bound")
+IDLE = idle_spending_key(USAGE)
+RETIRED = retired_spending_key(USAGE)
+DAY = day_key(FIRST_DAY, NAMESPACE)
+MEMBER = members_prefix(FIRST_DAY, "garden-trial/shared") + NAMESPACE
+CORRECTED = corrected_key(FIRST_DAY, NAMESPACE)
+CORRECTION = object_key("corrections", "", "first")
 
 
-def two_revisions() -> tuple[Records, Records]:
-    simulator, states = QuotaSimulator(), []
-    simulator.put(a_quota())
-    simulator.put(a_binding(quotas=["quota"]))
-    for cpus in "123":
-        simulator.put(a_claim(metrics={"cpu": cpus}))
-        simulator.now += timedelta(hours=61)
-        states.append(dict(simulator.records))
-    return states[1], states[2]
+def a_correction(name: str, day: date, cpu_hours: str) -> Object:
+    spec = {"namespace": NAMESPACE, "date": str(day), "metrics": {"cpu": cpu_hours}, "reason": "x"}
+    return an_object("Correction", name=name, spec=spec)
 
 
-def spending(key: str, change: Callable[[dict[str, object]], object]) -> Tampering:
-    def tamper(records: Records) -> None:
-        header = records[key].header
-        stored = dict(header.spending or {})
-        change(stored)
-        records[key] = replace(records[key], header=replace(header, spending=stored or None))
-
-    return tamper
+def a_stored_quota(
+    name: str, scope: str = "secret", selects: dict[str, str] | None = None
+) -> Object:
+    quota = a_quota(name=name, scope=scope, selects=selects)
+    quota["metadata"]["uid"] = f"{name}-{scope}"
+    return quota
 
 
-def one_more(key: str, column: int) -> Tampering:
-    def tamper(records: Records) -> None:
-        sums = dict((records[key].header.spending or {})["sums"])
-        sums["cpu"] = " ".join(
-            str(int(n) + (i == column)) for i, n in enumerate(sums["cpu"].split())
-        )
-        spending(key, lambda stored: stored.update(sums=sums))(records)
+def story(simulator: QuotaSimulator) -> Iterator[str]:
+    """Writes to the simulator, and yields a name after each step. Each step counts as one revision."""
+    simulator.now = datetime(2026, 1, 30, 12, tzinfo=UTC)
+    simulator.namespaces.put(NAMESPACE, {"team": "vision"})
+    simulator.put(a_stored_quota(name="shared", scope="shared", selects={"team": "vision"}))
+    simulator.put(a_stored_quota(name="each", scope="project", selects={"team": "vision"}))
+    simulator.put(a_stored_quota(name="bound"))
+    simulator.put(a_binding(quotas=["bound"]))
+    simulator.put(a_claim(metrics={"cpu": "1"}))
+    yield "start"
+    simulator.now += timedelta(hours=61)
+    simulator.put(a_claim(metrics={"cpu": "2"}))
+    yield "write"
+    simulator.record_days()
+    yield "record"
+    simulator.put(a_correction("first", FIRST_DAY, "-5"))
+    yield "correct"
+    simulator.now += timedelta(hours=1)
+    simulator.put(a_correction("second", simulator.now.date(), "-3"))
+    yield "correct today"
+    simulator.delete("QuotaClaim", NAMESPACE, "claim")
+    yield "stop"
+    simulator.now += timedelta(days=1)
+    simulator.namespaces.put(NAMESPACE, {"team": "speech"})
+    simulator.follow(NAMESPACE)
+    yield "move"
+    simulator.commit(
+        IdleDisposal(simulator.records[IDLE], object_key("quotas", "garden-trial", "each"))
+    )
+    yield "retire"
+    simulator.record_days()
+    assert LEDGER not in simulator.records
+    yield "remove"
+    # A replica whose clock is behind creates the ledger again, on a day that has been recorded.
+    simulator.now -= timedelta(days=1)
+    simulator.namespaces.put(NAMESPACE, {"team": "vision"})
+    simulator.put(a_claim(metrics={"cpu": "1"}))
+    yield "return"
+    simulator.now += timedelta(days=30)
+    simulator.record_days()
+    yield "record again"
+    simulator.now += timedelta(hours=1)
+    simulator.delete("QuotaClaim", NAMESPACE, "claim")
+    yield "stop again"
+    simulator.delete("CrossSecretBinding", NAMESPACE, "binding")
+    simulator.delete("Quota", "garden-trial", "bound")
+    simulator.put(a_stored_quota(name="bound", scope="shared", selects={}))
+    simulator.follow(NAMESPACE)
+    simulator.put(a_claim(metrics={"cpu": "1"}, binding=None))
+    yield "take over"
 
-    return tamper
+
+@cache
+def steps() -> dict[str, tuple[Records, Records]]:
+    """Returns the records before and after each step of the story."""
+    simulator = QuotaSimulator()
+    found = {}
+    before: Records = {}
+    for name in story(simulator):
+        found[name] = before, dict(simulator.records)
+        before = dict(simulator.records)
+    return found
 
 
-def another_day(records: Records) -> None:
-    records[NEWER] = replace(records[NEWER], body=records[NEWER].body.replace(b'000"', b'001"'))
-
-
-@pytest.mark.parametrize(
-    ("tamper", "what"),
-    [
-        (lambda _: None, None),
-        (one_more(USAGE, 0), "cpu spent on the day"),
-        (one_more(USAGE, 1), "cpu spent in the month"),
-        (one_more(QUOTA, 2), "cpu spent in total"),
-        (another_day, "cpu spent on 2026-01-03"),
-        (lambda records: records.pop(NEWER), "cpu spent on 2026-01-03"),
-        (lambda records: records.pop(OLDER), "history"),
-        (spending(USAGE, dict.clear), "spending"),
-        (spending(QUOTA, lambda stored: stored.update(at=0)), "time of spending"),
-    ],
-)
-def test_each_write_is_checked_to_the_last_unit(tamper: Tampering, what: str | None) -> None:
-    (before, after), verifier = two_revisions(), Verifier()
-    assert verifier.load(1, (r for key, r in before.items() if not key.startswith(HISTORY))) == []
-    tamper(after)
-
+def violations(step: str, damage: Damage, days_later: int = 0) -> set[str]:
+    """Verifies one step. Like the command, it gives the verifier only the history that it asks for."""
+    before, after = steps()[step]
+    after = dict(after)
+    damage(before, after)
+    now = datetime(2026, 1, 30, tzinfo=UTC) + timedelta(days_later)
+    verifier = Verifier(now_seconds=int(now.timestamp()))
+    assert verifier.load(1, (record for key, record in before.items() if key < "~")) == []
     changes = [(key, after.get(key)) for key in before | after if after.get(key) != before.get(key)]
-    found = [violation.what for violation in verifier.apply(2, changes)]
+    history = {key: before[key] for key in verifier.wanted_history(changes) & before.keys()}
+    return {violation.what for violation in verifier.apply(2, changes, history)}
 
-    assert what in found if what else found == []
+
+def header(key: str, field: str, *path: str | int, value: object) -> Damage:
+    """Replaces a value below a field of a record's header."""
+
+    def damage(_before: Records, after: Records) -> None:
+        stored = with_value(getattr(after[key].header, field), path, value)
+        after[key] = replace(after[key], header=replace(after[key].header, **{field: stored}))
+
+    return damage
+
+
+def body(key: str, *path: str | int, value: object) -> Damage:
+    def damage(_before: Records, after: Records) -> None:
+        after[key] = replace(after[key], body=encode(with_value(after[key].object(), path, value)))
+
+    return damage
+
+
+def with_value(stored: object, path: tuple[str | int, ...], value: object) -> object:
+    """Returns a copy with another value at `path`. If `value` is a function, it gets the old value."""
+    if not path:
+        return value(stored) if callable(value) else value
+    copy = deepcopy(stored)
+    assert isinstance(copy, dict | list)
+    old = copy.get(path[0]) if isinstance(copy, dict) else copy[int(path[0])]
+    copy[path[0]] = with_value(old, path[1:], value)  # type: ignore[index]
+    return copy
+
+
+def one_more(column: int = 0) -> Callable[[str], str]:
+    return lambda text: " ".join(
+        str(int(number) + (index == column)) for index, number in enumerate(text.split())
+    )
+
+
+def removed(*keys: str) -> Damage:
+    return lambda _before, after: [after.pop(key) for key in keys]
+
+
+def unchanged(*keys: str) -> Damage:
+    return lambda before, after: after.update({key: before[key] for key in keys})
+
+
+def test_what_the_engine_writes_is_accepted() -> None:
+    for step in list(steps())[1:]:
+        assert violations(step, removed()) == set(), step
+
+
+RUNNING_SUMS = [
+    (
+        "write",
+        header(USAGE, "spending", "sums", "cpu", value=one_more(0)),
+        "cpu spent in the month",
+    ),
+    ("write", header(TOTAL, "spending", "sums", "cpu", value=one_more(1)), "cpu spent in total"),
+    ("write", header(USAGE, "spending", value=None), "spending"),
+    ("write", header(USAGE, "spending", "uid", value="another"), "spending"),
+    ("write", header(TOTAL, "spending", "at", value=0), "time of spending"),
+    ("stop", removed(IDLE), "spending"),
+    ("retire", removed(RETIRED), "spending"),
+    ("retire", unchanged(IDLE), "spending"),
+    ("retire", header(RETIRED, "spending", "sums", "cpu", value=one_more(1)), "cpu spent in total"),
+    ("remove", removed(RETIRED), "spending"),
+    ("return", unchanged(RETIRED), "spending"),
+    ("return", header(USAGE, "spending", "sums", value={}), "cpu spent in total"),
+]
+BOOKS = [
+    ("write", header(LEDGER, "books", "today", "cpu", value=one_more()), "cpu spent today"),
+    ("write", header(BOUND_USAGE, "books", "today", "cpu", value=one_more()), "cpu spent today"),
+    ("write", header(LEDGER, "books", "at", value=0), "time of the books"),
+    ("write", header(LEDGER, "books", value=None), "books"),
+    ("write", header(LEDGER, "books", "ended", value=[]), "cpu spent on 2026-01-30"),
+    ("write", header(LEDGER, "books", "ended", 1, "daily", "cpu", value=one_more()), "cpu spent on 2026-02-01"),
+    ("move", header(LEDGER, "books", "ended", 0, "owners", "labels", "team", value="speech"), "owners of 2026-02-02"),
+    ("move", header(LEDGER, "books", "ended", 0, "owners", "quotas", value=[]), "owners of 2026-02-02"),
+    ("move", removed(LEDGER), "cpu spent on 2026-02-02"),
+    ("stop", removed(idle_spending_key(BOUND_USAGE)), "cpu spent on 2026-02-02"),
+]  # fmt: skip
+HISTORY = [
+    ("record", removed(DAY), "cpu spent on 2026-01-30"),
+    ("record", unchanged(LEDGER), "cpu spent on 2026-01-30"),
+    ("record", body(DAY, "spent", "cpu", value=one_more()), "cpu spent on 2026-01-30"),
+    ("record", body(DAY, "labels", value={}), "owners of 2026-01-30"),
+    ("record", removed(MEMBER), "entry in the index"),
+    ("stop", body(DAY, "spent", "cpu", value=one_more()), "cpu spent on 2026-01-30"),
+    ("stop", body(DAY, "quotas", value=[]), "owners of 2026-01-30"),
+    ("stop", removed(DAY), "history"),
+    ("stop", removed(MEMBER), "history"),
+    ("record again", body(day_key(date(2026, 2, 2), NAMESPACE), "spent", "cpu", value="22000000000"), "cpu spent on 2026-02-02"),
+]  # fmt: skip
+CORRECTIONS = [
+    ("correct", unchanged(TOTAL), "cpu corrected in total"),
+    ("correct", unchanged(USAGE), "cpu corrected in total"),
+    ("correct", header(TOTAL, "spending", "corrected", "cpu", value=one_more(0)), "cpu corrected in the month"),
+    ("correct", header(OTHER_TOTAL, "spending", "corrected", value={"cpu": "0 -1"}), "cpu corrected in total"),
+    ("correct today", header(USAGE, "spending", "corrected", "cpu", value=one_more(0)), "cpu corrected in the month"),
+    ("stop", header(TOTAL, "spending", "corrected", value={}), "cpu corrected in total"),
+    ("correct", removed(CORRECTED), "cpu corrected"),
+    ("correct", removed(CORRECTION), "cpu corrected"),
+    ("correct", body(CORRECTION, "spec", "metrics", "cpu", value="-12000000001n"), "cpu after corrections"),
+    ("correct", body(CORRECTION, "spec", "date", value="2026-01-29"), "corrected day"),
+    ("stop", body(CORRECTION, "spec", "metrics", "cpu", value="-6"), "spec"),
+    ("stop", removed(CORRECTION), "history"),
+    ("stop", removed(CORRECTED), "history"),
+]  # fmt: skip
+
+
+@pytest.mark.parametrize(("step", "damage", "what"), RUNNING_SUMS + BOOKS + HISTORY + CORRECTIONS)
+def test_damage_is_found_in_the_revision_that_does_it(step: str, damage: Damage, what: str) -> None:
+    assert what in violations(step, damage)
 
 
 @pytest.mark.parametrize(
-    ("tamper", "is_right"),
+    ("key", "last_day"),
+    [(DAY, 400), (CORRECTED, 400), (CORRECTION, 400), (MEMBER, 401)],
+)
+def test_the_history_may_be_pruned_only_after_400_days(key: str, last_day: int) -> None:
+    assert violations("correct today", removed(key), last_day) == {"history"}
+    assert violations("correct today", removed(key), last_day + 1) == set()
+
+
+def test_retired_spending_may_be_pruned_after_400_days() -> None:
+    assert violations("remove", removed(RETIRED), days_later=405) == set()
+
+
+@pytest.mark.parametrize(
+    ("damage", "expected"),
     [
-        (lambda _: None, True),
-        (one_more(USAGE, 1), False),
-        (one_more(USAGE, 2), False),
-        (another_day, False),
-        (lambda records: records.pop(OLDER), False),
+        (removed(), set()),
+        (removed(MEMBER), {"entry in the index"}),
+        (removed(CORRECTION), {"cpu corrected"}),
+        (removed(CORRECTED), {"cpu corrected"}),
+        (body(DAY, "spent", "cpu", value="1"), {"cpu after corrections"}),
     ],
 )
-def test_the_days_must_add_up_to_the_ledger(tamper: Tampering, *, is_right: bool) -> None:
-    (_, records), verifier = two_revisions(), Verifier()
-    tamper(records)
+def test_the_whole_history_is_checked_on_request(damage: Damage, expected: set[str]) -> None:
+    records = dict(steps()["stop"][1])
+    damage({}, records)
+    verifier = Verifier()
+    assert verifier.load(1, (record for key, record in records.items() if key < "~")) == []
 
-    verifier.load(1, (r for key, r in records.items() if not key.startswith(HISTORY)))
-    verifier.spending.add_history(r for key, r in records.items() if key.startswith(HISTORY))
+    check = verifier.history_check(1)
+    check.add(records[key] for key in sorted(records) if key >= "~")
+    check.finish()
 
-    assert (verifier.check_history(1) == []) == is_right
+    assert {violation.what for violation in check.findings.violations} == expected

@@ -1,0 +1,160 @@
+"""Checks the books of ledgers, and the days that move from them to the history.
+
+Each write of a ledger must add exactly its previous rate, multiplied by the time that has passed on the ledger. A day
+that ends gets the owners that were stored before the write. It may leave the ledger only in a revision that adds the same
+amounts to the history, rounded down to hours, and lists the account under each of the day's quotas. Nothing else may
+change a recorded day, until it is old enough to be pruned.
+
+These rules make the history right when it is written, so a periodic verification never has to read it again.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import replace
+from datetime import date
+
+from admission.quota.history import KEPT_DAYS
+from apis.garden.storage_keys import DAYS, MEMBERS, day_key, members_prefix, object_key
+from apis.meta.storage.record import Record
+from quotaapi.cli.verify.checks import Findings
+from quotaapi.cli.verify.step import Step, account_of, keys_of, split_dated_key
+from quotaapi.cli.verify.stored_books import Day, StoredBooks, read_books, read_day
+from quotaapi.cli.verify.stored_objects import StoredQuota
+from quotaapi.cli.verify.stored_spending import date_of, end_of
+
+TO_STAY = f"to stay for {KEPT_DAYS} days"
+
+
+def wanted_history(step: Step) -> Iterator[str]:
+    """Yields the keys of the days that a revision records, and of their entries in the index that it does not write."""
+    for key, record in step.changes.items():
+        if key.startswith(DAYS) and record is not None:
+            yield key
+            yield from (member for member in member_keys(record) if member not in step.changes)
+
+
+def member_keys(recorded_day: Record) -> list[str]:
+    """Returns the keys that must list the account of a recorded day under the day's quotas."""
+    day, account = split_dated_key(recorded_day.key)
+    return [
+        members_prefix(day, quota.name) + account for quota in read_day(recorded_day).owners.quotas
+    ]
+
+
+def books_in(account: str, read: Callable[[str], Record | None]) -> list[StoredBooks]:
+    """Returns the books of an account, from all records that have them. There should be at most one."""
+    return [books for key in keys_of(account) if (books := read_books(read(key)))]
+
+
+def check_books(step: Step, quotas: Mapping[str, StoredQuota], findings: Findings) -> None:
+    """Checks the books and the recorded days that a revision changes. `quotas` are those after it."""
+    recorded: dict[str, dict[date, Record]] = defaultdict(dict)
+    for key, record in step.changes.items():
+        if key.startswith(DAYS):
+            day, account = split_dated_key(key)
+            if record is not None:
+                recorded[account][day] = record
+                _check_members(step, record, findings)
+            elif day >= step.oldest_day:
+                findings.add(key, "history", TO_STAY, "its removal")
+        elif key.startswith(MEMBERS) and record is None and key >= members_prefix(step.oldest_day):
+            findings.add(key, "history", TO_STAY, "its removal")
+    for account in sorted({*filter(None, map(account_of, step.changes)), *recorded}):
+        _check_account(step, account, recorded[account], quotas, findings)
+
+
+def _check_members(step: Step, recorded_day: Record, findings: Findings) -> None:
+    for key in member_keys(recorded_day):
+        if step.after(key) is None:
+            findings.add(recorded_day.key, "entry in the index", key, "none")
+
+
+def _check_account(
+    step: Step,
+    account: str,
+    recorded: Mapping[date, Record],
+    quotas: Mapping[str, StoredQuota],
+    findings: Findings,
+) -> None:
+    key = keys_of(account)[0]
+    olds = books_in(account, step.before)
+    news = books_in(account, step.after)
+    if len(news) > 1:
+        findings.add(key, "books", "in one record", f"in {len(news)} records")
+    if "/" not in account and step.after(key) and not news:
+        findings.add(key, "books", "in every ledger of a namespace", "none")
+    if not (olds or news):
+        for record in recorded.values():
+            findings.add(record.key, "history", "to come from a ledger", "no ledger")
+        return
+    findings.checks += 1
+    before = olds[0] if olds else StoredBooks(news[0].at, news[0].owners)
+    is_closed = (
+        "/" in account and _is_taken_over(before, quotas) and not (news and news[0].owners.quotas)
+    )
+    if is_closed and not news:
+        before = replace(before, today=Counter())
+    after = news[0] if news else StoredBooks(_time_of_removal(before, recorded), before.owners)
+    if after.at < before.at:
+        findings.add(key, "time of the books", f"at least {before.at}", after.at)
+        return
+    expected = before.carried_to(after.at)
+    findings.compare_spent(
+        key, "spent today", Counter() if is_closed else expected.today, after.today
+    )
+    _check_ended_days(step, account, expected, after, recorded, findings)
+
+
+def _is_taken_over(books: StoredBooks, quotas: Mapping[str, StoredQuota]) -> bool:
+    """Returns whether the name of a quota with bindings now belongs to a quota with a selector.
+
+    Its books are then closed without their current day, because the namespace's own books give that day to the name.
+    """
+    keys = (object_key("quotas", *owner.name.split("/")) for owner in books.owners.quotas)
+    return any(key in quotas and quotas[key].selects for key in keys)
+
+
+def _check_ended_days(
+    step: Step,
+    account: str,
+    expected: StoredBooks,
+    after: StoredBooks,
+    recorded: Collection[date],
+    findings: Findings,
+) -> None:
+    """Checks that each day that has ended is either still in the ledger, or is added to the history."""
+    key = keys_of(account)[0]
+    for day in sorted({*expected.ended, *after.ended, *recorded}):
+        wanted = expected.ended.get(day, Day(Counter(), expected.owners))
+        if day in after.ended:
+            _compare_days(key, day, wanted, after.ended[day], findings)
+            wanted = Day(Counter(), wanted.owners)
+        if day in recorded or day >= step.oldest_day:
+            _check_recorded(step, day_key(day, account), wanted.in_hours(), findings)
+
+
+def _time_of_removal(books: StoredBooks, recorded: Mapping[date, Record]) -> int:
+    """Returns the earliest time at which books can have become empty. The store does not have the actual time."""
+    days = [*recorded, date_of(books.at)] if books.today else [*recorded]
+    return max([books.at, *map(end_of, days)])
+
+
+def _check_recorded(step: Step, key: str, added: Day, findings: Findings) -> None:
+    """Checks that a revision adds exactly the amounts of `added` to a day of the history, which may be nothing."""
+    day, _ = split_dated_key(key)
+    record = step.changes.get(key)
+    if record is None:
+        findings.compare_spent(key, f"spent on {day}", added.spent, Counter())
+        return
+    expected = added
+    if (old := step.before(key)) is not None:
+        # A ledger was created again on a day that had been recorded, by a replica whose clock was behind.
+        earlier = read_day(old)
+        expected = Day(earlier.spent + added.spent, earlier.owners)
+    _compare_days(key, day, expected, read_day(record), findings)
+
+
+def _compare_days(key: str, day: date, expected: Day, found: Day, findings: Findings) -> None:
+    findings.compare_spent(key, f"spent on {day}", expected.spent, found.spent)
+    if found.owners != expected.owners:
+        findings.add(key, f"owners of {day}", expected.owners, found.owners)

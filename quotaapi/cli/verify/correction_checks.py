@@ -1,0 +1,110 @@
+"""Checks Corrections, and finds the budgets that must follow them.
+
+A Correction never changes, and stays as long as its day. The revision that creates it adds its amounts to the sum of that
+day's Corrections, and must not take the day below zero.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping
+from datetime import date
+
+from admission.quota.charge_targets import usage_key
+from apis.garden.storage_keys import CORRECTED, corrected_key, day_key, object_key
+from apis.meta.storage.record import Record
+from quotaapi.cli.verify.books_checks import TO_STAY, books_in
+from quotaapi.cli.verify.checks import Findings
+from quotaapi.cli.verify.spending_checks import BudgetCorrections
+from quotaapi.cli.verify.step import CORRECTIONS, Step, split_dated_key
+from quotaapi.cli.verify.stored_books import (
+    Day,
+    StoredCorrection,
+    read_amounts,
+    read_correction,
+    read_day,
+)
+from quotaapi.cli.verify.stored_objects import StoredQuota, Sums
+from quotaapi.cli.verify.stored_spending import date_of
+
+
+def wanted_history(step: Step) -> Iterator[str]:
+    """Yields the keys of the days that a revision corrects, and of the sums of their Corrections."""
+    for correction in _created(step):
+        yield day_key(correction.date, correction.namespace)
+        yield corrected_key(correction.date, correction.namespace)
+    yield from (key for key, record in step.changes.items() if record and key.startswith(CORRECTED))
+
+
+def check_corrections(step: Step, findings: Findings) -> None:
+    """Checks the Corrections that a revision changes, and the sums of their days."""
+    added: dict[str, Sums] = defaultdict(Counter)
+    for correction in _created(step):
+        added[corrected_key(correction.date, correction.namespace)].update(correction.spent)
+    for key, record in step.changes.items():
+        if key.startswith(CORRECTIONS) and (old := step.before(key)):
+            stored = read_correction(old)
+            if record is None and stored.date >= step.oldest_day:
+                findings.add(key, "history", TO_STAY, "its removal")
+            elif record is not None and read_correction(record) != stored:
+                findings.add(key, "spec", stored, read_correction(record))
+        elif key.startswith(CORRECTED) and record is not None:
+            added.setdefault(key, Counter())
+        elif key.startswith(CORRECTED) and split_dated_key(key)[0] >= step.oldest_day:
+            findings.add(key, "history", TO_STAY, "its removal")
+    for key, amounts in added.items():
+        findings.checks += 1
+        expected = corrected_sum(step.before(key))
+        expected.update(amounts)
+        findings.compare_spent(key, "corrected", expected, corrected_sum(step.after(key)))
+        check_floor(key, _find_day(step, *split_dated_key(key)), expected, findings)
+
+
+def check_floor(key: str, day: Day | None, corrected: Sums, findings: Findings) -> None:
+    """Checks that a corrected day, in hours, exists and is not below zero."""
+    if day is None:
+        findings.add(key, "corrected day", "spending", "none")
+        return
+    for metric, amount in corrected.items():
+        if day.spent[metric] + amount < 0:
+            findings.add(
+                key, f"{metric} after corrections", "at least 0", day.spent[metric] + amount
+            )
+
+
+def budget_corrections(step: Step, quotas: Mapping[str, StoredQuota]) -> BudgetCorrections:
+    """Returns the new Corrections of a revision, by the ledger of each of their day's quotas that still exists."""
+    found: dict[str, list[StoredCorrection]] = defaultdict(list)
+    for correction in _created(step):
+        day = _find_day(step, correction.date, correction.namespace)
+        for owner in day.owners.quotas if day else ():
+            namespace, name = owner.name.split("/")
+            key = object_key("quotas", namespace, name)
+            if (quota := quotas.get(key)) and quota.uid == owner.uid:
+                ledger = (
+                    key if quota.has_total else usage_key(correction.namespace, namespace, name)
+                )
+                found[ledger].append(correction)
+    return found
+
+
+def corrected_sum(record: Record | None) -> Sums:
+    return read_amounts(record.object()["spent"]) if record else Counter()
+
+
+def _created(step: Step) -> list[StoredCorrection]:
+    return [
+        read_correction(record)
+        for key, record in step.changes.items()
+        if record and key.startswith(CORRECTIONS) and step.before(key) is None
+    ]
+
+
+def _find_day(step: Step, day: date, namespace: str) -> Day | None:
+    """Returns a day in hours, as a reader finds it after the revision: in the history, or else in the ledger."""
+    if (record := step.after(day_key(day, namespace))) is not None:
+        return read_day(record)
+    for books in books_in(namespace, step.after):
+        if day == date_of(books.at):
+            return Day(books.today, books.owners).in_hours()
+        if day in books.ended:
+            return books.ended[day].in_hours()
+    return None

@@ -1,0 +1,64 @@
+"""Checks that the whole stored history agrees with itself, for `quotaapi verify --history`.
+
+The amounts of a recorded day can only be checked when it is written (`books_checks.py`), since nothing else stores them.
+What can still be checked later is that reports by quota find every day, and that Corrections and their sums agree.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable
+from datetime import date
+
+from apis.garden.storage_keys import CORRECTED, DAYS, MEMBERS, corrected_key
+from apis.meta.storage.record import Record
+from quotaapi.cli.verify.books_checks import member_keys
+from quotaapi.cli.verify.checks import Findings
+from quotaapi.cli.verify.correction_checks import check_floor, corrected_sum
+from quotaapi.cli.verify.step import split_dated_key
+from quotaapi.cli.verify.stored_books import StoredCorrection, read_day
+from quotaapi.cli.verify.stored_objects import Sums
+
+
+class HistoryCheck:
+    """Call `add` with all records of the history in key order, and then `finish`. It keeps no days in memory.
+
+    Days before `oldest_day` are skipped, because they may have been pruned in part.
+    """
+
+    def __init__(
+        self, corrections: Iterable[StoredCorrection], oldest_day: date, findings: Findings
+    ) -> None:
+        self.findings = findings
+        self._oldest_day = oldest_day
+        self._corrected: dict[str, Sums] = defaultdict(Counter)
+        for correction in corrections:
+            key = corrected_key(correction.date, correction.namespace)
+            self._corrected[key].update(correction.spent)
+        self._stored_sums: dict[str, Sums] = {}
+        self._missing_members: set[str] = set()
+
+    def add(self, records: Iterable[Record]) -> None:
+        for record in records:
+            if record.key.startswith(MEMBERS):
+                self._missing_members.discard(record.key)
+            elif record.key.startswith(CORRECTED):
+                self._stored_sums[record.key] = corrected_sum(record)
+            elif record.key.startswith(DAYS):
+                self._add_day(record)
+
+    def _add_day(self, record: Record) -> None:
+        day, account = split_dated_key(record.key)
+        if day < self._oldest_day:
+            return
+        self.findings.checks += 1
+        self._missing_members.update(member_keys(record))
+        if (key := corrected_key(day, account)) in self._corrected:
+            check_floor(key, read_day(record), self._corrected[key], self.findings)
+
+    def finish(self) -> None:
+        for key in sorted(self._missing_members):
+            self.findings.add(key, "entry in the index", "one for a recorded day", "none")
+        for key in sorted({*self._corrected, *self._stored_sums}):
+            if split_dated_key(key)[0] >= self._oldest_day:
+                self.findings.checks += 1
+                stored = self._stored_sums.get(key, Counter())
+                self.findings.compare_spent(key, "corrected", self._corrected[key], stored)

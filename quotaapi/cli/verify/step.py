@@ -1,0 +1,70 @@
+"""The records before and after one revision, as the checks of spending see them."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import date
+from typing import Final
+
+from apis.garden.storage_keys import (
+    IDLE_SPENDING,
+    NAMESPACE_LEDGERS,
+    RETIRED_SPENDING,
+    namespace_ledger_key,
+    resource_prefix,
+)
+from apis.meta.storage.keys import UNCACHED
+from apis.meta.storage.record import Record
+
+QUOTAS: Final = resource_prefix("quotas")
+USAGES: Final = resource_prefix("quotausages")
+CORRECTIONS: Final = resource_prefix("corrections")
+FOLLOWED: Final = (QUOTAS, USAGES, IDLE_SPENDING, NAMESPACE_LEDGERS, CORRECTIONS)
+"""The prefixes of the records that the verifier keeps in memory. It looks up the history only when it needs a record."""
+
+_USAGE_PREFIXES: Final = (USAGES, IDLE_SPENDING, RETIRED_SPENDING)
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """The `changes` of one revision, in which None is a deletion.
+
+    `followed` and `history` have the records before the revision. `history` may be limited to the keys that the
+    checks have asked for. Days before `oldest_day` may have been pruned.
+    """
+
+    changes: Mapping[str, Record | None]
+    followed: Mapping[str, Record]
+    history: Mapping[str, Record]
+    oldest_day: date
+
+    def before(self, key: str) -> Record | None:
+        return (self.history if key.startswith(UNCACHED) else self.followed).get(key)
+
+    def after(self, key: str) -> Record | None:
+        return self.changes[key] if key in self.changes else self.before(key)
+
+
+def account_of(key: str) -> str | None:
+    """Returns the account whose sums a record can hold, or None if it is no such record.
+
+    An account is `{namespace}` for a namespace's ledger, and `{namespace}/{usage name}` for a QuotaUsage.
+    """
+    if key.startswith(NAMESPACE_LEDGERS):
+        return key.removeprefix(NAMESPACE_LEDGERS).partition("/")[0]
+    for prefix in _USAGE_PREFIXES:
+        if key.startswith(prefix):
+            return key.removeprefix(prefix)
+    return None
+
+
+def keys_of(account: str) -> tuple[str, ...]:
+    """Returns the keys under which an account's sums can be stored. Those of a QuotaUsage move between three keys."""
+    if "/" in account:
+        return tuple(prefix + account for prefix in _USAGE_PREFIXES)
+    return (namespace_ledger_key(account),)
+
+
+def split_dated_key(key: str) -> tuple[date, str]:
+    """Returns the date and the account of a recorded day, or of the sum of its Corrections."""
+    _, day, account = key.split("/", 2)
+    return date.fromisoformat(day), account

@@ -1,0 +1,131 @@
+"""Reads the books of ledgers, the recorded days and the Corrections, and advances books in time."""
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from datetime import date, timedelta
+from typing import Any, NamedTuple
+
+from apis.garden.storage_keys import NAMESPACE_LEDGERS, split_object_key
+from apis.meta.storage.record import Record
+from quotaapi.cli.verify.stored_objects import Sums, rate_of, sums_of
+from quotaapi.cli.verify.stored_spending import DAY, HOUR, daily_steps, date_of
+
+
+class OwningQuota(NamedTuple):
+    """A quota that a day belongs to. `name` and `parent` have the form `namespace/name`."""
+
+    name: str
+    uid: str
+    parent: str
+
+
+@dataclass(frozen=True, slots=True)
+class Owners:
+    """The quotas and the billing labels that a day belongs to."""
+
+    quotas: frozenset[OwningQuota]
+    labels: Mapping[str, str]
+
+    def __str__(self) -> str:
+        quotas = ", ".join(" ".join(quota).strip() for quota in sorted(self.quotas))
+        return f"quotas [{quotas}] and labels {dict(sorted(self.labels.items()))}"
+
+
+@dataclass(frozen=True, slots=True)
+class Day:
+    """The spending of one day. It is in nanos times milliseconds in a ledger, and in nanos times hours in the history."""
+
+    spent: Sums
+    owners: Owners
+
+    def in_hours(self) -> "Day":
+        """Returns a ledger's day as the history must have it: rounded down, and without metrics that round to zero."""
+        spent = Counter({metric: amount // HOUR for metric, amount in self.spent.items()})
+        return Day(+spent, self.owners)
+
+
+@dataclass(frozen=True, slots=True)
+class StoredBooks:
+    """The days that a ledger has until the time `at`. From then on, `charge` gives the rate and `owners` the owners."""
+
+    at: int
+    owners: Owners
+    charge: Sums = field(default_factory=Counter)
+    today: Sums = field(default_factory=Counter)
+    ended: Mapping[date, Day] = field(default_factory=dict)
+
+    def carried_to(self, until: int) -> "StoredBooks":
+        """Returns the books that the ledger must have at the time `until`, before any day is moved to the history."""
+        today = Counter(self.today)
+        ended = dict(self.ended)
+        for end, amounts in daily_steps(rate_of(self.charge), self.at, until):
+            today.update(amounts)
+            if end % DAY == 0 and today:
+                ended[date_of(end - 1)] = Day(today, self.owners)
+                today = Counter()
+        return replace(self, at=until, today=today, ended=ended)
+
+
+@dataclass(frozen=True, slots=True)
+class StoredCorrection:
+    """A Correction. `spent` is signed, and in nanos times hours."""
+
+    namespace: str
+    date: date
+    spent: Sums
+
+
+def read_books(record: Record | None) -> StoredBooks | None:
+    """Returns the books in the header of a record, or None if it has none."""
+    if record is None or (stored := record.header.books) is None:
+        return None
+    ended = {}
+    for span in stored.get("ended", ()):
+        day = Day(read_amounts(span["daily"]), _read_owners(span["owners"]))
+        first = date.fromisoformat(span["first"])
+        last = date.fromisoformat(span["last"])
+        ended.update((first + timedelta(n), day) for n in range((last - first).days + 1))
+    is_namespace = record.key.startswith(NAMESPACE_LEDGERS)
+    is_open = is_namespace or "owners" in stored
+    return StoredBooks(
+        at=stored["at"],
+        owners=_selection_of(record) if is_namespace else _read_owners(stored.get("owners", {})),
+        charge=sums_of(record.header.charge if is_open else None),
+        today=read_amounts(stored["today"]),
+        ended=ended,
+    )
+
+
+def read_day(record: Record) -> Day:
+    """Returns a day of the history."""
+    body = record.object()
+    return Day(read_amounts(body["spent"]), _read_owners(body))
+
+
+def read_correction(record: Record) -> StoredCorrection:
+    spec = record.object()["spec"]
+    day = date.fromisoformat(spec["date"])
+    return StoredCorrection(spec["namespace"], day, sums_of(spec["metrics"]))
+
+
+def read_amounts(stored: Mapping[str, str]) -> Sums:
+    return Counter({metric: int(text) for metric, text in stored.items()})
+
+
+def _read_owners(stored: Mapping[str, Any]) -> Owners:
+    quotas = frozenset(OwningQuota(*quota) for quota in stored.get("quotas", ()))
+    return Owners(quotas, stored.get("labels", {}))
+
+
+def _selection_of(ledger: Record) -> Owners:
+    body = ledger.object()
+    quotas = frozenset(
+        OwningQuota(_name_of(quota["key"]), quota["uid"], _name_of(quota["parent"]))
+        for quota in body["quotas"]
+    )
+    return Owners(quotas, body["labels"])
+
+
+def _name_of(quota_key: str) -> str:
+    return "/".join(split_object_key(quota_key)[1:]) if quota_key else ""
