@@ -16,13 +16,23 @@ from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi import __version__
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
+from quotaapi.console.bills import BillQuery
 from quotaapi.console.calls import GROUP_PATH, ConsoleError, new_object
 from quotaapi.console.display import time_words
 from quotaapi.console.faults import faults
 from quotaapi.console.limits import applied_limits
 from quotaapi.console.names import full_name
 from quotaapi.console.periods import period_of
-from quotaapi.console.plugin import expiry, overview, quota_view, ranking, report, requests, top
+from quotaapi.console.plugin import (
+    correction,
+    expiry,
+    overview,
+    quota_view,
+    ranking,
+    report,
+    requests,
+    top,
+)
 from quotaapi.console.plugin.member_view import binding_warnings, print_each_limit
 from quotaapi.console.plugin.overview import elsewhere, place
 from quotaapi.console.plugin.request_view import outcome, print_requests
@@ -125,13 +135,32 @@ async def _extend(session: Session, options: Options) -> int:
 
 async def _report(session: Session, options: Options) -> int:
     period = period_of(vars(options), session.clock().date())
-    bill = await report.read_bill(session, period, options.quota)
+    query = BillQuery(group_by=options.by)
+    if options.output == "focus":
+        await report.print_focus(session, query, period, options.quota, options.currency)
+        return 0
+    bills = await report.read_report(session, query, period, options.quota)
     if options.output == "csv":
-        report.print_csv(bill)
+        report.print_csv(report.only_bill(bills).exported())
     elif options.output:
-        _print(options.output, report.report_value(bill))
+        _print(options.output, report.only_bill(bills).body)
     else:
-        report.print_table(bill, _view(options))
+        report.print_tables(bills, period, _view(options))
+    return 0
+
+
+async def _correct(session: Session, options: Options) -> int:
+    request = correction.CorrectionRequest(
+        session.namespace,
+        options.date,
+        dict(options.metric),
+        options.reason,
+        options.correction_name,
+    )
+    if options.output:
+        _print(options.output, await correction.create(session, request, dry_run=options.dry_run))
+    else:
+        await correction.create_and_show(session, _view(options), request, dry_run=options.dry_run)
     return 0
 
 
@@ -220,6 +249,7 @@ _COMMANDS: Final[Mapping[str, Callable[[Session, Options], Awaitable[int]]]] = {
     "expiring": _expiring,
     "extend": _extend,
     "report": _report,
+    "correct": _correct,
     "why": _why,
     "request": _request,
     "requests": _requests,

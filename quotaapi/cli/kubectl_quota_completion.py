@@ -15,7 +15,7 @@ from io import StringIO
 from typing import Final
 
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
-from quotaapi.cli.kubectl_quota_flags import AMOUNT, QUOTA, add_common, parsers
+from quotaapi.cli.kubectl_quota_flags import AMOUNT, BILL_GROUP, QUOTA, add_common, parsers
 from quotaapi.cli.kubectl_quota_help import COMMANDS
 from quotaapi.cli.parser import CommandParser
 from quotaapi.kube.errors import KubeError
@@ -28,7 +28,7 @@ NO_FILES: Final = 4
 _SECONDS: Final = 3
 """How long a shell may hang while names are looked up."""
 _POSITIONAL: Final = {"approve": "REQUEST", "deny": "REQUEST", "extend": "CLUSTER", "show": QUOTA}
-_LOOKED_UP: Final = ("NAMESPACE", "METRIC", QUOTA, AMOUNT, *_POSITIONAL.values())
+_LOOKED_UP: Final = ("NAMESPACE", "METRIC", QUOTA, AMOUNT, BILL_GROUP, *_POSITIONAL.values())
 _HELP_ENTRY: Final = re.compile(r"^  (-\S+(?: \S+)*)", re.MULTILINE)
 
 

@@ -1,11 +1,13 @@
 """The commands and options of `kubectl quota`. Shell completion tells from a metavar what to offer."""
 
 import argparse
+import re
 from collections.abc import Mapping, Sequence
-from datetime import datetime
+from datetime import date, datetime
 from typing import Any, Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos
+from apis.garden.v1beta1.bill import BY_NAMESPACE, is_bill_grouping
 from apis.garden.v1beta1.usagereport import is_grouping
 from apis.meta.types.selectors import LabelSelector
 from quotaapi.cli.connection_flags import add_connection_flags
@@ -19,6 +21,8 @@ _LISTS: Final = ("show", "top", "expiring", "requests", "report")
 
 QUOTA: Final = "NAMESPACE/NAME"
 AMOUNT: Final = "METRIC=AMOUNT"
+BILL_GROUP: Final = "GROUPING"
+_BILL_GROUPINGS: Final = "namespace, label:KEY or quota"
 _GROUPINGS: Final = "workload, label:KEY, creator or object"
 _DATE: Final = "such as 2027-03-31, which includes that day in UTC, or a time in RFC 3339"
 
@@ -47,8 +51,15 @@ def parse(argv: Sequence[str] | None) -> argparse.Namespace:
 
 
 def _fault(options: argparse.Namespace) -> str:
-    if options.output == "csv" and options.command != "report":
-        return "only report has -o csv"
+    if options.output in ("csv", "focus") and options.command != "report":
+        return f"only report has -o {options.output}"
+    if options.output == "focus" and options.by != BY_NAMESPACE:
+        return "-o focus has one row for each namespace and day: leave out --by"
+    if options.command == "report" and options.currency and options.output != "focus":
+        return "--currency is only for -o focus"
+    # A correction cannot be deleted, so it must not go to the context's namespace by accident.
+    if options.command == "correct" and not options.namespace:
+        return "name the namespace whose spending was wrong, with -n NAMESPACE"
     if options.all_namespaces and options.command not in _LISTS:
         return f"{options.command} works in one namespace: -n instead of -A"
     if options.selector and (options.quota or options.which or options.command not in _LISTS):
@@ -81,6 +92,7 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     for name in ("extend", "request", "approve", "deny"):
         commands[name].add_argument("name", type=_name, metavar="[NAMESPACE/]NAME")
     _add_list_flags(commands)
+    _add_bill_flags(commands["report"], commands["correct"])
     _add_expiry_flags(commands["expiring"], commands["extend"])
     _add_request_flags(commands["request"], commands["approve"], commands["deny"])
     commands["why"].add_argument(
@@ -104,8 +116,8 @@ def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
         "-o",
         "--output",
         unset="",
-        choices=("wide", "json", "yaml", "csv"),
-        help="wide: hide nothing; csv: for report",
+        choices=("wide", "json", "yaml", "csv", "focus"),
+        help="wide: hide nothing; csv and focus: for report",
     )
     if not command or command in _LISTS:
         add(
@@ -137,11 +149,31 @@ def _add_list_flags(commands: Mapping[str, argparse.ArgumentParser]) -> None:
         "--limit", type=positive, default=50, metavar="N",
         help="how many objects or groups to show; default: %(default)s",
     )  # fmt: skip
-    add = commands["report"].add_argument
+
+
+def _add_bill_flags(report: argparse.ArgumentParser, correct: argparse.ArgumentParser) -> None:
+    add = report.add_argument
+    add(
+        "--by", type=_bill_grouping, default=BY_NAMESPACE, metavar=BILL_GROUP,
+        help=f"{_BILL_GROUPINGS}; default: %(default)s",
+    )  # fmt: skip
     add("--month", metavar="YYYY-MM", help="in UTC; default: this one")
     add("--quarter", metavar="YYYY-QN", help="a calendar quarter, such as 2026-Q4")
     add("--from", metavar="YYYY-MM-DD", help="the first day of any range")
     add("--to", metavar="YYYY-MM-DD", help="its last day; default: today")
+    add("--currency", type=_currency, metavar="CODE", help="for -o focus, if the server has none")
+    add = correct.add_argument
+    add("--date", required=True, type=_day, metavar="YYYY-MM-DD", help="the day to correct, in UTC")
+    add(
+        "--metric", required=True, action="append", type=_amount, metavar=AMOUNT,
+        help="the spending to add: cost=-50 credits 50, and gpu=-8 credits 8 GPU hours; repeatable",
+    )  # fmt: skip
+    add("--reason", required=True, metavar="TEXT", help="shown in every report that covers the day")
+    add(
+        "--name", dest="correction_name", default="", metavar="NAME",
+        help="keeps a script from making the same correction twice; default: a generated name",
+    )  # fmt: skip
+    add("--dry-run", action="store_true", help="check the correction, but do not store it")
 
 
 def _add_expiry_flags(expiring: argparse.ArgumentParser, extend: argparse.ArgumentParser) -> None:
@@ -185,6 +217,25 @@ def _grouping(text: str) -> str:
     if text != "object" and not is_grouping(text):
         raise argparse.ArgumentTypeError(f"{text!r} is not {_GROUPINGS}")
     return text
+
+
+def _bill_grouping(text: str) -> str:
+    if not is_bill_grouping(text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not {_BILL_GROUPINGS}")
+    return text
+
+
+def _currency(text: str) -> str:
+    if not re.fullmatch("[A-Z]{3}", text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not an ISO 4217 code such as EUR or USD")
+    return text
+
+
+def _day(text: str) -> date:
+    try:
+        return date.fromisoformat(text)
+    except ValueError:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a date such as 2026-11-09") from None
 
 
 def _selector(text: str) -> LabelSelector | None:

@@ -4,9 +4,10 @@ from typing import Final
 
 COMMANDS: Final = {
     "show": "show what is left here, or one quota in full",
-    "top": "rank objects, workloads or projects by what they use",
+    "top": "rank objects, workloads or namespaces by what they use",
     "why": "say whether an object fits, and if not, why",
-    "report": "show what each project has spent",
+    "report": "show the bill, by namespace, label or quota",
+    "correct": "add to or subtract from a namespace's spending on one day",
     "request": "ask for more of a quota",
     "requests": "list requests and decisions",
     "approve": "grant a request, or less than it asks for",
@@ -25,13 +26,20 @@ _EXAMPLES: Final = {
     },
     "top": {
         "top -n shop": "The largest objects of a namespace",
-        "top -A --sort-by gpu": "The projects with the most GPUs",
+        "top -A --sort-by gpu": "The namespaces with the most GPUs",
         "top --by workload --quota platform/research": "The largest workloads under a quota",
     },
     "why": {"why -f deployment.yaml": "Whether all replicas fit; nothing is created"},
     "report": {
         "report -A": "This month until now",
         "report -A --quarter 2026-Q4 -o csv": "A quarter, for a spreadsheet",
+        "report -A --by label:cost-center": "The spending of each cost center",
+        "report --quota platform/research": "One quota, even if it has been deleted",
+        "report -A --month 2026-11 -o focus": "A month in the FOCUS format, for FinOps tools",
+    },
+    "correct": {
+        "correct -n vision --date 2026-11-09 --metric cost=-120 --reason 'Wrong price'": "Credit 120",
+        "correct -n vision --date 2026-11-09 --metric gpu=-8 --reason 'Broken node' --dry-run": "Preview a credit of 8 GPU hours",
     },
     "request": {
         "request more --quota lab/ml --metric requests.cpu=8 --reason 'A test'": "A higher limit",

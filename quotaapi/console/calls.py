@@ -17,7 +17,9 @@ GROUP_PATH: Final = f"/apis/{GROUP}/{VERSION}"
 
 NAME_RULE: Final = "may have only lower-case letters, digits and “-”, with no “-” at either end"
 
-_STORED: Final = re.compile(rf"{re.escape(GROUP_PATH)}/(meters/|namespaces/[^/]+/(?!quotareviews))")
+_STORED: Final = re.compile(
+    rf"{re.escape(GROUP_PATH)}/(meters/|corrections|namespaces/[^/]+/(?!quotareviews))"
+)
 """The paths of the objects that clients write. Reviews store nothing."""
 
 

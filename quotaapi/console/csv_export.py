@@ -1,7 +1,5 @@
 """Writes tables as CSV that is safe to open in a spreadsheet."""
 
-import csv
-import io
 import re
 from collections.abc import Iterable
 from typing import Final
@@ -15,12 +13,16 @@ def csv_text(rows: Iterable[Iterable[object]]) -> str:
     """Returns RFC 4180 text. A cell that could be taken for a formula begins with an apostrophe.
 
     All cells are quoted, since a spreadsheet that splits at semicolons would otherwise find new cells in them.
+    The exception is None, which is written as nothing at all, so that importers can tell a null from an empty string.
     """
-    text = io.StringIO()
-    csv.writer(text, quoting=csv.QUOTE_ALL).writerows(map(_inert, row) for row in rows)
-    return text.getvalue()
+    return "".join(",".join(map(_field, row)) + "\r\n" for row in rows)
 
 
-def _inert(cell: object) -> str:
-    text = "" if cell is None else str(cell)
-    return f"'{text}" if _FORMULA.match(text) and not _NUMBER.fullmatch(text) else text
+def _field(cell: object) -> str:
+    if cell is None:
+        return ""
+    text = str(cell)
+    if _FORMULA.match(text) and not _NUMBER.fullmatch(text):
+        text = f"'{text}"
+    escaped = text.replace('"', '""')
+    return f'"{escaped}"'

@@ -23,9 +23,9 @@ from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, o
 from quotaapi.cli.observe import counting, preflight
 from quotaapi.cli.observe.summary import print_summary
 from quotaapi.cli.parser import CommandParser
+from quotaapi.console.bills import BillQuery, read_bill
 from quotaapi.console.display import time_words
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.usage_reports import read_report, usage_path
 from quotaapi.controllers.manager import run_controllers
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
@@ -112,7 +112,7 @@ async def _show(
         (await stack.enter_async_context(asyncio.TaskGroup())).create_task(service.run())
         uncounted = await counting.until_counted(server, service)
         print(*uncounted, f"\n{_HEADING}", sep="\n", flush=True)
-        print_summary(await _projects(server))
+        print_summary(await read_bill(Session(server, namespace=""), BillQuery()))
         notice = f"Observing {name} since {since}. Nothing is limited or changed there."
         notice = " ".join((notice, "The prices are examples.", *left_out, *uncounted))
         page = temporary.showing_page(listener, admin, notice, "kubectl quota top -A")
@@ -121,9 +121,3 @@ async def _show(
         while True:
             await asyncio.sleep(_NEW_DEVICES_SECONDS)
             await counting.price_new_devices(server, service)
-
-
-async def _projects(server: KubeClient) -> list[Object]:
-    get = Session(server, namespace="").read
-    report = await read_report(get, usage_path(*counting.QUOTA_KEY), {"include": "projects"})
-    return list(report["projects"])

@@ -2,12 +2,15 @@
 
 from collections.abc import Sequence
 
+from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.common import quota_of
 from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import Object
+from quotaapi.console.bills import BillQuery, read_bill
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.names import full_name, metric_word
+from quotaapi.console.periods import DayRange
 from quotaapi.console.plugin.requests import read_requests
 from quotaapi.console.plugin.scope import chosen_quotas
 from quotaapi.console.plugin.session import Session
@@ -20,6 +23,8 @@ async def names(session: Session, metavar: str) -> list[str]:
         return [each["metadata"]["name"] for each in found["items"]]
     if metavar == "CLUSTER":
         return _spellings(await session.list("shoots"), session.namespace)
+    if metavar == "GROUPING":
+        return await _bill_groupings(session)
     quotas = await chosen_quotas(session)
     if metavar == "REQUEST":
         return _spellings(await read_requests(session, quotas, here=True) or (), session.namespace)
@@ -31,6 +36,14 @@ async def names(session: Session, metavar: str) -> list[str]:
         name for spec in specs for name in (*dict_at(spec, "metrics"), *budget_metrics(spec))
     )
     return [metric_word(name) + ("=" if "=" in metavar else "") for name in metrics]
+
+
+async def _bill_groupings(session: Session) -> list[str]:
+    today = session.clock().date()
+    query = BillQuery(DayRange(today, today), namespace=session.namespace)
+    bill = await if_allowed(read_bill(session, query))
+    labels = bill.billing_labels if bill else ()
+    return [BY_NAMESPACE, BY_QUOTA, *(LABEL_PREFIX + key for key in labels)]
 
 
 def _spellings(objects: Sequence[Object], here: str) -> list[str]:

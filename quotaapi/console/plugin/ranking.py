@@ -33,7 +33,7 @@ _LEADING: Final = (COST, "gpu", "cpu", "memory")
 
 @dataclass(frozen=True, slots=True)
 class Consumer:
-    """An object or a project. `cells` are its further columns, and `value` is what `-o` prints for it."""
+    """An object or a namespace. `cells` are its further columns, and `value` is what `-o` prints for it."""
 
     name: str
     amounts: Mapping[str, str]
@@ -43,12 +43,16 @@ class Consumer:
 
 @dataclass(frozen=True, slots=True)
 class Ranking:
-    """A table. `noun` heads the column of names. The AppliedQuotas of the rows tell which metrics matter, and their units."""
+    """A table. `noun` heads the column of names. The AppliedQuotas of the rows tell which metrics matter, and their units.
+
+    `currency` is for rows that may have no quota.
+    """
 
     noun: str
     consumers: Sequence[Consumer]
     title: str = ""
     applied: Sequence[Object] = ()
+    currency: str = ""
 
     def metrics(self) -> set[str]:
         return {metric for each in self.consumers for metric in each.amounts}

@@ -1,132 +1,150 @@
-"""Lists what each project has spent in a period, for `kubectl quota report`."""
+"""Reads and prints the bill, for `kubectl quota report`. All sums come from the server."""
 
 import sys
-from contextlib import suppress
-from datetime import date
-from functools import partial
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
 
-from apis.garden.v1beta1.amounts import PlainUnit, decimal_text
-from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.metric_names import COST
-from apis.meta.values import Object
-from quotaapi.console.bill import Bill, bill_of
+from quotaapi.console import focus
+from quotaapi.console.bill_values import Bill, BillRow
+from quotaapi.console.bills import BillQuery, later_pages, read_bill, read_quota_bills
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.csv_export import csv_text
-from quotaapi.console.names import key_of, metric_word
+from quotaapi.console.names import metric_word
 from quotaapi.console.periods import DayRange
-from quotaapi.console.plugin.scope import Choice, chosen_quotas
+from quotaapi.console.plugin.overview import place
+from quotaapi.console.plugin.scope import Choice, chosen_bills
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.view import View, note
-from quotaapi.console.project_totals import ProjectTotal
-from quotaapi.console.usage_reports import read_report, usage_path
-from quotaapi.kube.errors import Forbidden, KubeError
+from quotaapi.console.plugin.view import Row, View, note
 
 
-async def read_bill(session: Session, period: DayRange, only: Choice) -> Bill:
-    """Reads `only` the chosen quotas, or those that are in the session's namespace or apply to it.
+async def read_report(
+    session: Session, query: BillQuery, period: DayRange, only: Choice
+) -> list[Bill]:
+    """Returns at least one bill, and prints the notes and warnings that apply. Raises KubeError.
 
-    It covers all projects of a quota if the user may read them, and otherwise that of the namespace.
+    It reads the bill of `only` the chosen quotas, of the session's namespace, or of all namespaces.
     """
-    owned, applied = await _quotas(session, only)
-    reports = [
-        await _report(session, period, each, whole=each in owned) for each in {*owned, *applied}
-    ]
-    if not reports:
+    query = replace(query, period=period)
+    if session.namespace and not only:
+        bills = await _bills_of_namespace(session, query)
+    else:
+        bills = await chosen_bills(session, only, query)
+    if not bills:
         raise ConsoleError(
-            f"there is no quota in or for {session.namespace or 'any namespace'}: "
-            "choose the namespace of the quotas with -n, or all with -A"
-        )
-    now = reports[0]["asOf"]
-    today = date.fromisoformat(now[:10])
-    if period.first > today:
-        raise ConsoleError(f"{period.name} has not begun: the server's time is {now}")
-    if period.last >= today:
-        note(f"{period.name} has not ended: this is what was spent until {now}.")
-    bill = bill_of(period, reports)
-    if not bill.rows:
-        note(f"Nothing was spent in {period.name}.")
-    if bill.caveat:
-        note(f"Warning: {bill.caveat} Use --quota NAMESPACE/NAME.")
-    return bill
-
-
-async def _report(
-    session: Session, period: DayRange, quota: tuple[str, str], *, whole: bool
-) -> Object:
-    """Reads the `whole` report of a quota or, if that is forbidden, the part of the session's namespace."""
-    read = partial(
-        read_report, session.read, parameters={**period.parameters, "include": "projects"}
-    )
-    own = usage_path(*quota, member_of=session.namespace)
-    if not whole:
-        return await read(own)
-    try:
-        return await read(usage_path(*quota))
-    except Forbidden:
-        if session.namespace:
-            with suppress(KubeError):
-                part = await read(own)
-                note(f"Warning: of {'/'.join(quota)}, you may only read {session.namespace}.")
-                return part
-        raise
-
-
-async def _quotas(
-    session: Session, only: Choice
-) -> tuple[list[tuple[str, str]], list[tuple[str, str]]]:
-    """Returns the chosen quotas, or else those in the session's namespace and those that apply to it."""
-    if isinstance(only, tuple):
-        return [only], []
-    owned = await chosen_quotas(session, only)
-    is_member = session.namespace and not only
-    applied = await if_allowed(session.list("appliedquotas")) if is_member else None
-    if owned is None and applied is None:
-        raise ConsoleError(
-            f"you may not list quotas in {session.namespace or 'all namespaces'}: "
-            "choose a namespace with -n, or one quota with --quota",
+            f"There is no bill that you may read in {place(session)}. "
+            "Choose a namespace with -n NAMESPACE, or a quota with --quota NAMESPACE/NAME.",
             403,
         )
-    names = [key_of(each) for each in owned or ()]
-    return names, [quota_of(each) for each in applied or ()]
+    bills = [bill for bill in bills if bill.rows] or bills[:1]
+    _print_notes(bills, period)
+    return bills
 
 
-def report_value(bill: Bill) -> Object:
-    """Returns the report for `-o json` and `-o yaml`. Amounts are those of the API, but money is rounded."""
-    items = [
-        {
-            "project": row.name,
-            "spent": {it: decimal_text(n, is_money=it == COST) for it, n in row.spent.items()},
-            "exact": row.spent_is_exact,
-        }
-        for row in bill.rows
-    ]
-    value: Object = {**bill.period.parameters, "quotas": list(bill.quotas), "items": items}
-    if money := bill.units.get(COST):
-        total = decimal_text(bill.total.spent[COST], is_money=True)
-        value |= {"currency": money.currency, "totalCost": total}
-    return value
+async def _bills_of_namespace(session: Session, query: BillQuery) -> list[Bill]:
+    """Returns the namespace's own bill or, if it has spent nothing itself, the bills of the quotas that it holds."""
+    own = await if_allowed(read_bill(session, replace(query, namespace=session.namespace)))
+    if own is not None and own.rows:
+        return [own]
+    return await read_quota_bills(session, query) or ([own] if own else [])
 
 
-def print_csv(bill: Bill) -> None:
-    sys.stdout.buffer.write(csv_text(bill.exported()).encode())
+def _print_notes(bills: Sequence[Bill], period: DayRange) -> None:
+    first = bills[0]
+    now = first.body["asOf"]
+    if period.first > first.today:
+        raise ConsoleError(f"{period.name} has not begun: the server's time is {now}")
+    for warning in dict.fromkeys(warning for bill in bills for warning in bill.warnings):
+        note(f"Warning: {warning}")
+    if not first.rows:
+        note(f"Nothing was spent in {period.name} by {_subject(first)}.")
+    elif period.last >= first.today:
+        note(f"{period.name} has not ended: this is what was spent until {now}.")
+
+
+def only_bill(bills: Sequence[Bill]) -> Bill:
+    """Returns the one bill for a file. Raises ConsoleError if there are several, whose rows must not be summed."""
+    if len(bills) > 1:
+        names = ", ".join(bill.quota for bill in bills[:5]) + (" and others" if bills[5:] else "")
+        raise ConsoleError(
+            f"A file can hold only one bill, but the quotas {names} each have their own. "
+            "Choose one with --quota NAMESPACE/NAME, or all namespaces with -A."
+        )
+    return bills[0]
+
+
+def print_csv(rows: Iterable[Iterable[object]]) -> None:
+    sys.stdout.buffer.write(csv_text(rows).encode())
     sys.stdout.buffer.flush()
 
 
-def print_table(bill: Bill, view: View) -> None:
-    """Prints a row for each project and their total, with the cost and the restricted metrics."""
-    if not bill.rows:
-        return
-    units, rows = bill.main_units.items(), [*bill.rows, *([bill.total] if bill.rows[1:] else [])]
-    several = f"{len(bill.quotas)} quotas, with nothing counted twice,"
-    if view.headers:
-        view.line(f"{several if bill.quotas[1:] else bill.quotas[0]} in {bill.period.name}")
-    cells = [{"Project": row.name} | dict(_cell(row, *it) for it in units) for row in rows]
-    view.narrowed(cells, keep=2)
+async def print_focus(
+    session: Session, query: BillQuery, period: DayRange, only: Choice, currency: str
+) -> None:
+    """Prints the bill as FOCUS, one page at a time. `currency` is for a server that has none. Raises KubeError."""
+    query = replace(query, period=period, by_day=True, metrics=(COST,))
+    first = only_bill(await read_report(session, query, period, only))
+    currency = _focus_currency(first.currency, currency)
+    print_csv([focus.COLUMNS, *focus.focus_rows(first, currency)])
+    async for page in later_pages(session, query, first):
+        print_csv(focus.focus_rows(page, currency))
 
 
-def _cell(row: ProjectTotal, metric: str, unit: PlainUnit) -> tuple[str, str]:
-    """Returns the title and the text. The text has no commas, so that scripts can read it."""
-    number = unit.number(unit.rounded(row.spent.get(metric, 0)))
+def _focus_currency(of_server: str, given: str) -> str:
+    if not (of_server or given):
+        raise ConsoleError(
+            "FOCUS needs a currency, and the server has none. Name the currency of your prices, "
+            "as in --currency EUR, or ask your administrator to set the server's --currency."
+        )
+    if of_server and given and given != of_server:
+        raise ConsoleError(
+            f"--currency is {given}, but the server's prices are in {of_server}, and nothing is "
+            "converted. Leave out --currency."
+        )
+    return of_server or given
+
+
+def print_tables(bills: Sequence[Bill], period: DayRange, view: View) -> None:
+    """Prints a table for each bill that has rows, with the cost and the metrics that have a limit or a budget."""
+    for number, bill in enumerate(bill for bill in bills if bill.rows):
+        if view.headers:
+            view.line(("\n" if number else "") + f"Spent in {period.name} by {_subject(bill)}")
+        rows = [_cells(bill, row, row.name or "<none>") for row in bill.rows]
+        if bill.total and len(rows) > 1:
+            rows.append(_cells(bill, bill.total, "(total)"))
+        view.narrowed(rows, keep=2, remark="Correction")
+        if bill.total is None:
+            note("Several quotas can cover the same spending, so these rows have no total.")
+
+
+def _subject(bill: Bill) -> str:
+    if bill.namespace:
+        return f"the namespace {bill.namespace}" + (f" under {bill.quota}" if bill.quota else "")
+    return f"the namespaces of {bill.quota}" if bill.quota else "all namespaces"
+
+
+def _cells(bill: Bill, row: BillRow, name: str) -> Row:
+    cells = {bill.group_noun: name}
+    for metric, unit in bill.main_units.items():
+        title = metric_heading(metric, unit)
+        # The key of a label may also be the name of a metric.
+        cells[f"{title} spent" if title in cells else title] = amount_text(row.shown(metric), unit)
+    cells["Correction"] = ""
+    if correction := row.correction:
+        where = "" if correction.namespace == row.name else f" in {correction.namespace}"
+        author = correction.created_by
+        cells["Correction"] = f"{correction.day}{where}, by {author}: {correction.reason}"
+    return cells
+
+
+def metric_heading(metric: str, unit: PlainUnit) -> str:
+    """Returns the heading of a column of spending, such as `cost EUR` or `pod hours`."""
     word = metric_word(metric)
-    word = word.removesuffix("s") if word.isalpha() else word  # POD HOURS
-    return f"{word} {unit.name_over_time}".strip(), f"{number:.2f}"
+    word = word.removesuffix("s") if word.isalpha() else word
+    return f"{word} {unit.name_over_time}".strip()
+
+
+def amount_text(nanos: int, unit: PlainUnit) -> str:
+    """Formats spending with two decimals and without commas, so that scripts can read it."""
+    return f"{unit.number(unit.rounded(nanos)):.2f}"

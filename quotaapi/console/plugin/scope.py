@@ -1,11 +1,15 @@
 """Reads what a command is about, and tells the user what their rights leave out."""
 
 from collections.abc import Container, Iterable, Sequence
+from dataclasses import replace
 from typing import Final
 
+from apis.garden.v1beta1.quota import parent_of
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
+from quotaapi.console.bill_values import Bill
+from quotaapi.console.bills import BillQuery, read_bill, read_quota_bills
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.charged import ChargedObject
 from quotaapi.console.names import full_name, key_of
@@ -54,6 +58,23 @@ async def chosen_quotas(session: Session, only: Choice = None) -> list[Object] |
         return [found]
     name, others = "/".join(only), await if_allowed(home.list("quotas")) or ()
     raise ConsoleError(f"There is no quota {name}.{suggestion(name, map(full_name, others))}")
+
+
+async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list[Bill]:
+    """Returns the bills of `only` the chosen quotas, of the quotas in the session's namespace, or of all namespaces.
+
+    A child quota is covered by its parent's bill. The result is empty if the user may read none.
+    A quota that is chosen by name may have been deleted. Raises KubeError.
+    """
+    if isinstance(only, tuple):
+        return [await read_bill(session, replace(query, quota=only))]
+    if only is not None:
+        quotas = {key_of(quota): quota for quota in await chosen_quotas(session, only) or ()}
+        top_most = [key for key, quota in quotas.items() if parent_of(quota) not in quotas]
+        return [await read_bill(session, replace(query, quota=key)) for key in top_most]
+    if session.everywhere and (whole := await if_allowed(read_bill(session, query))):
+        return [whole]
+    return await read_quota_bills(session, query)
 
 
 def warn_of_unread(quotas: Iterable[Object], read: Container[QuotaKey]) -> None:

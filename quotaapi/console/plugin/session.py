@@ -56,10 +56,10 @@ class Session:
         return await self.items(plural, self.namespace)
 
     async def get(self, plural: str, name: str) -> Object:
-        return await self._request("GET", path_of(plural, self.namespace, name))
+        return await self.request("GET", path_of(plural, self.namespace, name))
 
     async def read(self, path: str, parameters: Mapping[str, str]) -> Object:
-        return await self._request("GET", path, query=parameters)
+        return await self.request("GET", path, query=parameters)
 
     async def find(self, plural: str, name: str) -> Object | None:
         """Returns an object, or None if it does not exist."""
@@ -70,13 +70,13 @@ class Session:
 
     async def dry_run(self, method: str, plural: str, name: str, obj: Object) -> Object:
         path = path_of(plural, self.namespace, name)
-        return await self._request(method, path, obj, query={"dryRun": "All"})
+        return await self.request(method, path, obj, query={"dryRun": "All"})
 
     async def create(self, plural: str, obj: Object) -> Object:
-        return await self._request("POST", path_of(plural, self.namespace), obj)
+        return await self.request("POST", path_of(plural, self.namespace), obj)
 
     async def decide(self, name: str, decision: Object) -> Object:
-        return await self._request("PUT", self._approval(name), decision)
+        return await self.request("PUT", self._approval(name), decision)
 
     async def try_decision(self, name: str, decision: Object) -> None:
         """Raises KubeError if the decision would be refused. Its warnings are left for the real write."""
@@ -84,7 +84,7 @@ class Session:
 
     async def patch(self, plural: str, name: str, patch: Object) -> Object:
         path = path_of(plural, self.namespace, name)
-        return await self._request("PATCH", path, patch, content_type=MERGE_PATCH)
+        return await self.request("PATCH", path, patch, content_type=MERGE_PATCH)
 
     def within(self, namespace: str) -> "Session":
         """Returns a session for another namespace, over the same connection."""
@@ -100,12 +100,13 @@ class Session:
 
     async def read_if_possible(self, path: str) -> Object | None:
         """Returns what is at any path of the server, or None if it does not exist or may not be read."""
-        return await if_readable(self._request("GET", path))
+        return await if_readable(self.request("GET", path))
 
     def _approval(self, name: str) -> str:
         return f"{path_of('quotarequests', self.namespace, name)}/approval"
 
-    async def _request(self, method: str, path: str, body: object = None, **options: Any) -> Object:
+    async def request(self, method: str, path: str, body: object = None, **options: Any) -> Object:
+        """Sends a request to any path of the server, prints its warnings, and returns the body."""
         response = await call(self.client, method, path, body, **options)
         for warning in response.warnings:
             note(f"Warning: {warning}")

@@ -1,6 +1,6 @@
-"""Reads what objects, groups of them, and the projects of a sponsor's quotas are charged, for `kubectl quota top`."""
+"""Reads the usage of objects, of groups of objects, and of namespaces, for `kubectl quota top`."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
@@ -16,22 +16,30 @@ from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.allowances import bindings_of
+from quotaapi.console.bill_values import Amounts, Bill
+from quotaapi.console.bills import BillQuery
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject, of_report_item
 from quotaapi.console.limits import applied_limits
 from quotaapi.console.names import key_of, metric_named, metric_word, quota_name_of
+from quotaapi.console.periods import DayRange
 from quotaapi.console.plugin.overview import elsewhere, place, warn_of_unenforced
 from quotaapi.console.plugin.ranking import NAME, Consumer, Ranking, leading
-from quotaapi.console.plugin.scope import Choice, charged_here, chosen_quotas, warn_of_unread
+from quotaapi.console.plugin.scope import (
+    Choice,
+    charged_here,
+    chosen_bills,
+    chosen_quotas,
+    warn_of_unread,
+)
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import note
-from quotaapi.console.project_totals import project_totals
-from quotaapi.console.usage_reports import applied_in, size_metrics, usage_path
+from quotaapi.console.usage_reports import applied_in, usage_path
 
 OBJECT: Final = "object"
 """The value of `--by` that groups nothing."""
 
-_PROJECTS: Final = {"include": "projects", "days": "1"}
+_PROJECTS: Final = {"include": "projects"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +111,9 @@ def _covering(applied: Iterable[Object]) -> dict[reader.QuotaKey, str]:
 
 
 async def read_rankings(session: Session, only: Choice, largest: Largest) -> list[Ranking]:
-    """Reads the objects in the session's namespace, and the projects of the quotas in it, or `only` of the chosen ones.
+    """Reads the objects in the session's namespace, and the namespaces under its quotas or under `only` the chosen ones.
+
+    For all namespaces, it also reads those without a quota.
 
     Only the `largest` objects are read. If they are sorted by name, or no quota selects the namespace, all are.
     """
@@ -111,13 +121,25 @@ async def read_rankings(session: Session, only: Choice, largest: Largest) -> lis
     applied, rankings = [] if only else await _applied(session), None
     if not only and (session.namespace or quotas is None):
         rankings = await _objects_here(session, applied, largest)
-    if quotas is None and rankings is None:
+    bills = await _present_bills(session, only) if quotas or session.everywhere else []
+    if quotas is None and rankings is None and not bills:
         raise ConsoleError(f"You may not see usage in {place(session)}. {elsewhere(session)}")
     warn_of_unenforced([*applied, *(quotas or ())])
-    reports = await reader.reports(session, map(key_of, quotas or ()), include="projects")
-    warn_of_unread(quotas or (), set(map(quota_of, reports)))
-    here = (replace(each, applied=applied) for each in rankings or ())
-    return [each for each in (*here, of_projects(reports)) if each.consumers]
+    by_quota = await reader.projects_of(session, quotas or ())
+    warn_of_unread(quotas or (), by_quota)
+    namespaces = of_namespaces(bills, [entry for found in by_quota.values() for entry in found])
+    here = (replace(ranking, applied=applied) for ranking in rankings or ())
+    return [ranking for ranking in (*here, namespaces) if ranking.consumers]
+
+
+async def _present_bills(session: Session, only: Choice) -> list[Bill]:
+    """Returns the bills of today, which are the shortest that include the present usage."""
+    today = session.clock().date()
+    bills = await chosen_bills(session, only, BillQuery(DayRange(today, today)))
+    if bills and bills[0].today != today:
+        today = bills[0].today
+        bills = await chosen_bills(session, only, BillQuery(DayRange(today, today)))
+    return bills
 
 
 async def _objects_here(
@@ -152,32 +174,48 @@ def of_objects(objects: Sequence[ChargedObject], here: str) -> list[Ranking]:
     return rankings
 
 
-def of_projects(reports: Sequence[Object]) -> Ranking:
-    """Returns a table with one row for each of the `projects` in the UsageReports."""
-    sizes = size_metrics(it for report in reports for it in report["projects"])
+def of_namespaces(bills: Sequence[Bill], applied: Sequence[Object]) -> Ranking:
+    """Returns a table of the present usage in the bills. The AppliedQuotas tell which limits are exceeded.
+
+    Bills that agree about a namespace share a row. Quotas with bindings may each count a different part of a
+    namespace, which then has a row for each of them.
+    """
+    limits = applied_limits(applied)
+    sizes = {limit.metric for limit in limits if limit.limit.format == "BinarySI"}
     over = defaultdict[str, set[str]](set)
-    applied = [it for report in reports for it in applied_in(report)]
-    for it in applied_limits(applied):
-        if it.level == "over":
-            over[own_namespace(it.quota)].add(it.metric)
+    for limit in limits:
+        if limit.level == "over":
+            over[own_namespace(limit.quota)].add(limit.metric)
+    distinct = {
+        (row.name, *sorted(row.charged.items())): (bill.quota, row)
+        for bill in bills
+        for row in bill.in_use
+        if row.charged
+    }
+    rows_of_namespace = Counter(row.name for _, row in distinct.values())
     consumers = []
-    for total in project_totals(reports):
-        charged = {
-            metric: text_of(nanos, "BinarySI" if metric in sizes else format_of(metric))
-            for metric, nanos in total.charged.items()
-        }
+    for quota, row in distinct.values():
+        charged = _quantities(row.charged, sizes)
         value = {
-            "project": total.name,
-            "quotas": list(total.quotas),
+            "namespace": row.name,
+            "quotas": list(row.quotas) or ([quota] if quota else []),
             "charged": charged,
-            "exact": total.exact,
+            "running": _quantities(row.running, sizes),
+            "pending": _quantities(row.pending, sizes),
         }
         # Beyond a shared limit, only those who use the metric are part of the excess.
-        exceeded = ",".join(sorted(map(metric_word, over[total.name] & charged.keys())))
-        consumers.append(Consumer(total.name, charged, value, {"Over": exceeded}))
-    if unsure := ", ".join(it.name for it in consumers if not it.value["exact"]):
-        note(f"Warning: the quotas of {unsure} overlap in part, so the sums may be too low.")
-    return Ranking("project", consumers, applied=applied)
+        exceeded = ",".join(sorted(map(metric_word, over[row.name] & charged.keys())))
+        cells = {"Quota": quota if rows_of_namespace[row.name] > 1 else "", "Over": exceeded}
+        consumers.append(Consumer(row.name, charged, value, cells))
+    currency = bills[0].currency if bills else ""
+    return Ranking("namespace", consumers, applied=applied, currency=currency)
+
+
+def _quantities(amounts: Amounts, sizes: set[str]) -> dict[str, str]:
+    return {
+        metric: text_of(nanos, "BinarySI" if metric in sizes else format_of(metric))
+        for metric, nanos in amounts.items()
+    }
 
 
 def note_missing_label(by: str, rankings: Sequence[Ranking]) -> None:
@@ -190,7 +228,8 @@ def note_missing_label(by: str, rankings: Sequence[Ranking]) -> None:
 
 def note_currency(rankings: Sequence[Ranking]) -> None:
     """Names the unit of `cost` after the tables. Their headings stay single words, for scripts."""
-    if currency := currency_of(
-        *(it for each in rankings if COST in each.metrics() for it in each.applied)
-    ):
-        note(f"The cost is in {PlainUnit.of(COST, currency=currency).name}.")
+    for ranking in rankings:
+        currency = ranking.currency or currency_of(*ranking.applied)
+        if currency and COST in ranking.metrics():
+            note(f"The cost is in {PlainUnit.of(COST, currency=currency).name}.")
+            return

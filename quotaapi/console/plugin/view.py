@@ -66,19 +66,26 @@ class View:
         for cells in lines:
             self.styled(Text((" " * _GAP).join(map(str.ljust, cells, widths)).rstrip()))
 
-    def narrowed(self, rows: Sequence[Row], *, keep: int, ranked: Sequence[str] = ()) -> None:
+    def narrowed(
+        self, rows: Sequence[Row], *, keep: int, ranked: Sequence[str] = (), remark: str = ""
+    ) -> None:
         """Prints the first `keep` columns, and as many more as fit on a terminal. A note counts the others.
 
         `ranked` names the columns from the most important to the least, if that is not their order.
+        `remark` names a last column of free text. It is printed even if it does not fit, unless it is empty.
         """
         widths = dict(zip(rows[0], _widths(_lines(rows)), strict=True))
+        widths.pop(remark, None)
         shown = set(list(widths)[:keep])
         for name in ranked or widths:
             needed = sum(widths[each] + _GAP for each in {*shown, name}) - _GAP
             if needed <= self.width or not self.is_terminal:
                 shown.add(name)
+        hidden = len(widths) - len(shown)
+        if any(row.get(remark) for row in rows):
+            shown.add(remark)
         self.columns([{name: row[name] for name in row if name in shown} for row in rows])
-        if hidden := len(widths) - len(shown):
+        if hidden:
             note(
                 f"{hidden} more column{'s do' if hidden > 1 else ' does'} not fit; -o wide shows all."
             )

@@ -1,0 +1,111 @@
+"""Converts a bill to FOCUS 1.2, the FinOps Foundation's format for cost data.
+
+Each row is the cost of one namespace on one day, or one correction to it. Costs are exact rather than rounded to
+cents, so that the rows of any number of pages add up to the bill's total. FOCUS periods exclude their end.
+
+A correction is an `Adjustment` in the billing period of the day that it corrects. Its `ChargeClass` is null, because
+FOCUS reserves that column for corrections to a different, already invoiced period.
+"""
+
+from collections.abc import Iterator
+from datetime import date, timedelta
+from typing import Final
+
+from apis.garden.v1beta1.amounts import decimal_text
+from apis.garden.v1beta1.metric_names import COST
+from apis.meta.encoding import codec
+from apis.meta.types.times import month_around
+from quotaapi.console.bill_values import Bill, BillRow
+
+COLUMNS: Final = (
+    "BilledCost",
+    "BillingAccountId",
+    "BillingAccountName",
+    "BillingCurrency",
+    "BillingPeriodEnd",
+    "BillingPeriodStart",
+    "ChargeCategory",
+    "ChargeClass",
+    "ChargeDescription",
+    "ChargeFrequency",
+    "ChargePeriodEnd",
+    "ChargePeriodStart",
+    "ContractedCost",
+    "EffectiveCost",
+    "InvoiceId",
+    "InvoiceIssuerName",
+    "ListCost",
+    "PricingQuantity",
+    "PricingUnit",
+    "ProviderName",
+    "PublisherName",
+    "ServiceCategory",
+    "ServiceName",
+    "ServiceSubcategory",
+    "SubAccountId",
+    "SubAccountName",
+    "Tags",
+    "x_CorrectionName",
+    "x_CorrectionCreatedBy",
+)
+
+_PROVIDER: Final = "quotaapi"
+
+
+def focus_rows(page: Bill, currency: str) -> Iterator[list[str | None]]:
+    """Yields the cells of `COLUMNS` for each row that has a cost. None is a null.
+
+    The page must be grouped by namespace and by day. `currency` is an ISO 4217 code.
+    """
+    for row in page.rows:
+        if row.day is not None and COST in row.spent:
+            cells = _common_cells(row, row.day, currency) | _charge_cells(row)
+            yield [cells.get(column) for column in COLUMNS]
+
+
+def _common_cells(row: BillRow, day: date, currency: str) -> dict[str, str]:
+    cost = decimal_text(row.spent[COST], is_money=True)
+    month, next_month = month_around(day)
+    cells = {
+        # There are no discounts, so all four kinds of cost are the same.
+        **dict.fromkeys(("BilledCost", "ContractedCost", "EffectiveCost", "ListCost"), cost),
+        **dict.fromkeys(("BillingAccountId", "BillingAccountName"), _PROVIDER),
+        **dict.fromkeys(("InvoiceIssuerName", "ProviderName", "PublisherName"), _PROVIDER),
+        **dict.fromkeys(("SubAccountId", "SubAccountName"), row.name),
+        "BillingCurrency": currency,
+        # Each month counts as one provisional invoice.
+        "InvoiceId": f"{_PROVIDER}-{month:%Y-%m}",
+        "BillingPeriodStart": _midnight(month),
+        "BillingPeriodEnd": _midnight(next_month),
+        "ChargePeriodStart": _midnight(day),
+        "ChargePeriodEnd": _midnight(day + timedelta(days=1)),
+        "ServiceCategory": "Compute",
+        "ServiceSubcategory": "Containers",
+        "ServiceName": "Kubernetes",
+    }
+    if row.labels:
+        cells["Tags"] = codec.encode(dict(row.labels)).decode()
+    return cells
+
+
+def _charge_cells(row: BillRow) -> dict[str, str]:
+    """Returns the cells in which a day's usage differs from a correction."""
+    if row.correction is None:
+        return {
+            "ChargeCategory": "Usage",
+            "ChargeFrequency": "Usage-Based",
+            "ChargeDescription": f"Resources of the namespace {row.name}",
+            "PricingQuantity": "1.0",
+            "PricingUnit": "Days",
+        }
+    return {
+        "ChargeCategory": "Adjustment",
+        "ChargeFrequency": "One-Time",
+        "ChargeDescription": f"Correction: {row.correction.reason}",
+        "x_CorrectionName": row.correction.name,
+        "x_CorrectionCreatedBy": row.correction.created_by,
+    }
+
+
+def _midnight(day: date) -> str:
+    return f"{day}T00:00:00Z"

@@ -1,0 +1,90 @@
+"""Creates a Correction and shows its effect on the day's spending, for `kubectl quota correct`."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import date
+
+from apis.garden.v1beta1.amounts import PlainUnit
+from apis.meta.types.quantity import nanos_of
+from apis.meta.values import Object
+from quotaapi.console.bill_values import Bill
+from quotaapi.console.bills import BillQuery, read_bill
+from quotaapi.console.calls import if_allowed, new_object, path_of
+from quotaapi.console.periods import DayRange
+from quotaapi.console.plugin.report import amount_text, metric_heading
+from quotaapi.console.plugin.session import Session
+from quotaapi.console.plugin.view import Row, View, note
+from quotaapi.kube.errors import KubeError
+
+
+@dataclass(frozen=True, slots=True)
+class CorrectionRequest:
+    """The correction that the user has asked for. Without a `name`, the server generates one.
+
+    `metrics` has signed quantities, in the metric times hours.
+    """
+
+    namespace: str
+    day: date
+    metrics: Mapping[str, str]
+    reason: str
+    name: str = ""
+
+    def manifest(self) -> Object:
+        spec = {
+            "namespace": self.namespace,
+            "date": self.day.isoformat(),
+            "metrics": dict(self.metrics),
+            "reason": self.reason,
+        }
+        manifest = new_object("Correction", name=self.name, spec=spec)
+        if not self.name:
+            manifest["metadata"]["generateName"] = f"{self.namespace}-{self.day}-"
+        return manifest
+
+
+async def create(session: Session, request: CorrectionRequest, *, dry_run: bool) -> Object:
+    """Returns the Correction as the server has stored it, or would store it. Raises KubeError."""
+    query = {"dryRun": "All"} if dry_run else {}
+    return await session.request("POST", path_of("corrections"), request.manifest(), query=query)
+
+
+async def create_and_show(
+    session: Session, view: View, request: CorrectionRequest, *, dry_run: bool
+) -> None:
+    """Creates the correction, and prints the day's spending before and after it. Raises KubeError."""
+    query = BillQuery(DayRange(request.day, request.day), namespace=request.namespace)
+    before = await if_allowed(read_bill(session, query))
+    stored = await create(session, request, dry_run=dry_run)
+    subject = f"{request.namespace} on {request.day}"
+    if dry_run:
+        view.line(f"The server would accept this correction for {subject}. Nothing was stored.")
+    else:
+        view.line(f"Created the correction {stored['metadata']['name']} for {subject}.")
+    if before is None:
+        return
+    try:
+        after = None if dry_run else await read_bill(session, query)
+    except KubeError as error:
+        # A failure would make a script try again, and so credit the namespace twice.
+        note(f"Warning: the corrected bill could not be read: {error.message}")
+        return
+    changes = stored["spec"]["metrics"].items()
+    view.columns([_row(metric, nanos_of(change), before, after) for metric, change in changes])
+
+
+def _row(metric: str, change: int, before: Bill, after: Bill | None) -> Row:
+    """Returns the effect on one metric. After a dry run there is no corrected bill, so the result is predicted."""
+    unit = before.units.get(metric) or PlainUnit.of(metric, currency=before.currency)
+    old = _total(before, metric)
+    new = old + change if after is None else _total(after, metric)
+    return {
+        "Metric": metric_heading(metric, unit),
+        "Before": amount_text(old, unit),
+        "Correction": amount_text(change, unit),
+        "After": amount_text(new, unit),
+    }
+
+
+def _total(bill: Bill, metric: str) -> int:
+    return bill.total.spent.get(metric, 0) if bill.total else 0
