@@ -113,32 +113,19 @@ def test_a_report_counts_a_project_once_under_two_quotas(server, clock, capsys) 
     one_quota, noted = report("--quota=garden-trial/account")
 
     rows = list(csv.DictReader(io.StringIO(everything)))
-    assert [(r["project"], r["cost"], r["exact"]) for r in rows] == [
-        ("blue", "6.00", "yes"),
-        ("red", "12.00", "yes"),
-    ]
+    assert [(row["namespace"], row["cost"]) for row in rows] == [("blue", "6.00"), ("red", "12.00")]
     assert rows[0]["memory GiB hours"] == "192"
     assert "Warning" not in warned
-    assert [(each["project"], each["spent"]["cost"]) for each in own["items"]] == [("red", "12.00")]
+    assert [(row["name"], row["roundedCost"]) for row in own["rows"]] == [("red", "12.00")]
     assert one_quota.splitlines()[-1].split() == ["(total)", "18.00", "144.00"]
     assert noted == "2026-11 has not ended: this is what was spent until 2026-11-03T00:00:00Z.\n"
 
 
-@pytest.mark.parametrize(
-    ("arguments", "said"),
-    [
-        (["-A", "--month=2099-01"], "2099-01 has not begun"),
-        (["-n", "misspelt"], "no quota in or for misspelt"),
-    ],
-)
-def test_a_mistake_is_not_reported_as_a_month_without_spending(
-    server, capsys, arguments: list[str], said: str
-) -> None:
-    quota = a_quota()
-    assert server.request("POST", path_of(quota), quota).status_code == 201
+def test_a_future_month_is_not_reported_as_a_month_without_spending(server, capsys) -> None:
+    kubeconfig = f"--kubeconfig={server.data_dir / 'admin.kubeconfig'}"
 
-    code = main(["report", f"--kubeconfig={server.data_dir / 'admin.kubeconfig'}", *arguments])
+    code = main(["report", kubeconfig, "-A", "--month=2099-01"])
 
     printed = capsys.readouterr()
     assert (code, printed.out) == (1, "")
-    assert said in printed.err
+    assert "2099-01 has not begun" in printed.err

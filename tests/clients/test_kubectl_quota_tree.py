@@ -60,8 +60,8 @@ def test_the_tree_is_as_documented_and_a_report_adds_no_child_to_its_parent(
         shown = [run("-n", "research"), run("-n", "platform"), run("-A")]
         spent = []
         for which in (f"--quota={RESEARCH}", "-A", f"--quota={RESEARCH}"):
-            rows = decode_json(run("report", which, "-o", "json").encode()).value["items"]
-            (eyes,) = (it for it in rows if it["project"] == "eyes")
+            rows = decode_json(run("report", which, "-o", "json").encode()).value["rows"]
+            (eyes,) = (row for row in rows if row["name"] == "eyes")
             spent.append(float(eyes["spent"]["gpu"]))
 
     documented = without_spending(example("docs/kubectl-quota.md", "plugin-tree"))

@@ -1,4 +1,4 @@
-"""Spending for people: budgets in the plugin, overlapping quotas, and CSV."""
+"""Spending for people: budgets in the plugin, periods, and CSV."""
 
 import csv
 import io
@@ -7,68 +7,13 @@ from datetime import date
 import pytest
 from rich.console import Console
 
-from apis.meta.values import Object
-from quotaapi.console.bill import bill_of
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.csv_export import csv_text
-from quotaapi.console.periods import DayRange, period_of
+from quotaapi.console.periods import period_of
 from quotaapi.console.plugin.member_view import print_left
-from quotaapi.console.plugin.report import print_table, report_value
 from quotaapi.console.plugin.view import View
 
 TODAY = date(2026, 11, 20)
-
-
-def a_report(name: str, *, applies: bool = True, **costs: str) -> Object:
-    """Returns the report of a quota with a selector, with what each project has spent."""
-    applied = {"applied": {"hard": {"example.com/disk": "1Ti"}}} if applies else {}
-    return {
-        "quotaRef": {"namespace": "lab", "name": name},
-        "scope": "shared",
-        "spec": {"scope": "shared", "currency": "EUR", "metrics": {"example.com/disk": "1Ti"}},
-        "selectsNamespaces": True,
-        "projects": [
-            {
-                "name": project,
-                "charged": {},
-                "spent": {"cost": cost, "example.com/disk": str(3 * 2**30)},
-                **applied,
-            }
-            for project, cost in costs.items()
-        ],
-    }
-
-
-def test_a_report_adds_up_as_it_is_shown_and_never_adds_a_child_to_its_parent() -> None:
-    reports = [a_report("child", blue="0.4"), a_report("parent", blue="1.005", red="1.005")]
-    bill, printed = bill_of(DayRange.quarter(TODAY), reports), io.StringIO()
-
-    print_table(bill, View(Console(file=printed, force_terminal=False)))
-
-    assert printed.getvalue().splitlines() == [
-        "2 quotas, with nothing counted twice, in 2026-Q4",
-        "PROJECT   COST EUR   EXAMPLE.COM/DISK GIB HOURS",
-        "blue      1.01       3.00",
-        "red       1.01       3.00",
-        "(total)   2.02       6.00",
-    ]
-    assert bill.exported()[:2] == [
-        ["from", "to", "project", "exact", "cost EUR", "example.com/disk GiB hours"],
-        ["2026-10-01", "2026-12-31", "blue", "yes", "1.01", "3"],
-    ]
-    assert (report_value(bill)["totalCost"], bill.caveat) == ("2.02", "")
-
-
-def test_a_report_asks_for_one_quota_if_a_project_may_have_moved_between_two() -> None:
-    reports = [a_report("old", applies=False, blue="2", gone="1"), a_report("new", blue="5")]
-
-    bill = bill_of(DayRange.month(TODAY), reports)
-
-    assert [line[2:5] for line in bill.exported()[1:]] == [
-        ["blue", "no", "5.00"],
-        ["gone", "yes", "1.00"],
-    ]
-    assert "The quotas of blue overlap in part" in bill.caveat
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,199 @@
+"""The examples of docs/bill.md, on a server whose clock is set to their days."""
+
+import csv
+import io
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from datetime import UTC, datetime
+from decimal import Decimal
+from pathlib import Path
+
+import pytest
+
+from apis.meta.encoding.codec import decode_json
+from apis.meta.values import Object
+from quotaapi.cli.kubectl_quota import main
+from tests.builders import a_claim, a_core, a_quota
+from tests.documented import example
+from tests.harness.admission_folder import AdmissionFolder
+from tests.harness.api import have, path_of
+from tests.harness.etcd import running_etcd
+from tests.harness.server import ServerProcess
+from tests.harness.set_clock import SetClock
+
+pytestmark = pytest.mark.integration
+
+PAGE = "docs/bill.md"
+GPU = "requests.nvidia.com/gpu"
+WORKLOADS = {"vision": (8, 2), "speech": (4, 1), "sandbox": (2, 0)}
+"""The CPUs and GPUs of each namespace. Each CPU comes with 4Gi of memory."""
+
+Run = Callable[[str], str]
+
+
+def a_workload(namespace: str, gpu_price: str) -> Object:
+    cpus, gpus = WORKLOADS[namespace]
+    cost = cpus * Decimal("0.06") + gpus * Decimal(gpu_price)
+    metrics = {"requests.cpu": str(cpus), "requests.memory": f"{4 * cpus}Gi", "cost": str(cost)}
+    metrics |= {GPU: str(gpus)} if gpus else {}
+    return a_claim("work", metrics, namespace=namespace, binding=None)
+
+
+def a_namespace(name: str) -> Object:
+    namespace = a_core("Namespace", name)
+    namespace["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    if name in ("vision", "speech"):
+        namespace["metadata"]["labels"] = {"team": name, "department": "research"}
+    return namespace
+
+
+@pytest.fixture
+def server(tmp_path: Path) -> Iterator[ServerProcess]:
+    """A server on 1 December. For six hours of 9 November, a GPU cost ten times as much."""
+    clock = SetClock(tmp_path / "clock", datetime(2026, 11, 1, tzinfo=UTC))
+    folder = AdmissionFolder(tmp_path / "manifests")
+    folder.write(*map(a_namespace, ("platform", *WORKLOADS)))
+    arguments = [*folder.arguments, "--currency=EUR"]
+    quota = a_quota(
+        name="research",
+        namespace="platform",
+        scope="shared",
+        metrics={GPU: "8"},
+        selects={"department": "research"},
+    )
+    with (
+        running_etcd(tmp_path / "etcd") as etcd,
+        clock.server(tmp_path / "data", etcd.endpoint, arguments=arguments) as process,
+    ):
+        have(process.request, quota, *(a_workload(name, "2.50") for name in WORKLOADS))
+        for hour, price in ((6, "25"), (12, "2.50")):
+            clock.set(datetime(2026, 11, 9, hour, tzinfo=UTC))
+            for claim in (a_workload(name, price) for name in WORKLOADS):
+                path = f"{path_of(claim)}/work"
+                stored = process.request("GET", path).json()
+                assert (
+                    process.request("PUT", path, stored | {"spec": claim["spec"]}).status_code
+                    == 200
+                )
+        clock.set(datetime(2026, 12, 1, tzinfo=UTC))
+        yield process
+
+
+@pytest.fixture
+def quota(server: ServerProcess, capsys: pytest.CaptureFixture[str]) -> Run:
+    """Runs the plugin, which must succeed, and returns its standard output."""
+
+    def run(line: str) -> str:
+        code = main([*shlex.split(line), f"--kubeconfig={server.data_dir / 'admin.kubeconfig'}"])
+        printed = capsys.readouterr()
+        assert code == 0, printed.err
+        return printed.out
+
+    return run
+
+
+def assert_as_documented(quota: Run, name: str) -> None:
+    for step in example(PAGE, name).split("$ kubectl quota ")[1:]:
+        command, shown = step.split("\n", 1)
+        printed = quota(command)
+        assert re.fullmatch(re.escape(shown).replace("…", ".*"), printed), printed
+
+
+def total_cost(quota: Run, arguments: str = "-A") -> Decimal:
+    bill = decode_json(quota(f"report --month 2026-11 -o json {arguments}").encode()).value
+    return Decimal(bill["total"]["spent"]["cost"])
+
+
+def focus_file(quota: Run) -> str:
+    """Returns the documented export, after a correction with an awkward amount and reason."""
+    reason = shlex.quote('=1+1, "quoted"')
+    quota(f"correct -n vision --date 2026-11-30 --metric cost=-0.123456789 --reason={reason}")
+    command, _ = example(PAGE, "bill-focus").removeprefix("kubectl quota ").split(">")
+    return quota(command)
+
+
+def test_the_bill_is_read_and_corrected_as_documented(server: ServerProcess, quota: Run) -> None:
+    assert_as_documented(quota, "bill-namespaces")
+    assert_as_documented(quota, "bill-labels")
+    tried = quota("correct -n speech --date 2026-11-20 --metric cost=-20 --reason Test --dry-run")
+    assert tried.splitlines()[-1].split()[-3:] == ["65.76", "-20.00", "45.76"]
+    assert server.request("GET", "corrections").json()["items"] == []
+    assert_as_documented(quota, "bill-correct")
+
+    assert total_cost(quota, "-n platform") == Decimal("6303.40")
+    assert server.request("DELETE", "namespaces/platform/quotas/research").status_code == 200
+    assert total_cost(quota, "--quota platform/research") == Decimal("6303.40")
+    by_quota = quota("report -A --month 2026-11 --by quota --no-headers").splitlines()
+    assert [line.split()[:2] for line in by_quota if "/" in line] == [
+        ["platform/research", "6323.40"],
+        ["platform/research", "-20.00"],
+    ]
+
+
+def test_the_focus_file_adds_up_to_the_total_of_the_report(quota: Run) -> None:
+    rows = list(csv.DictReader(io.StringIO(focus_file(quota))))
+
+    assert sum(Decimal(row["BilledCost"]) for row in rows) == total_cost(quota)
+    assert len(rows) == 30 * len(WORKLOADS) + 1
+    last = rows[-1]
+    assert (last["SubAccountId"], last["ChargeCategory"]) == ("vision", "Adjustment")
+    assert last["ChargePeriodEnd"] == last["BillingPeriodEnd"] == "2026-12-01T00:00:00Z"
+    assert decode_json(last["Tags"].encode()).value == {"team": "vision", "department": "research"}
+
+
+@pytest.mark.slow
+def test_the_focus_file_passes_the_validator(quota: Run, tmp_path: Path) -> None:
+    validator = shutil.which("focus-validator")
+    if validator is None:
+        pytest.skip("focus-validator is not on the PATH")
+    (tmp_path / "bill.csv").write_text(focus_file(quota), newline="")
+    # The validator looks for its list of currencies below the working directory.
+    (package,) = Path(validator).resolve().parents[1].glob("lib/python3.12/*/focus_validator")
+    (tmp_path / package.name).symlink_to(package)
+    features = "ACCOUNT_NAMING_SUPPORTED,SUB_ACCOUNT_SUPPORTED,TAGGING_SUPPORTED"
+    options = ("--validate-version=1.2", "--block-download", f"--applicability-criteria={features}")
+
+    done = subprocess.run(
+        [validator, "--data-file=bill.csv", *options],
+        cwd=tmp_path,
+        capture_output=True,
+        text=True,
+        timeout=300,
+        check=False,
+    )
+
+    # Its exit code is 0 even if rules fail.
+    summary = re.search(r"Pass: (\d+) \| Fail: (\d+)", done.stdout)
+    assert summary, done.stdout + done.stderr
+    assert int(summary[2]) == 0, done.stdout.partition("--- Failures ---")[2]
+    assert int(summary[1]) > 100
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("kubectl_minor")
+def test_the_script_credits_every_team(server: ServerProcess, quota: Run, tmp_path: Path) -> None:
+    if shutil.which("jq") is None:
+        pytest.skip("there is no jq")
+    environment = {
+        **os.environ,
+        "HOME": str(tmp_path),
+        "KUBECONFIG": str(server.data_dir / "admin.kubeconfig"),
+        "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+    }
+
+    def run_script() -> subprocess.CompletedProcess[str]:
+        command = ["bash", "-c", example(PAGE, "bill-credit")]
+        return subprocess.run(
+            command, env=environment, capture_output=True, text=True, timeout=120, check=False
+        )
+
+    first = run_script()
+    run_script()
+
+    assert first.stdout == example(PAGE, "bill-credited"), first.stderr
+    assert total_cost(quota) == 720 * Decimal("8.34")

@@ -1,0 +1,199 @@
+"""The clients' reader of the bill, and the plugin's tables and files."""
+
+import csv
+import io
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import date
+from decimal import Decimal
+from typing import Any
+
+import pytest
+from rich.console import Console
+
+from apis.meta.values import Object
+from quotaapi.console.bill_values import parse_bill
+from quotaapi.console.bills import BillQuery, read_bills
+from quotaapi.console.calls import GROUP_PATH, ConsoleError
+from quotaapi.console.periods import DayRange
+from quotaapi.console.plugin import report, top
+from quotaapi.console.plugin.session import Session
+from quotaapi.console.plugin.view import View
+from quotaapi.kube.errors import Forbidden
+from quotaapi.kube.kube_api import KubeResponse
+from tests.builders import a_quota
+
+NOVEMBER = DayRange.month(date(2026, 11, 1))
+DISK = "example.com/disk"
+CORRECTION = {
+    "name": "typo",
+    "namespace": "blue",
+    "date": "2026-11-09",
+    "reason": "=cmd()",
+    "createdBy": "ada",
+}
+
+
+def a_bill(**fields: object) -> Object:
+    return {
+        "from": "2026-11-01",
+        "to": "2026-11-30",
+        "asOf": "2026-12-01T00:00:00Z",
+        "groupBy": "namespace",
+        "units": {DISK: "Bytes", "cost": "Money"},
+        "restricted": [DISK],
+        **fields,
+    }
+
+
+CORRECTED = a_bill(
+    currency="EUR",
+    rows=[
+        {"name": "blue", "spent": {"cost": "3.004", DISK: str(3 * 2**30)}, "roundedCost": "3.01"},
+        {
+            "name": "blue",
+            "spent": {"cost": "-1.5"},
+            "roundedCost": "-1.50",
+            "correction": CORRECTION,
+        },
+        {"name": "red", "spent": {"cost": "1.004"}, "roundedCost": "1.00"},
+    ],
+    total={"spent": {"cost": "2.508", DISK: str(3 * 2**30)}, "roundedCost": "2.51"},
+)
+
+
+@dataclass
+class Answers:
+    """A client that has an answer for each path, or for each path and continue token. All else is forbidden."""
+
+    bodies: Mapping[str, Object]
+
+    async def request(
+        self,
+        _method: str,
+        path: str,
+        _body: object,
+        *,
+        query: Mapping[str, str],
+        **_options: object,
+    ) -> KubeResponse:
+        key = path.removeprefix(f"{GROUP_PATH}/") + query.get("continue", "")
+        if key not in self.bodies:
+            raise Forbidden(key, KubeResponse(403, {}))
+        return KubeResponse(200, self.bodies[key])
+
+
+def a_session(bodies: Mapping[str, Object], namespace: str = "") -> Session:
+    client: Any = Answers(bodies)
+    return Session(client, namespace)
+
+
+def a_list(*items: Object, token: str = "") -> Object:
+    return {"metadata": {"resourceVersion": "1", "continue": token}, "items": list(items)}
+
+
+def test_a_narrow_table_keeps_the_corrections_and_the_servers_rounding() -> None:
+    printed = io.StringIO()
+    view = View(Console(file=printed, force_terminal=True, width=60, color_system=None))
+
+    report.print_tables([parse_bill(CORRECTED)], NOVEMBER, view)
+
+    assert printed.getvalue().splitlines()[1:] == [
+        "NAMESPACE   COST EUR   EXAMPLE.COM/DISK GIB HOURS   CORRECTION",
+        "blue        3.01       3.00",
+        "blue        -1.50      0.00                         2026-11-09, by ada: =cmd()",
+        "red         1.00       0.00",
+        "(total)     2.51       3.00",
+    ]
+
+
+def test_the_csv_has_numbers_and_no_formulas(capsys: pytest.CaptureFixture[str]) -> None:
+    report.print_csv(parse_bill(CORRECTED).exported())
+
+    rows = csv.DictReader(io.StringIO(capsys.readouterr().out))
+    assert [(row["cost EUR"], row[f"{DISK} GiB hours"], row["reason"]) for row in rows] == [
+        ("3.01", "3", ""),
+        ("-1.50", "0", "'=cmd()"),
+        ("1.00", "0", ""),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("readable", "expected"),
+    [
+        (["top/research", "lab/vision", "lab/speech"], ["top/research"]),
+        (["lab/vision", "lab/speech", "lab/interns"], ["lab/speech", "lab/vision"]),
+    ],
+)
+async def test_quota_rights_give_a_bill_for_each_top_most_quota(
+    readable: list[str], expected: list[str]
+) -> None:
+    parents = {"vision": "top/research", "speech": "top/research", "interns": "lab/vision"}
+    quotas = [
+        a_quota(name=name, namespace="lab", parent=parent) for name, parent in parents.items()
+    ]
+    bodies = {
+        f"namespaces/{name.replace('/', '/quotas/')}/usage": {"bill": CORRECTED}
+        for name in readable
+    }
+    session = a_session({**bodies, "namespaces/lab/quotas": a_list(*quotas)}, "lab")
+
+    bills = await read_bills(session, BillQuery())
+
+    assert [bill.quota for bill in bills] == expected
+
+
+def test_bills_that_may_overlap_are_not_written_to_one_file() -> None:
+    bills = [parse_bill(CORRECTED, quota=name) for name in ("lab/speech", "lab/vision")]
+
+    with pytest.raises(ConsoleError, match="--quota"):
+        report.only_bill(bills)
+
+
+def a_day(day: str, **fields: object) -> Object:
+    return a_bill(rows=[{"name": "blue", "date": day, "spent": {"cost": "0.004"}}], **fields)
+
+
+async def test_focus_has_the_exact_costs_of_all_pages(capsys: pytest.CaptureFixture[str]) -> None:
+    pages = {
+        "bills": a_list(a_day("2026-11-01"), token="-2"),
+        "bills-2": a_list(a_day("2026-11-02"), token="-3"),
+        "bills-3": a_list(a_day("2026-11-03")),
+    }
+
+    await report.print_focus(a_session(pages), BillQuery(), NOVEMBER, None, "USD")
+
+    rows = list(csv.DictReader(io.StringIO(capsys.readouterr().out)))
+    assert sum(Decimal(row["BilledCost"]) for row in rows) == Decimal("0.012")
+    assert {row["BillingCurrency"] for row in rows} == {"USD"}
+
+
+@pytest.mark.parametrize(("of_server", "given"), [("", ""), ("EUR", "USD")])
+async def test_focus_needs_exactly_one_currency(
+    of_server: str, given: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    session = a_session({"bills": a_list(a_day("2026-11-01", currency=of_server))})
+
+    with pytest.raises(ConsoleError, match="--currency"):
+        await report.print_focus(session, BillQuery(), NOVEMBER, None, given)
+
+    assert capsys.readouterr().out == ""
+
+
+def test_top_merges_equal_rows_of_a_namespace_and_never_adds_different_ones() -> None:
+    def in_use(**cpus: str) -> Object:
+        rows = [{"name": name, "charged": {"cpu": amount}} for name, amount in cpus.items()]
+        return a_bill(inUse={"rows": rows})
+
+    bills = [
+        parse_bill(in_use(blue="2", red="3"), quota="lab/aws"),
+        parse_bill(in_use(blue="2", red="5"), quota="lab/gcp"),
+    ]
+
+    rows = top.of_namespaces(bills, ()).consumers
+
+    assert [(row.name, row.cells["Quota"], row.amounts["cpu"]) for row in rows] == [
+        ("blue", "", "2"),
+        ("red", "lab/aws", "3"),
+        ("red", "lab/gcp", "5"),
+    ]
