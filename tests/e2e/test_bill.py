@@ -122,7 +122,9 @@ def test_the_bill_is_complete_and_can_be_corrected(
     # The pod has to start first, because admission refuses a pod that would spend the budget at once.
     start_pod(cluster, home, 1)
     cluster.wait(lambda: finance.costs()[home] > before[home])
-    metering.enforce(team.meter(prices=[{"metric": GPU, "perHour": "25000000"}]))
+    wrong = team.meter(prices=[{"metric": GPU, "perHour": "25000000"}])
+    wrong["metadata"]["annotations"] = {"confirmation.garden.sapcloud.io/prices": f"{GPU}=25000000"}
+    metering.enforce(wrong)
     cluster.wait(lambda: finance.costs()[home] > 2 * BUDGET)
     stop_pods(team)
     metering.enforce(team.meter(prices=[{"metric": GPU, "perHour": "2.50"}]))
