@@ -81,13 +81,11 @@ async def own_quotas(asker: Asker, namespace: str = "") -> list[Object]:
 
 
 async def reports(asker: Asker, quotas: Iterable[QuotaKey], **parameters: str) -> list[Object]:
-    """Returns the quotas' UsageReports with today's spending. Those that may not be read are left out."""
-    paths, asked = tuple(usage_path(*key) for key in quotas), {"days": "1", **parameters}
-    return (
-        (await asker.fetch(ReportsRead(asker.visitor, paths, (*asked.items(),)))).items
-        if paths
-        else []
-    )
+    """Returns the quotas' UsageReports. Those that may not be read are left out."""
+    paths = tuple(usage_path(*key) for key in quotas)
+    if not paths:
+        return []
+    return (await asker.fetch(ReportsRead(asker.visitor, paths, (*parameters.items(),)))).items
 
 
 async def from_report(asker: Asker, quota: QuotaKey) -> Object | None:
