@@ -4,7 +4,8 @@ Each row is the cost of one namespace on one day, or one correction to it. Costs
 cents, so that the rows of any number of pages add up to the bill's total. FOCUS periods exclude their end.
 
 A correction is an `Adjustment` in the billing period of the day that it corrects. Its `ChargeClass` is null, because
-FOCUS reserves that column for corrections to a different, already invoiced period.
+FOCUS reserves that column for corrections to a different, already invoiced period. `InvoiceId` is always null,
+because quotaapi issues no invoices.
 """
 
 from collections.abc import Iterator
@@ -73,8 +74,6 @@ def _common_cells(row: BillRow, day: date, currency: str) -> dict[str, str]:
         **dict.fromkeys(("InvoiceIssuerName", "ProviderName", "PublisherName"), _PROVIDER),
         **dict.fromkeys(("SubAccountId", "SubAccountName"), row.name),
         "BillingCurrency": currency,
-        # Each month counts as one provisional invoice.
-        "InvoiceId": f"{_PROVIDER}-{month:%Y-%m}",
         "BillingPeriodStart": _midnight(month),
         "BillingPeriodEnd": _midnight(next_month),
         "ChargePeriodStart": _midnight(day),

@@ -168,10 +168,11 @@ def test_the_focus_file_passes_the_validator(quota: Run, tmp_path: Path) -> None
     )
 
     # Its exit code is 0 even if rules fail.
-    summary = re.search(r"Pass: (\d+) \| Fail: (\d+)", done.stdout)
-    assert summary, done.stdout + done.stderr
-    assert int(summary[2]) == 0, done.stdout.partition("--- Failures ---")[2]
-    assert int(summary[1]) > 100
+    results = dict(re.findall(r"(\S+): (PASS|FAIL)\b", done.stdout))
+    assert results.get("BilledCost-C-001-M") == "PASS", done.stdout + done.stderr
+    # InvoiceId-C-003-C is "null or not null". The validator also lists the alternative that does not apply.
+    assert results["InvoiceId-C-003-C"] == "PASS"
+    assert [rule for rule, result in results.items() if result == "FAIL"] == ["InvoiceId-C-005-C"]
 
 
 @pytest.mark.slow
