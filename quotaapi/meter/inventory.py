@@ -5,7 +5,6 @@ import time
 from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Collection, Container, Iterable, Iterator
 from dataclasses import replace
-from itertools import islice
 from typing import Any, Final
 
 from admission.meter_pricing.keys import ObjectKey
@@ -141,18 +140,29 @@ class Inventory:
         """
         found = self.node_prices.priced(found, claim)
         amounts = found.amounts(limited)
-        if isinstance(amounts, str):
-            charged = claim.holding.charged if claim else {}
-            least = {count_metric(self.name): NANOS}, found.price.counted(limited)
-            return dict(islice(rule.maximum(*least, charged).items(), MAX_CLAIMED_METRICS))
-        return amounts
+        if not isinstance(amounts, str):
+            return amounts
+        charged = claim.holding.charged if claim else {}
+        own = rule.maximum({count_metric(self.name): NANOS}, found.price.counted(limited))
+        amounts = rule.maximum(own, charged) if found.problem else own
+
+        # Tenants invent dynamic names, and department admins can make them count. Those must not displace others.
+        def priority(metric: str) -> tuple[bool, bool, bool, str]:
+            is_built_in = metric in own and metric not in found.price.dynamic
+            return not is_built_in, metric not in charged, metric not in own, metric
+
+        kept = sorted(amounts, key=priority)[:MAX_CLAIMED_METRICS]
+        return {metric: amounts[metric] for metric in kept}
 
     def running(self, found: PricedObject, claim: Claim | None, limited: Container[str]) -> Usage:
         """Returns what a selected object spends. One that loses its price while it runs spends no less than before."""
         running = self.node_prices.priced(found, claim).price.spends(limited)
         if running and claim and found.problem:
             running = rule.maximum(running, claim.holding.running)
-        return dict(islice(running.items(), MAX_CLAIMED_METRICS))
+        if len(running) > MAX_CLAIMED_METRICS:
+            charged = self.cost(found, claim, limited)
+            return {metric: nanos for metric, nanos in running.items() if metric in charged}
+        return running
 
     def settle(
         self,

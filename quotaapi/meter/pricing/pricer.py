@@ -203,10 +203,9 @@ def _at_rates(price: Price, rates: Rates) -> Price:
 
     def with_cost(usage: Usage, *, cut: bool) -> Usage:
         cost = price.own_cost + cost_of(usage, rates) if usage else 0
+        others = {metric: nanos for metric, nanos in usage.items() if metric != COST}
         is_kept = cost and (cut or cost < LARGEST)
-        # It comes first, since the last metrics are dropped if an object has too many.
-        first = {COST: min(cost, LARGEST)} if is_kept else {}
-        return first | {metric: nanos for metric, nanos in usage.items() if metric != COST}
+        return others | {COST: min(cost, LARGEST)} if is_kept else others
 
     usage, running = with_cost(price.usage, cut=True), with_cost(price.running, cut=False)
     return replace(price, usage=usage, running=usage if running == usage else running)

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from tests.builders import a_core
+from tests.builders import a_core, a_pod, a_quota
 from tests.fakes.kube_apiserver import FakeKubeApiserver
 from tests.harness.api import Object
 from tests.harness.metered_cluster import MeteredCluster
@@ -108,3 +108,31 @@ async def test_repeating_a_create_holds_up_neither_spending_nor_charge(
     await metered.until_used(team, {"requests.cpu": "4"})
     await until(spends_four_cpus)
     fake.before_read = None
+
+
+async def test_invented_resources_displace_no_metric_that_is_charged(
+    metered: MeteredCluster,
+) -> None:
+    async def is_full() -> bool:
+        return len((await running(metered, team))["crowded"]) == 32
+
+    devices = {"nvidia.com/gpu": "8", "vendor.example.com/fpga": "2"}
+    invented = {f"a.example.com/n{number}": "1" for number in range(40)}
+    limits = {f"requests.{name}": amount for name, amount in devices.items()}
+    team = await metered.namespace(limits)
+    await metered.start_meter()
+    await metered.enforce()
+    assert (await create(metered, a_pod("crowded", team, invented | devices))).status == 201
+    await start(metered, team, "crowded")
+    await until_running(metered, team, "crowded")
+
+    names = {f"requests.{name}": "100" for name in invented}
+    selects = {"kubernetes.io/metadata.name": team}
+    await metered.api.have(
+        a_quota(name="decoy", namespace=team, scope="shared", metrics=names, selects=selects)
+    )
+    await until(is_full)
+
+    assert await metered.used(team) == limits
+    assert limits.items() <= (await running(metered, team))["crowded"].items()
+    assert (await create(metered, a_pod("next", team, {"nvidia.com/gpu": "1"}))).status == 403
