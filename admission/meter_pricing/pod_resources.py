@@ -1,12 +1,14 @@
 """Adds up the requests and limits of a pod as core ResourceQuota of Kubernetes 1.34 does.
 
 The behaviour is that of kubernetes `pkg/quota/v1/evaluator/core/pods.go` and component-helpers `resource/helpers.go`.
+The one addition is that slices of a GPU also count as GPUs.
 """
 
 import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
+from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS, GpuWeights
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.quotaclaim import MAX_AMOUNT
 from apis.meta.types.quantity import NANOS, coerce, nanos_of
@@ -25,7 +27,9 @@ _Resized = Callable[[Object, Object, str], _Resources]
 """Returns the `requests` or `limits` of a container that can be resized, from its spec and its status."""
 
 
-def pod_resources(spec: Object, status: Object, generation: int = 0) -> Usage:
+def pod_resources(
+    spec: Object, status: Object, generation: int = 0, weights: GpuWeights = DEFAULT_WEIGHTS
+) -> Usage:
     """Returns the `requests.*` and `limits.*` of a pod. Raises ValueError for an invalid quantity."""
     infeasible = _is_resize_infeasible(status, generation)
 
@@ -38,10 +42,10 @@ def pod_resources(spec: Object, status: Object, generation: int = 0) -> Usage:
             amounts(actual.get("allocatedResources")) if side == "requests" else {},
         )
 
-    return _usage(spec, status, charged)
+    return weights.with_slices(_usage(spec, status, charged))
 
 
-def running_pod_resources(spec: Object, status: Object) -> Usage:
+def running_pod_resources(spec: Object, status: Object, weights: GpuWeights) -> Usage:
     """Returns the `requests.*` and `limits.*` that a started pod has on its node. A resize counts once its status shows it.
 
     Raises ValueError for an invalid quantity.
@@ -55,7 +59,7 @@ def running_pod_resources(spec: Object, status: Object) -> Usage:
         fixed = {name: n for name, n in stated.items() if name not in _RESIZABLE}
         return fixed | _stated(actual, side)
 
-    return _usage(spec, status, running)
+    return weights.with_slices(_usage(spec, status, running))
 
 
 def _usage(spec: Object, status: Object, resized: _Resized) -> Usage:

@@ -9,6 +9,7 @@ from fractions import Fraction
 from functools import lru_cache
 from typing import NamedTuple
 
+from admission.meter_pricing.gpu_slices import GPU, GpuWeights
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.meter_prices import rate_of_price
 from apis.garden.v1beta1.metric_names import canonical_metric
@@ -36,6 +37,8 @@ class MeterPrices:
             entries = self._entries.setdefault(canonical_metric(price["metric"]) or "", [])
             entries.append(_Entry(dict_at(price, "nodeLabels"), rate_of_price(price)))
         self.metrics = frozenset(self._entries)
+        self._weights = GpuWeights(spec)
+        self._priced_slices = [metric for metric in self._entries if self._weights.weight(metric)]
         self.keys = sorted({k for each in self._entries.values() for it in each for k in it.labels})
         # The search is quadratic in the entries, and most pods have one of a few selectors.
         self._highest = lru_cache(maxsize=256)(self._find_highest)
@@ -47,6 +50,11 @@ class MeterPrices:
     def highest(self, node_selector: Mapping[str, str]) -> Rates:
         """Returns the highest rate of each metric on any node that has the labels of `node_selector`."""
         return self._highest(tuple((k, node_selector[k]) for k in self.keys if k in node_selector))
+
+    def billable(self, usage: Usage) -> Usage:
+        """Returns the amounts to multiply by the rates. A slice that has its own price doesn't also pay as a GPU."""
+        paid = self._weights.gpus(usage, self._priced_slices)
+        return usage | {GPU: max(usage.get(GPU, 0) - paid, 0)} if paid else usage
 
     def _find_highest(self, required: tuple[tuple[str, str], ...]) -> Rates:
         # If an entry applies on any such node, it applies on the one that has no further labels.

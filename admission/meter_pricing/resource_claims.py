@@ -30,7 +30,10 @@ def requested_devices(claim: Object) -> Usage:
 
 
 def allocated_devices(claim: Object) -> Usage | None:
-    """Returns the devices of each class that a claim has, or None if it is not allocated."""
+    """Returns the devices of each class that a claim has, or None if it is not allocated.
+
+    Admin access takes a device away from nobody, so a claim that has only that counts as not allocated.
+    """
     if dict_at(claim, "status").get("allocation") is None:
         return None
     metrics = {
@@ -39,7 +42,10 @@ def allocated_devices(claim: Object) -> Usage | None:
         for name, each in _alternatives(request).items()
     }
     results = list_at(claim, "status", "allocation", "devices", "results")
-    counts = Counter(metrics.get(text_at(each, "request")) for each in results)
+    occupied = [result for result in results if not result.get("adminAccess")]
+    if results and not occupied:
+        return None
+    counts = Counter(metrics.get(text_at(result, "request")) for result in occupied)
     return {metric: count * NANOS for metric, count in counts.items() if metric}
 
 

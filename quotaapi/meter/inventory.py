@@ -70,10 +70,9 @@ class Inventory:
         self.store = ClaimStore(context.controller_batcher, settings, self.resource, self.shoot)
         self.review_store = ClaimStore(context.review_batcher, settings, self.resource, self.shoot)
         self.labels: list[str] = spec.get("labels", [])
-        pricer = Pricer(meter, self.shoot)
+        self.pricer = pricer = Pricer(meter, self.shoot)
         self.nodes = Nodes(context.cluster, pricer.prices.keys, self._nodes_changed)
         self.node_prices = NodePrices(self.nodes, pricer)
-        self._has_node_prices = bool(pricer.prices.keys)
         self.evaluator = Evaluator(
             context, pricer, self.nodes, self.labels, self._reference_changed
         )
@@ -112,7 +111,7 @@ class Inventory:
         """The reason why the inventory is incomplete or may be stale, or an empty string if it is current."""
         optional = (each for each in self.evaluator.informers.values() if not each.missing)
         faults = [each.fault for each in (*self.context.informers, self.claims)]
-        nodes = [self.nodes.informer] if self._has_node_prices else []
+        nodes = [self.nodes.informer] if self.pricer.prices.keys else []
         in_cluster: list[Informer[Any]] = [*optional, *nodes, self.objects]
         faults += (each.fault + (_GRANT if each.forbidden else "") for each in in_cluster)
         return next(filter(None, faults), "")

@@ -32,6 +32,7 @@ class Node(NamedTuple):
 
     labels: Labels
     is_lost: bool
+    extended_resources: frozenset[str]
 
 
 class Nodes:
@@ -78,12 +79,19 @@ class Nodes:
             return True
         return node is None or self._convert(node).is_lost
 
+    def offered_metrics(self) -> set[str]:
+        """Returns the metrics of the extended resources that any node has."""
+        nodes = self.informer.values.values()
+        return {f"requests.{name}" for node in nodes for name in node.extended_resources}
+
     def _convert(self, node: Object) -> Node:
         labels = dict_at(node, "metadata", "labels")
+        capacity = dict_at(node, "status", "capacity")
         ready = find_condition(node.get("status"), "Ready") or {}
         return Node(
             labels={key: labels[key] for key in self._label_keys if key in labels},
             is_lost=ready.get("status") == "Unknown",
+            extended_resources=frozenset(name for name in capacity if "/" in name),
         )
 
     def _node_changed(self, key: Key, _before: Node | None) -> None:

@@ -30,6 +30,7 @@ from quotaapi.kube.api_client import APPLY
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
+from quotaapi.meter.census import count_objects
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import METERS
 
@@ -38,9 +39,6 @@ _log = logging.getLogger(__name__)
 ROUND_SECONDS: Final = 0.5
 QUIET_SECONDS: Final = 3.0
 """The time between two counts of all objects, unless the readiness changes."""
-
-COUNTED_AT_ONCE: Final = 1000
-"""The number of objects that are counted before other tasks run. They take about 1.5 ms."""
 
 PATIENCE_SECONDS: Final = 15.0
 """The time for which a replica that is not ready itself trusts a stored `Ready`, unless it finds a backlog."""
@@ -184,7 +182,7 @@ class Reporter:
             "reason": readiness.reason,
             "message": readiness.message,
         }
-        count, unpriced = await count_objects(self._inventory)
+        count, unpriced, uncontrolled = await count_objects(self._inventory)
         name = self._inventory.name
         _READY.labels(name).set(readiness.ready)
         _OBJECTS.labels(name, "priced").set(count - len(unpriced))
@@ -202,6 +200,10 @@ class Reporter:
                 {k: v for k, v in key._asdict().items() if v}
                 | {"message": why[:MAX_UNPRICED_MESSAGE]}
                 for key, why in sorted(unpriced.items())[:MAX_UNPRICED]
+            ]
+        if uncontrolled:
+            entry["uncontrolled"] = [
+                {"metric": metric, "objects": objects} for metric, objects in uncontrolled.items()
             ]
         if self._settings.shoot and (shoot := self._inventory.shoot):
             entry["shoot"] = Key(*self._settings.shoot)._asdict() | {
@@ -232,23 +234,3 @@ class Reporter:
         if failure and failure != self._failure:
             _log.warning("cannot write the status of the Meter %s, retrying: %s", name, failure)
         self._failure = failure
-
-
-async def count_objects(inventory: Inventory) -> tuple[int, dict[Key, str]]:
-    """Returns the number of metered objects, and the problem of each object that has no price.
-
-    It counts a copy, and lets other tasks run in between, so that a large cluster does not delay reviews.
-    """
-    count = 0
-    unpriced: dict[Key, str] = {}
-    selected: dict[str, bool] = {}
-    for number, (key, found) in enumerate(inventory.objects.values.copy().items(), 1):
-        if key.namespace not in selected:
-            selected[key.namespace] = inventory.is_selected(key)
-        if selected[key.namespace]:
-            count += 1
-            if isinstance(why := found.amounts(inventory.context.limited), str):
-                unpriced[key] = why
-        if number % COUNTED_AT_ONCE == 0:
-            await asyncio.sleep(0)
-    return count, unpriced

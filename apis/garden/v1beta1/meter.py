@@ -1,7 +1,7 @@
 """Meter: a resource of other clusters whose objects are charged on quotas, and what each of them costs."""
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
 from apis.garden.v1beta1.claim_owners import OWNER_INDEX
@@ -25,10 +25,10 @@ from apis.meta.columns import AGE, text_cell
 from apis.meta.field_errors import FieldError, bounded
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import ListOf, ListType, String, Struct
+from apis.meta.schema.structural import ListOf, ListType, MapOf, QuantityText, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.types.names import label_key
-from apis.meta.unstructured import at, list_at, text_at
+from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 
 # These Meters know what their objects cost, and need no `charges`.
@@ -44,6 +44,9 @@ OBSERVE: Final = "Observe"
 
 FAIL: Final = "Fail"
 IGNORE: Final = "Ignore"
+
+_MAX_GPU_WEIGHTS: Final = 64
+_SHOWN_METRICS: Final = 2
 
 _VERSION: Final = re.compile("[a-z0-9]([-a-z0-9]*[a-z0-9])?")
 
@@ -98,6 +101,12 @@ _SPEC = Struct(
             max_items=MAX_LABELS,
         ),
         "prices": PRICES,
+        "gpuWeights": MapOf(
+            doc="For pods: how many GPUs one unit of an extended resource counts as, in `requests.nvidia.com/gpu`. "
+            "By default, `nvidia.com/mig-Ng.*` counts as N/7, and `nvidia.com/gpu.shared` as 1.",
+            values=QuantityText(doc="The weight, such as `0.25`.", minimum="0", canonical=False),
+            max_properties=_MAX_GPU_WEIGHTS,
+        ),
         "references": REFERENCES,
         "variables": VARIABLES,
         "charges": CHARGES,
@@ -135,6 +144,17 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     yield from price_errors(list_at(new, "spec", "prices"), of_pods=of_pods)
     if old is not None:
         yield from increase_errors(new, old)
+    yield from _gpu_weight_errors(dict_at(new, "spec", "gpuWeights"), of_pods=of_pods)
+
+
+def _gpu_weight_errors(weights: Mapping[str, object], *, of_pods: bool) -> Iterator[FieldError]:
+    if weights and not of_pods:
+        yield field_errors.forbidden("spec.gpuWeights", "only the Meter pods can have them")
+    for name in weights:
+        is_extended = "/" in name and not name.startswith("requests.") and not label_key(name)
+        if not is_extended or name == "nvidia.com/gpu":
+            detail = "must be an extended resource other than nvidia.com/gpu, such as nvidia.com/gpu.shared"
+            yield field_errors.invalid("spec.gpuWeights", name, detail)
 
 
 def _warnings(new: Object, old: Object | None) -> list[str]:
@@ -160,6 +180,16 @@ def _ready(meter: Object, _header: Header) -> object:
     )
     skipped = sum(map(is_skipped, clusters))
     return f"{ready}/{len(clusters)}" + (f" ({skipped} skipped)" if skipped else "")
+
+
+def _uncontrolled(meter: Object, _header: Header) -> object:
+    """Shows the first few uncontrolled metrics of all clusters."""
+    entries = (
+        entry for cluster in clusters_of(meter) for entry in list_at(cluster, "uncontrolled")
+    )
+    metrics = list(dict.fromkeys(entry["metric"] for entry in entries))
+    shown = ",".join(metrics[:_SHOWN_METRICS])
+    return f"{shown},..." if len(metrics) > _SHOWN_METRICS else shown or None
 
 
 def _sum_of(field: str) -> Callable[[Object, Header], object]:
@@ -200,6 +230,11 @@ METER = Resource(
             _sum_of("unpricedObjects"),
             type="integer",
             description="How many of them cannot be priced.",
+        ),
+        Column(
+            "Uncontrolled",
+            _uncontrolled,
+            description="Extended resources and devices that are in use with neither a limit nor a price.",
         ),
         Column(
             "Version",

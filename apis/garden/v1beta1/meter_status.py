@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from apis.garden.v1beta1.claim_owners import Owner, shoot_owner
+from apis.garden.v1beta1.metric_names import MAX_NAME_LENGTH
 from apis.garden.v1beta1.quotaclaim_fields import CLUSTER_LENGTH
 from apis.meta.schema.common_fields import conditions, namespace_name, object_name
 from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct
@@ -32,6 +33,8 @@ MAX_UNPRICED: Final = 10
 
 MAX_UNPRICED_MESSAGE: Final = 512
 
+MAX_UNCONTROLLED: Final = 20
+
 _NAMED_CLUSTERS: Final = 5
 _EPOCH: Final = "1970-01-01T00:00:00Z"
 
@@ -43,6 +46,15 @@ _UNPRICED = Struct(
         "message": String(doc="Why it cannot be priced.", max_length=MAX_UNPRICED_MESSAGE),
     },
     required=("name", "message"),
+)
+
+_UNCONTROLLED = Struct(
+    doc="A metric that is in use with neither a limit nor a price.",
+    fields={
+        "metric": String(doc="The name to use in a quota or a price.", max_length=MAX_NAME_LENGTH),
+        "objects": Integer(doc="The number of running objects that use it.", minimum=0),
+    },
+    required=("metric", "objects"),
 )
 
 _CLUSTER = Struct(
@@ -76,6 +88,12 @@ _CLUSTER = Struct(
             doc=f"Up to {MAX_UNPRICED} of the objects that cannot be priced.",
             items=_UNPRICED,
             max_items=MAX_UNPRICED,
+        ),
+        "uncontrolled": ListOf(
+            doc=f"Up to {MAX_UNCONTROLLED} extended resources and device classes that are in use, although no quota "
+            "names them and they have no price. Resources that a node offers come first.",
+            items=_UNCONTROLLED,
+            max_items=MAX_UNCONTROLLED,
         ),
     },
     required=("name",),

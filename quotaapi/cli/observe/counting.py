@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from admission.meter_pricing.charged_metrics import meter_for
+from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS
 from apis.garden.v1beta1.meter import METER, OBSERVE, PODS, VOLUME_CLAIMS
 from apis.garden.v1beta1.meter_prices import MAX_PRICES
 from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
@@ -70,6 +71,8 @@ async def price_new_devices(server: KubeClient, service: MeterService) -> bool:
         for found in inventory.objects.values.values():
             seen.update(found.price.dynamic)
             seen.update(metric for metric in found.price.usage if counts_as(metric, "gpu"))
+        # A slice pays its share of the GPU's price, unless it gets a price of its own.
+        seen = {metric for metric in seen if not DEFAULT_WEIGHTS.weight(metric)}
         seen.difference_update(price["metric"] for price in prices)
         # The storage classes would only repeat the sum of all volumes.
         devices = sorted(it for it in seen if meter_for(it) != VOLUME_CLAIMS)

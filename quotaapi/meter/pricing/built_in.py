@@ -5,6 +5,7 @@ Pods and services follow the evaluators of core ResourceQuota in Kubernetes 1.34
 
 from typing import Final, NamedTuple
 
+from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.pod_resources import amounts, pod_resources, running_pod_resources
 from admission.quota.usage import Usage
 from admission.shoots.prices.demand import nginx_enabled
@@ -47,7 +48,9 @@ def terminating_on(pod: Object) -> str:
     return text_at(pod, "spec", "nodeName")
 
 
-def pod_usage(pod: Object, now_seconds: float, *, node_is_lost: bool) -> Amounts:
+def pod_usage(
+    pod: Object, now_seconds: float, weights: GpuWeights, *, node_is_lost: bool
+) -> Amounts:
     """Returns the amounts of a pod. It runs from the moment at which a kubelet sets `status.startTime`.
 
     The end of the grace period only matters if the pod has no node, or its node is lost. `quotaapi.meter.nodes` explains why.
@@ -57,10 +60,10 @@ def pod_usage(pod: Object, now_seconds: float, *, node_is_lost: bool) -> Amounts
     if has_finished(pod) or (end is not None and now_seconds > end):
         return Amounts({}, None)
     generation = pod["metadata"].get("generation", 0)
-    charged = {"pods": NANOS, **pod_resources(spec, status, generation)}
+    charged = {"pods": NANOS, **pod_resources(spec, status, generation, weights)}
     if not status.get("startTime"):
         return Amounts(charged, None, end)
-    return Amounts(charged, {"pods": NANOS, **running_pod_resources(spec, status)}, end)
+    return Amounts(charged, {"pods": NANOS, **running_pod_resources(spec, status, weights)}, end)
 
 
 def _end_of_grace(metadata: Object) -> float | None:

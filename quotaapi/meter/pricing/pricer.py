@@ -7,6 +7,7 @@ from functools import lru_cache
 from typing import Final
 
 from admission.meter_pricing.expression import Unpriceable
+from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.keys import ObjectKey
 from admission.meter_pricing.pod_resources import LARGEST
 from admission.meter_pricing.price_list import MeterPrices, NodeLabels, Rates, cost_of
@@ -16,7 +17,13 @@ from admission.meter_pricing.resource_claims import allocated_devices, requested
 from admission.meter_pricing.volume_claims import bound_volume_usage, volume_claim_usage
 from admission.quota.usage import Usage
 from apis.garden.v1beta1 import meter as meters
-from apis.garden.v1beta1.metric_names import COST, MAX_NAME_LENGTH, canonical_metric, is_fixed_name
+from apis.garden.v1beta1.metric_names import (
+    COST,
+    DEVICES_OF_CLASS,
+    MAX_NAME_LENGTH,
+    canonical_metric,
+    is_fixed_name,
+)
 from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS
 from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import dict_at, text_at
@@ -90,6 +97,7 @@ class Pricer:
         self._shoot, self._cost_limit = shoot, cost_limit
         self.resources = frozenset(self._program.resources)
         self.prices = MeterPrices(meter["spec"])
+        self._weights = GpuWeights(meter["spec"])
         self._is_built_in_pods = self._name == meters.PODS and not meter["spec"].get("charges")
         self._written = {self._count, *self._program.written_metrics, *self.prices.metrics}
         self._has_cost = shoot is None or self._name not in (meters.PODS, meters.NODES)
@@ -150,9 +158,19 @@ class Pricer:
         """Returns the node whose loss would end the charge of a pod that is being deleted, or an empty string."""
         return built_in.terminating_on(obj) if self._name == meters.PODS else ""
 
+    def needs_limit(self, metric: str) -> bool:
+        """Reports whether a metric is an extended resource or a device class that is free unless a quota limits it.
+
+        That is not the case if it has a price, or if it's a slice that counts as a GPU.
+        """
+        is_extended = metric.startswith("requests.") and "/" in metric
+        if not (is_extended or metric.endswith(DEVICES_OF_CLASS)):
+            return False
+        return metric not in self.prices.metrics and not self._weights.weight(metric)
+
     def on_node(self, price: Price, labels: NodeLabels) -> Price:
         """Returns the price of a pod on a node with these labels."""
-        return _at_rates(price, self.prices.on_node(labels))
+        return _at_rates(price, self.prices, self.prices.on_node(labels))
 
     def _price_of(
         self, obj: Object, amounts: Amounts, read: frozenset[ObjectKey] = _NO_KEYS
@@ -172,14 +190,18 @@ class Pricer:
             return price
         node = text_at(obj, "spec", "nodeName") if running and self.prices.keys else ""
         price = replace(price, node=node, own_cost=usage.get(COST, 0))
-        return _at_rates(price, self.prices.highest(dict_at(obj, "spec", "nodeSelector")))
+        return _at_rates(
+            price, self.prices, self.prices.highest(dict_at(obj, "spec", "nodeSelector"))
+        )
 
     def _built_in(self, obj: Object, now_seconds: float, node_is_lost: bool) -> Amounts:
         usage: Usage = {}
         try:
             match self._name:
                 case meters.PODS:
-                    return built_in.pod_usage(obj, now_seconds, node_is_lost=node_is_lost)
+                    return built_in.pod_usage(
+                        obj, now_seconds, self._weights, node_is_lost=node_is_lost
+                    )
                 case meters.VOLUME_CLAIMS:
                     in_shoot = self._shoot is not None
                     usage = volume_claim_usage(obj, in_shoot=in_shoot)
@@ -198,11 +220,11 @@ class Pricer:
         return metric not in self._written and not is_fixed_name(metric)
 
 
-def _at_rates(price: Price, rates: Rates) -> Price:
+def _at_rates(price: Price, prices: MeterPrices, rates: Rates) -> Price:
     """Returns the price with `cost` computed anew, for the charge and for what is running."""
 
     def with_cost(usage: Usage, *, cut: bool) -> Usage:
-        cost = price.own_cost + cost_of(usage, rates) if usage else 0
+        cost = price.own_cost + cost_of(prices.billable(usage), rates) if usage else 0
         others = {metric: nanos for metric, nanos in usage.items() if metric != COST}
         is_kept = cost and (cut or cost < LARGEST)
         return others | {COST: min(cost, LARGEST)} if is_kept else others

@@ -136,3 +136,33 @@ async def test_invented_resources_displace_no_metric_that_is_charged(
     assert await metered.used(team) == limits
     assert limits.items() <= (await running(metered, team))["crowded"].items()
     assert (await create(metered, a_pod("next", team, {"nvidia.com/gpu": "1"}))).status == 403
+
+
+async def test_slices_count_as_gpus_and_other_resources_are_reported(
+    metered: MeteredCluster,
+) -> None:
+    team = await metered.namespace({"requests.nvidia.com/gpu": "8"})
+    node = a_core("Node", "node", status={"capacity": {"vendor.example.com/fpga": "4"}})
+    await metered.kube.request("POST", "/api/v1/nodes", node)
+    await metered.start_meter()
+    await metered.enforce(
+        prices=[{"metric": "requests.a.example.com/priced", "perHour": "0"}],
+        gpuWeights={"nvidia.com/gpu.shared": 0.25},
+    )
+    for requests in ({"nvidia.com/mig-7g.80gb": "16"}, {"nvidia.com/gpu.shared": "64"}):
+        assert (await create(metered, a_pod("large", team, requests))).status == 403
+
+    invented = [f"b.example.com/n{number:02}" for number in range(30)]
+    names = ["nvidia.com/gpu.shared", "vendor.example.com/fpga", "a.example.com/priced", *invented]
+    assert (await create(metered, a_pod("mixed", team, dict.fromkeys(names, "1")))).status == 201
+    await start(metered, team, "mixed")
+
+    async def is_reported() -> bool:
+        return "uncontrolled" in await metered.entry()
+
+    await until(is_reported)
+    assert (await metered.entry())["uncontrolled"] == [
+        {"metric": f"requests.{name}", "objects": 1}
+        for name in ("vendor.example.com/fpga", *invented[:19])
+    ]
+    assert await metered.used(team) == {"requests.nvidia.com/gpu": "250m"}

@@ -151,6 +151,24 @@ async def test_invalid_prices_are_refused(api: Api, name: str, prices, field: st
 
 
 @pytest.mark.parametrize(
+    ("name", "weights"),
+    [
+        ("pods", {"nvidia.com/gpu.shared": "-1"}),
+        ("pods", {"nvidia.com/gpu": "2"}),
+        ("pods", {"requests.nvidia.com/gpu.shared": "1"}),
+        ("pods", {"cpu": "1"}),
+        ("services", {"nvidia.com/gpu.shared": "1"}),
+    ],
+)
+async def test_invalid_gpu_weights_are_refused(api: Api, name: str, weights: Object) -> None:
+    answer = await api.create(a_meter(name, gpuWeights=weights), dry_run=True)
+
+    assert answer.status == 422, answer
+    [cause] = answer.body["details"]["causes"]
+    assert cause["field"].startswith("spec.gpuWeights")
+
+
+@pytest.mark.parametrize(
     ("prices", "warning"),
     [
         ([CPU | {"metric": "requests.memory", "per": 1}], "did you mean `1Gi`?"),

@@ -5,12 +5,12 @@ from types import SimpleNamespace
 from typing import cast
 
 from quotaapi.kube.keys import Key
+from quotaapi.meter.census import COUNTED_AT_ONCE, count_objects
 from quotaapi.meter.inventory import Inventory
-from quotaapi.meter.reporter import COUNTED_AT_ONCE, count_objects
 
 
 async def test_objects_can_change_while_they_are_counted() -> None:
-    priced = SimpleNamespace(amounts=lambda _limited: {})
+    priced = SimpleNamespace(amounts=lambda _limited: {}, price=SimpleNamespace(running={}))
     objects = {Key("team", f"pod-{number}"): priced for number in range(3 * COUNTED_AT_ONCE)}
     inventory = SimpleNamespace(
         objects=SimpleNamespace(values=objects),
@@ -19,7 +19,7 @@ async def test_objects_can_change_while_they_are_counted() -> None:
     )
     asyncio.get_running_loop().call_soon(objects.clear)
 
-    count, _ = await count_objects(cast("Inventory", inventory))
+    census = await count_objects(cast("Inventory", inventory))
 
     assert not objects, "no other task ran during the count"
-    assert count == 3 * COUNTED_AT_ONCE
+    assert census.objects == 3 * COUNTED_AT_ONCE

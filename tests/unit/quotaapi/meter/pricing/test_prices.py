@@ -112,3 +112,24 @@ def test_the_common_gpus_of_resource_claims_are_spent_although_nothing_names_the
     assert (
         f"{device_class}.deviceclass.resource.k8s.io/devices" in found.spends(())
     ) == is_built_in
+
+
+@pytest.mark.parametrize(("ordinary", "spent"), [(0, None), (1, 2 * 10**9)])
+def test_devices_with_admin_access_spend_nothing(ordinary: int, spent: int | None) -> None:
+    requests = [
+        {"name": "watch", "exactly": {"deviceClassName": "gpu", "count": 8, "adminAccess": True}},
+        {"name": "work", "exactly": {"deviceClassName": "gpu"}},
+    ]
+    results = [{"request": "watch", "adminAccess": True}] * 8 + [{"request": "work"}] * ordinary
+    claim = {
+        "metadata": {},
+        "spec": {"devices": {"requests": requests[: 1 + ordinary]}},
+        "status": {"allocation": {"devices": {"results": results}}},
+    }
+    meter = a_meter("resourceclaims.resource.k8s.io", prices=[{"metric": DEVICES, "perHour": "2"}])
+
+    found = Pricer(meter).price(claim, 0, lookup_in())
+
+    assert found.running.get("cost") == spent
+    assert bool(found.running) == bool(ordinary)
+    assert found.usage[DEVICES] == (8 + ordinary) * 10**9

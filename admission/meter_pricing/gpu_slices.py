@@ -1,0 +1,59 @@
+"""Counts the slices of NVIDIA GPUs as GPUs.
+
+The device plugin offers MIG instances and time slices under resource names of their own, such as
+`nvidia.com/mig-3g.40gb` and `nvidia.com/gpu.shared`. A ResourceQuota treats those as unrelated to `nvidia.com/gpu`, so a
+limit or price for GPUs wouldn't apply to them. Here a pod is charged its slices under their own names, and also their
+share of `requests.nvidia.com/gpu`.
+"""
+
+import re
+from collections.abc import Iterable
+from fractions import Fraction
+from math import floor
+from typing import Final
+
+from admission.quota.usage import Usage
+from apis.meta.types.quantity import NANOS, coerce, nanos_of
+from apis.meta.unstructured import dict_at
+from apis.meta.values import Object
+
+GPU: Final = "requests.nvidia.com/gpu"
+
+_TIME_SLICE: Final = "requests.nvidia.com/gpu.shared"
+_MIG_INSTANCE: Final = re.compile(r"requests\.nvidia\.com/mig-(?:[0-9]c\.)?([0-9])g\..+")
+_MIG_SLICES_PER_GPU: Final = 7
+
+
+class GpuWeights:
+    """The number of GPUs that each slice counts as, given the spec of a valid Meter."""
+
+    def __init__(self, spec: Object) -> None:
+        self._chosen = {
+            f"requests.{resource}": Fraction(nanos_of(coerce(weight) or "0"), NANOS)
+            for resource, weight in dict_at(spec, "gpuWeights").items()
+        }
+
+    def weight(self, metric: str) -> Fraction | int:
+        """Returns how many GPUs one unit of a metric counts as, which is 0 unless the metric is a slice."""
+        if metric in self._chosen:
+            return self._chosen[metric]
+        if mig := _MIG_INSTANCE.fullmatch(metric):
+            return Fraction(int(mig[1]), _MIG_SLICES_PER_GPU)
+        return 1 if metric == _TIME_SLICE else 0
+
+    def gpus(self, usage: Usage, metrics: Iterable[str]) -> int:
+        """Returns the GPUs, in nanos, that the slices among `metrics` add up to.
+
+        The sum is rounded down, so that seven pods with a seventh each fit into a limit of one.
+        """
+        return floor(
+            sum(self.weight(metric) * usage[metric] for metric in metrics if metric in usage)
+        )
+
+    def with_slices(self, usage: Usage) -> Usage:
+        """Returns the usage with its slices added to the GPUs."""
+        gpus = self.gpus(usage, (metric for metric in usage if "/" in metric))
+        return usage | {GPU: usage.get(GPU, 0) + gpus} if gpus else usage
+
+
+DEFAULT_WEIGHTS: Final = GpuWeights({})

@@ -1,0 +1,63 @@
+"""MIG instances and time slices count as GPUs, and are priced once."""
+
+import pytest
+import yaml
+
+from tests.documented import example
+from tests.prices import nanos
+from tests.unit.quotaapi.meter.pricing.test_prices import STARTED, price
+
+GPU = "requests.nvidia.com/gpu"
+
+
+@pytest.mark.parametrize(
+    ("requests", "gpus"),
+    [
+        ({"nvidia.com/mig-7g.80gb": "16"}, 16),
+        ({"nvidia.com/gpu.shared": "64"}, 64),
+        ({"nvidia.com/mig-3g.40gb": "1", "nvidia.com/mig-2g.20gb": "2", "nvidia.com/gpu": "1"}, 2),
+        ({"nvidia.com/mig-1g.10gb.shared": "7"}, 1),
+        ({"nvidia.com/mig-1c.7g.80gb": "1"}, 1),
+        ({"example.com/mig-7g.80gb": "1"}, 0),
+    ],
+)
+def test_slices_are_charged_and_spent_as_gpus(requests: dict[str, str], gpus: int) -> None:
+    found = price(requests, STARTED)
+
+    assert found.charged({GPU}).get(GPU, 0) == found.spends({GPU}).get(GPU, 0) == gpus * 10**9
+
+
+def test_seven_sevenths_fit_into_one_gpu() -> None:
+    seventh = price({"nvidia.com/mig-1g.10gb": "1"}, STARTED).usage[GPU]
+
+    assert 10**9 - 7 < 7 * seventh <= 10**9
+
+
+def test_the_meter_can_give_other_weights() -> None:
+    spec = yaml.safe_load(example("docs/writing-meters.md", "gpu-weights"))
+    spec["gpuWeights"] |= {"nvidia.com/mig-7g.80gb": 0, "nvidia.com/a100": 1}
+    requests = {"gpu.shared": "4", "mig-1g.6gb": "8", "mig-7g.80gb": "100", "a100": "4"}
+
+    found = price({f"nvidia.com/{name}": n for name, n in requests.items()}, STARTED, **spec)
+
+    assert found.running[GPU] == 7 * 10**9
+
+
+def test_a_slice_pays_either_its_own_price_or_its_share_of_a_gpu() -> None:
+    prices = [
+        {"metric": GPU, "perHour": "700"},
+        {"metric": "requests.nvidia.com/mig-1g.10gb", "perHour": "1"},
+    ]
+    requests = {"nvidia.com/mig-1g.10gb": "7", "nvidia.com/mig-2g.20gb": "7"}
+
+    found = price(requests, STARTED, prices=prices)
+
+    assert nanos({GPU: 3, "cost": 7 + 1400}).items() <= found.running.items()
+
+
+def test_expressions_see_slices_as_gpus() -> None:
+    charges = [{"metrics": f"{{'example.com/gpus': podResources(object.spec)['{GPU}']}}"}]
+
+    found = price({"nvidia.com/mig-7g.80gb": "2"}, STARTED, charges=charges)
+
+    assert found.usage["example.com/gpus"] == 2 * 10**9
