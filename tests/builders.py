@@ -183,6 +183,16 @@ def a_metered_claim(
     return claim
 
 
+def a_correction(name: str, namespace: str, date: str, metrics: Mapping[str, str]) -> Object:
+    spec = {
+        "namespace": namespace,
+        "date": date,
+        "metrics": dict(metrics),
+        "reason": "Wrong price.",
+    }
+    return an_object("Correction", name=name, spec=spec)
+
+
 def a_meter(name: str = "pods", **spec: object) -> Object:
     """Returns a Meter that selects all namespaces."""
     return an_object("Meter", name=name, spec={"version": "v1", "namespaceSelector": {}, **spec})

@@ -2,14 +2,16 @@
 
 import itertools
 from collections.abc import Collection
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 
 from admission.charged_kinds import CHARGED_KINDS
 from admission.interface import ObjectWrite
 from admission.quota.balances import Balances
+from admission.quota.books import Day
 from admission.quota.charged_kind import ChargedKinds
 from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import change_of
+from admission.quota.history import account_of, books_of, read_day
 from admission.quota.selection import Resolution, Selection, Selectors
 from admission.quota.spending import millis_of
 from admission.quota.spending_ledgers import idle_spending_keys
@@ -19,11 +21,13 @@ from admission.quota.write_rules.charged_change import ChargedChange
 from admission.quota.write_rules.day_recording import DayRecording, has_ended_days
 from admission.quota.write_rules.namespace_change import NamespaceChange
 from apis.garden.storage_keys import (
+    DAYS,
     IDLE_SPENDING,
     NAMESPACE_LEDGERS,
     SELECTORS,
     namespace_ledger_key,
     object_key,
+    parse_day_key,
     resource_prefix,
 )
 from apis.garden.v1beta1.register import BY_KIND
@@ -103,6 +107,18 @@ class QuotaSimulator:
         for key in [key for key in self.records if key.startswith(prefixes)]:
             while key in self.records and has_ended_days(self.records[key], now_millis):
                 self.commit(DayRecording(key, now_millis))
+
+    def days(self, account: str) -> list[Day]:
+        """Returns all days of an account until now, from the history and from its ledger."""
+        found = [
+            read_day(record)
+            for key, record in sorted(self.records.items())
+            if key.startswith(DAYS) and parse_day_key(key)[1] == account
+        ]
+        for key, record in self.records.items():
+            if (books := books_of(record)) is not None and account_of(key) == account:
+                found += books.advanced(millis_of(self.now)).days(date.min, date.max)
+        return found
 
     # -- writes -----------------------------------------------------------------------------
 

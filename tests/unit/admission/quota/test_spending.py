@@ -8,21 +8,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.charged_kinds import CHARGED_KINDS
-from admission.quota.history import days_of, open_spans, stored_spans
 from admission.quota.recount import Recount
-from admission.quota.selection import MAX_QUOTAS
-from admission.quota.spending import (
-    DAY,
-    HOUR,
-    MAX_IDLE_NAMES,
-    Span,
-    Spending,
-    millis_of,
-    spending_of,
-)
+from admission.quota.spending import DAY, HOUR, MAX_IDLE_NAMES, Spending, millis_of, spending_of
 from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.repair_change import LedgerCorrection
-from apis.garden.storage_keys import HISTORY, history_prefix, idle_spending_key
+from apis.garden.storage_keys import idle_spending_key
 from apis.garden.v1beta1.budget import Period
 from apis.meta.errors import StatusError
 from apis.meta.storage.record import Header
@@ -41,14 +31,10 @@ def running(rate: int = NANOS) -> Spending:
     return Spending("uid", NOON, NOON, {"cpu": rate})
 
 
-def test_days_without_a_write_are_one_span_and_the_month_starts_again() -> None:
+def test_the_month_starts_again_without_a_write() -> None:
     later = running().advanced(NOON + 4 * DAY)
 
-    assert later.ended == (
-        Span(date(2028, 2, 27), date(2028, 2, 27), {"cpu": 12 * CPU_HOUR}),
-        Span(date(2028, 2, 28), date(2028, 3, 1), {"cpu": 24 * CPU_HOUR}),
-    )
-    assert [s["cpu"] // CPU_HOUR for s in (later.day, later.month, later.total)] == [12, 36, 96]
+    assert (later.month, later.total) == ({"cpu": 36 * CPU_HOUR}, {"cpu": 96 * CPU_HOUR})
 
 
 @given(st.lists(st.integers(-DAY, 70 * DAY), max_size=8), st.integers(1, 10**25))
@@ -59,12 +45,8 @@ def test_writes_in_between_change_nothing_whatever_their_clocks(
     for offset in offsets:
         header = Header({"cpu": f"{rate}n"}, spending=stepped.advanced(NOON + offset).encode())
         stepped = spending_of(header) or running()
-    stepped, direct = stepped.advanced(end), running(rate).advanced(end)
 
-    assert replace(stepped, ended=()) == replace(direct, ended=())
-    assert [*days_of(stepped.ended, date.min, date.max)] == [
-        *days_of(direct.ended, date.min, date.max)
-    ]
+    assert stepped.advanced(end) == running(rate).advanced(end)
 
 
 @given(st.integers(1, 10**12), st.integers(1, 10**17))
@@ -99,15 +81,8 @@ def spending_in(simulator: QuotaSimulator, key: str) -> Spending:
     return spending.advanced(millis_of(simulator.now))
 
 
-def daily_cpu_hours(simulator: QuotaSimulator, usage: str = USAGE) -> list[int]:
-    stored = [
-        r for key, r in sorted(simulator.records.items()) if key.startswith(history_prefix(usage))
-    ]
-    spans = [
-        *(span for r in stored for span in stored_spans(r)),
-        *open_spans(spending_in(simulator, usage)),
-    ]
-    return [spent["cpu"] // CPU_HOUR for _, spent in days_of(spans, date.min, date.max)]
+def daily_cpu_hours(simulator: QuotaSimulator) -> list[int]:
+    return [day.spent["cpu"] // NANOS for day in simulator.days("garden-dev/garden-trial.quota")]
 
 
 def resync(simulator: QuotaSimulator) -> list[bool]:
@@ -229,38 +204,6 @@ def test_a_repair_keeps_what_was_spent(simulator: QuotaSimulator) -> None:
     simulator.now += timedelta(hours=1)
     assert daily_cpu_hours(simulator) == [48, 15]
     assert spending_in(simulator, QUOTA).total["cpu"] == 63 * CPU_HOUR
-
-
-def test_all_quotas_of_a_namespace_can_be_exchanged_after_midnight_and_no_day_is_lost() -> None:
-    """Each move needs more operations than a transaction has, unless some history waits."""
-    simulator, teams = QuotaSimulator(), ("red", "blue")
-    for team in teams:
-        for number in range(MAX_QUOTAS):
-            quota = a_quota(name=f"{team}-{number}", scope="shared", selects={"team": team})
-            quota["metadata"]["uid"] = f"{team}-{number}"
-            simulator.put(quota)
-    simulator.namespaces.put("garden-dev", {"team": "red"})
-    simulator.put(a_claim(metrics={"cpu": "1"}, binding=None))
-    simulator.now += timedelta(hours=12)
-    for day in range(1, 5):
-        simulator.namespaces.put("garden-dev", {"team": teams[day % 2]})
-        simulator.follow("garden-dev")
-        simulator.now += timedelta(days=1)
-
-    assert any("ended" in (record.header.spending or {}) for record in simulator.records.values())
-    for number in range(MAX_QUOTAS):
-        assert daily_cpu_hours(simulator, USAGE.replace(".quota", f".blue-{number}")) == [12] * 4
-
-
-def test_only_the_first_write_of_a_day_stores_history(simulator: QuotaSimulator) -> None:
-    for amount in range(3, 9):
-        simulator.now += timedelta(hours=10)
-        simulator.put(cpus(amount))
-
-    assert [key[-10:] for key in simulator.records if key.startswith(HISTORY)] == [
-        "2026-01-01",
-        "2026-01-02",
-    ]
 
 
 def test_a_charge_that_is_dropped_around_every_full_second_is_not_free() -> None:

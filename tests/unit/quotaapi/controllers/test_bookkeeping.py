@@ -1,0 +1,218 @@
+"""The leader records the days that have ended, takes old records out of memory, and prunes after 400 days."""
+
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from unittest.mock import patch
+
+import pytest
+import pytest_asyncio
+
+from admission.quota.history import KEPT_DAYS
+from apis.garden.storage_keys import (
+    CORRECTED,
+    DAYS,
+    IDLE_SPENDING,
+    MEMBERS,
+    RETIRED_SPENDING,
+    resource_prefix,
+)
+from apis.meta.errors import StatusError
+from apis.meta.storage.keys import UNCACHED
+from apis.meta.storage.transaction import TransactionConflict, Unavailable
+from quotaapi.controllers.bookkeeping import bookkeeping
+from quotaapi.controllers.history_pruning import DATES_PER_DAY, history_pruning
+from quotaapi.controllers.namespace_selection import namespace_selection
+from tests.builders import a_claim, a_correction, a_quota
+from tests.fakes.controllers import reconcile_again, reconcile_all
+from tests.fakes.leader_replica import LeaderReplica, leader_replica
+from tests.unit.admission.quota.replica import replica
+
+START = datetime(2026, 1, 1, tzinfo=UTC)
+WRITTEN_DAYS = 10
+
+
+@dataclass
+class Past:
+    """A namespace that has spent through a binding for ten days. Those days are in the history."""
+
+    leader: LeaderReplica
+
+    def go_to(self, day: float) -> None:
+        self.leader.one.now = START + timedelta(day)
+
+    def keys(self, prefix: str) -> list[str]:
+        return sorted(key for key in self.leader.backend.records if key.startswith(prefix))
+
+    def dates(self) -> int:
+        return len({key.split("/")[1] for key in self.keys(DAYS)})
+
+    async def keep_books(self) -> None:
+        await reconcile_all(bookkeeping, self.leader.context())
+
+    async def follow_namespaces(self) -> None:
+        leader = self.leader
+        arguments = leader.one.resolver, leader.namespaces
+        await reconcile_all(namespace_selection, leader.context(), *arguments)
+
+    async def prune(self) -> None:
+        """Prunes as a leader whose term began a second ago, just before midnight."""
+        one = self.leader.one
+        context = self.leader.context()
+        controller = history_pruning(context)
+        one.now -= timedelta(seconds=1)
+        assert await reconcile_again(controller, context) == {"all": 2}
+        one.now += timedelta(seconds=1)
+        await reconcile_again(controller, context)
+
+
+@pytest_asyncio.fixture
+async def past() -> AsyncIterator[Past]:
+    async with leader_replica() as leader:
+        past = Past(leader)
+        past.go_to(0)
+        await leader.one.put(a_claim(metrics={"cpu": "1"}))
+        past.go_to(WRITTEN_DAYS)
+        await leader.one.write(None, "QuotaClaim", "garden-dev", "claim")
+        await past.keep_books()
+        yield past
+
+
+async def test_no_watch_cache_has_the_history(past: Past) -> None:
+    await past.leader.one.stack.reader.current_version()
+    async with replica(past.leader.backend) as later:
+        assert [one.stack.reader.cached(UNCACHED) for one in (past.leader.one, later)] == [[], []]
+    assert past.dates() == WRITTEN_DAYS
+
+
+async def test_a_round_with_nothing_to_do_writes_nothing_and_ends_at_midnight(past: Past) -> None:
+    revision = past.leader.backend.revision
+    midnight = START + timedelta(20)
+    past.leader.one.now = midnight - timedelta(seconds=5)
+
+    assert await reconcile_all(bookkeeping, past.leader.context()) == {"all": midnight}
+    assert past.leader.backend.revision == revision
+
+
+async def test_a_day_is_pruned_with_its_corrections_once_it_is_too_old(past: Past) -> None:
+    for day in (2, 3):
+        await past.leader.one.put(
+            a_correction(f"day-{day}", "garden-dev", f"2026-01-0{day}", {"cpu": "-1"})
+        )
+    revision = past.leader.backend.revision
+    past.go_to(KEPT_DAYS)
+    await past.prune()
+    assert past.leader.backend.revision == revision
+
+    past.go_to(KEPT_DAYS + 2)
+    await past.prune()
+    corrections = resource_prefix("corrections")
+    assert past.dates() == WRITTEN_DAYS - 2
+    assert past.keys(corrections) == [f"{corrections}day-3"]
+    assert past.keys(CORRECTED) == [f"{CORRECTED}2026-01-03/garden-dev"]
+
+
+async def test_a_clock_that_is_years_ahead_removes_only_a_few_dates_in_a_day(past: Past) -> None:
+    past.go_to(10_000)
+    await past.prune()
+    assert past.dates() == WRITTEN_DAYS - DATES_PER_DAY
+    assert past.keys(MEMBERS)
+
+    await past.prune()
+    assert past.keys(UNCACHED) == []
+
+
+async def test_nothing_is_removed_at_the_start_and_a_failure_is_made_up_for_once(
+    past: Past,
+) -> None:
+    context = past.leader.context()
+    controller = history_pruning(context)
+    past.go_to(10_000)
+    await reconcile_again(controller, context)
+    past.go_to(10_001)
+    with (
+        patch.object(context.backend, "range", side_effect=Unavailable),
+        pytest.raises(Unavailable),
+    ):
+        await reconcile_again(controller, context)
+    assert past.dates() == WRITTEN_DAYS
+
+    for _ in range(2):
+        await reconcile_again(controller, context)
+        assert past.dates() == WRITTEN_DAYS - DATES_PER_DAY
+
+
+async def test_a_deposed_leader_removes_nothing(past: Past) -> None:
+    past.go_to(10_000)
+    await past.leader.depose()
+    with pytest.raises(TransactionConflict):
+        await past.prune()
+    assert past.dates() == WRITTEN_DAYS
+
+
+async def test_the_idle_record_of_a_quota_with_bindings_stays_as_long_as_the_quota(
+    past: Past,
+) -> None:
+    one = past.leader.one
+    await one.write(None, "CrossSecretBinding", "garden-dev", "binding")
+    past.go_to(2 * KEPT_DAYS)
+    await past.keep_books()
+    assert len(past.keys(IDLE_SPENDING)) == 1
+
+    await one.write(None, "Quota", "garden-trial", "quota")
+    await past.keep_books()
+    assert past.keys(IDLE_SPENDING) == []
+
+
+async def spend_and_delete_namespace(past: Past) -> None:
+    """Lets the namespace `ci` spend a budget that never renews, deletes the namespace, and waits for a day."""
+    leader = past.leader
+    quota = a_quota(name="trial", scope="project", selects={"team": "ci"})
+    quota["metadata"]["uid"] = "trial"
+    quota["spec"]["budget"] = {"metrics": {"cpu": "5"}, "period": "Once"}
+    leader.namespaces.put("ci", {"team": "ci"})
+    await leader.one.put(quota)
+    await leader.one.put(a_claim(metrics={"cpu": "1"}, namespace="ci", binding=None))
+    past.go_to(WRITTEN_DAYS + 0.5)
+    await leader.one.write(None, "QuotaClaim", "ci", "claim")
+    leader.namespaces.remove("ci")
+    await past.follow_namespaces()
+    past.go_to(WRITTEN_DAYS + 1)
+    await past.keep_books()
+    await past.follow_namespaces()
+    await past.keep_books()
+
+
+@pytest.mark.parametrize("is_leader_first", [False, True])
+async def test_a_deleted_namespace_leaves_the_cache_but_gets_no_new_budget(
+    past: Past, *, is_leader_first: bool
+) -> None:
+    await spend_and_delete_namespace(past)
+    assert [key for key in past.keys("") if "/ci" in key and not key.startswith(UNCACHED)] == []
+
+    past.leader.namespaces.put("ci", {"team": "ci"})
+    if is_leader_first:
+        await past.follow_namespaces()
+        assert past.keys(RETIRED_SPENDING) == []
+    with pytest.raises(StatusError, match="exceeded quota"):
+        await past.leader.one.put(a_claim(metrics={"cpu": "1"}, namespace="ci", binding=None))
+
+
+async def test_a_correction_reaches_the_retired_budget_of_a_deleted_namespace(past: Past) -> None:
+    await spend_and_delete_namespace(past)
+    await past.leader.one.put(a_correction("credit", "ci", "2026-01-11", {"cpu": "-10"}))
+    await past.keep_books()
+
+    past.leader.namespaces.put("ci", {"team": "ci"})
+    await past.leader.one.put(a_claim(metrics={"cpu": "1"}, namespace="ci", binding=None))
+    assert past.keys(RETIRED_SPENDING) == []
+
+
+async def test_retired_spending_is_pruned_with_its_last_day(past: Past) -> None:
+    await spend_and_delete_namespace(past)
+    past.go_to(KEPT_DAYS + WRITTEN_DAYS + 1)
+    await past.prune()
+    assert len(past.keys(RETIRED_SPENDING)) == 1
+
+    await past.prune()
+    assert past.keys(RETIRED_SPENDING) == []
