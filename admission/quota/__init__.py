@@ -12,7 +12,7 @@ The create of a Shoot or a claim passes these modules, in this order:
 Only `evaluator.py`, `scheduler.py` and `batch.py` do I/O. The other modules are about
 
     stored records     views.py, view_cache.py, charge_targets.py, selection.py, grants.py, usage.py
-    spending over time spending.py, history.py
+    spending over time spending.py, books.py, history.py
     what clients see   refusal.py, near_limit.py, budget_status.py, applied_quotas.py, audit_annotations.py
     the environment    dependencies.py
     resync             recount.py

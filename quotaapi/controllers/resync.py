@@ -20,9 +20,9 @@ from typing import Final
 from admission.quota.recount import Recount
 from admission.quota.usage import encode
 from admission.quota.write_rules.repair_change import (
-    LedgerCorrection,
     LedgerDiscrepancy,
     LedgerKind,
+    LedgerRepair,
 )
 from apis.garden.storage_keys import LEDGERS
 from apis.group import GROUP
@@ -112,7 +112,7 @@ def _report(findings: Sequence[LedgerDiscrepancy], reported: set[str]) -> None:
 
 async def _repair(context: ControllerContext, finding: LedgerDiscrepancy) -> None:
     try:
-        committed = await context.write_ledgers(LedgerCorrection(finding))
+        committed = await context.write_ledgers(LedgerRepair(finding))
     except InconsistentRecord as error:
         # A balance that cannot be right, such as a negative one. It has been reported as drift.
         _log.error("cannot repair %s: %s", finding.key, error)

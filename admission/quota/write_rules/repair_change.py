@@ -54,7 +54,7 @@ class LedgerDiscrepancy:
     quota_uid: str = ""
 
 
-class LedgerCorrection:
+class LedgerRepair:
     """Sets a ledger to the computed sum, if it is still at the revision at which it was read."""
 
     goes_alone = True
@@ -86,9 +86,9 @@ class LedgerCorrection:
             quota_ledger.used, quota_ledger.touched = dict(finding.used), True
             quota_ledger.grants = finding.grants
         else:
-            self._correct_usage(balances)
+            self._repair_usage(balances)
 
-    def _correct_usage(self, balances: Balances) -> None:
+    def _repair_usage(self, balances: Balances) -> None:
         quota = balances.quota(self._quota) if self._quota else None
         if self._finding.quota_uid != (quota.uid if quota is not None else ""):
             return  # A quota with a selector can be deleted or replaced without a write of its QuotaUsages.

@@ -10,7 +10,7 @@ from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.balances import Balances
 from admission.quota.recount import Recount
 from admission.quota.view_cache import ViewCache
-from admission.quota.write_rules.repair_change import LedgerCorrection, LedgerDiscrepancy
+from admission.quota.write_rules.repair_change import LedgerRepair, LedgerDiscrepancy
 from apis.meta.storage.record import Header, Record
 from apis.meta.storage.transaction import Put
 from quotaapi.cli.verify.verifier import Verifier
@@ -92,7 +92,7 @@ def is_exact(simulator: QuotaSimulator) -> bool:
 
 
 def repair(simulator: QuotaSimulator, finding: LedgerDiscrepancy) -> None:
-    change = LedgerCorrection(finding)
+    change = LedgerRepair(finding)
     keys = change.required_keys({}).keys
     balances = Balances(simulator.snapshots(keys), simulator._views, simulator.dependencies)
     change.apply(balances, enter=True)
@@ -150,7 +150,7 @@ def test_a_ledger_that_has_moved_is_left_alone(
     corrupt(simulator, faults)
     for finding in recount(simulator):
         moved = replace(finding, mod_revision=finding.mod_revision + 1)
-        change = LedgerCorrection(moved)
+        change = LedgerRepair(moved)
         balances = Balances(
             simulator.snapshots(change.required_keys({}).keys),
             simulator._views,

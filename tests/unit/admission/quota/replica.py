@@ -93,7 +93,7 @@ async def replica(
         assert await stack.reflector.wait_until_synced(10.0)
         ids = itertools.count()
         resolver = SelectionResolver(
-            stack.reader, stack.transactor, namespaces or FakeNamespaces(), ViewCache()
+            stack.reader, stack.transactor, namespaces or FakeNamespaces(), ViewCache(), ("team",)
         )
         dependencies = Dependencies(
             CacheReferenceIndex(stack.reader),

@@ -188,9 +188,9 @@ def test_the_maximum_number_of_quotas_can_be_exchanged_and_recorded_after_an_out
 
 def test_a_flood_of_names_erases_neither_priced_nor_limited_ones(simulator: QuotaSimulator) -> None:
     simulator.dependencies = replace(simulator.dependencies, is_priced="example.com/priced".__eq__)
-    simulator.put(
-        a_quota(scope="shared", selects={"team": "red"}, metrics={"example.com/limited": "1"})
-    )
+    quota = team_quota("red", "red")
+    quota["spec"]["metrics"] = {"example.com/limited": "1"}
+    simulator.put(quota)
     simulator.follow(NAMESPACE)
     flood = [[f"example.com/m{batch}-{number}" for number in range(30)] for batch in range(10)]
     for names in (*flood, ["example.com/priced", "example.com/limited", "cost"], ["cpu"]):

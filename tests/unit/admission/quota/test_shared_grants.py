@@ -8,7 +8,7 @@ from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.grants import MAX_GRANTS
 from admission.quota.recount import Recount
 from admission.quota.view_cache import ViewCache
-from admission.quota.write_rules.repair_change import LedgerCorrection
+from admission.quota.write_rules.repair_change import LedgerRepair
 from apis.garden.storage_keys import object_key
 from apis.meta.errors import StatusError
 from quotaapi.cli.verify.verifier import Verifier
@@ -50,6 +50,6 @@ def test_a_lost_grant_is_reported_and_repaired(simulator: QuotaSimulator) -> Non
     recount = Recount(CHARGED_KINDS, ViewCache())
     recount.add(simulator.records.values())
     [finding] = filter(None, recount.findings())
-    simulator.commit(LedgerCorrection(finding))
+    simulator.commit(LedgerRepair(finding))
 
     assert simulator.records[TEAM].header.grants == right.header.grants

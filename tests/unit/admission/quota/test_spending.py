@@ -1,7 +1,7 @@
 """Spending as a value, and how ledgers keep it."""
 
 from dataclasses import replace
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from hypothesis import given
@@ -11,7 +11,7 @@ from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.recount import Recount
 from admission.quota.spending import DAY, HOUR, MAX_IDLE_NAMES, Spending, millis_of, spending_of
 from admission.quota.view_cache import ViewCache
-from admission.quota.write_rules.repair_change import LedgerCorrection
+from admission.quota.write_rules.repair_change import LedgerRepair
 from apis.garden.storage_keys import idle_spending_key
 from apis.garden.v1beta1.budget import Period
 from apis.meta.errors import StatusError
@@ -93,7 +93,7 @@ def resync(simulator: QuotaSimulator) -> list[bool]:
         recount.add(simulator.records.values())
         for finding in filter(None, list(recount.findings())):
             drift.append(finding.drift)
-            simulator.commit(LedgerCorrection(finding))
+            simulator.commit(LedgerRepair(finding))
     return drift
 
 

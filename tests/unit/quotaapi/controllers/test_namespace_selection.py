@@ -3,11 +3,12 @@
 import asyncio
 from collections.abc import AsyncIterator, Mapping
 from itertools import count
+from unittest.mock import patch
 
 import pytest
 import pytest_asyncio
 
-from admission.quota.selection import MAX_QUOTAS
+from admission.quota.selection import MAX_QUOTAS, Selection, Selectors
 from admission.quota.write_rules.namespace_change import NamespaceChange
 from apis.garden.storage_keys import (
     IDLE_SPENDING,
@@ -358,3 +359,30 @@ async def test_a_write_touches_as_many_keys_with_many_selected_namespaces_as_wit
 
     assert len(platform.keys(NAMESPACE_LEDGERS)) == 201
     assert touched[0] == touched[1]
+
+
+async def test_billing_labels_are_followed_without_any_quota(platform: Platform) -> None:
+    await platform.fill("a")
+    await platform.round()
+    platform.namespaces.put("garden-dev", {**RED, "color": "green"})
+    await platform.round()
+
+    ledger = platform.leader.backend.records[namespace_ledger_key("garden-dev")]
+    assert Selection.of_record(ledger).labels == (("team", "red"),)
+
+
+async def test_a_changed_selector_is_compared_only_with_the_namespaces_it_can_affect(
+    platform: Platform,
+) -> None:
+    for team in ("red", "green", "yellow"):
+        platform.namespaces.put(team, {"team": team})
+    await platform.quota("other", labels=BLUE)
+    await platform.quota("team", labels=RED)
+    for _ in range(2):
+        await platform.round()
+
+    await platform.quota("team", labels={"team": "green"})
+    with patch.object(Selectors, "select", autospec=True, side_effect=Selectors.select) as select:
+        await platform.round()
+
+    assert {call.args[1] for call in select.call_args_list} == {"red", "green"}

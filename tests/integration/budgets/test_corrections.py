@@ -1,0 +1,129 @@
+"""Corrections over HTTP: what clients may do with them, and what happens when two replicas create them at once."""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+from datetime import UTC, datetime, timedelta
+
+import pytest
+import pytest_asyncio
+
+from apis.meta.values import Object
+from tests.builders import a_claim, a_correction
+from tests.harness.api import Answer, Api
+from tests.harness.etcd import assert_exact
+from tests.harness.server import ServerProcess
+from tests.harness.set_clock import SetClock
+
+NAMESPACE = "vision"
+
+
+@pytest.fixture(scope="module")
+def clock(tmp_path_factory: pytest.TempPathFactory) -> SetClock:
+    return SetClock(tmp_path_factory.mktemp("clock") / "now", datetime(2031, 1, 1, tzinfo=UTC))
+
+
+@pytest.fixture(scope="module")
+def servers(
+    module_etcd_url: str, clock: SetClock, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[tuple[ServerProcess, ServerProcess]]:
+    directory = tmp_path_factory.mktemp("servers")
+    with (
+        clock.server(directory / "one", module_etcd_url) as one,
+        clock.server(directory / "two", module_etcd_url) as two,
+    ):
+        yield one, two
+    assert_exact(module_etcd_url)
+
+
+@pytest_asyncio.fixture
+async def apis(servers: tuple[ServerProcess, ServerProcess]) -> AsyncIterator[tuple[Api, Api]]:
+    async with servers[0].client() as first, servers[1].client() as second:
+        yield Api(first), Api(second)
+
+
+@pytest_asyncio.fixture
+async def day(apis: tuple[Api, Api], clock: SetClock) -> str:
+    """Yesterday, on which the namespace has spent 100. Each test has a day of its own."""
+    start = clock.now
+    await apis[0].have(a_claim(metrics={"cost": "100"}, namespace=NAMESPACE, binding=None))
+    clock.set(start + timedelta(hours=1))
+    await apis[0].delete("QuotaClaim", NAMESPACE, "claim")
+    clock.set(start + timedelta(days=1))
+    return start.date().isoformat()
+
+
+def fields_of(answer: Answer) -> list[str]:
+    assert answer.status == 422, answer
+    return [cause["field"] for cause in answer.body["details"]["causes"]]
+
+
+async def test_concurrent_credits_cannot_take_a_day_below_zero(
+    apis: tuple[Api, Api], day: str
+) -> None:
+    credits_ = [
+        a_correction(f"race-{number}", NAMESPACE, day, {"cost": "-30"}) for number in range(8)
+    ]
+
+    answers = await asyncio.gather(
+        *(apis[number % 2].create(credit) for number, credit in enumerate(credits_))
+    )
+
+    assert sorted(answer.status for answer in answers) == [201] * 3 + [422] * 5
+    bills = await apis[1].request("GET", "bills", params={"from": day, "to": day})
+    assert bills.body["items"][0]["total"]["spent"] == {"cost": "10"}
+
+
+async def test_a_correction_names_its_author_and_can_be_neither_changed_nor_deleted(
+    apis: tuple[Api, Api], day: str
+) -> None:
+    api = apis[0]
+    forged = a_correction("final", NAMESPACE, day, {"cost": "-1"}) | {"status": {"createdBy": "x"}}
+    stored = (await api.create(forged)).body
+    author = stored["status"]["createdBy"]
+    assert author not in ("", "x")
+
+    changed = stored | {"spec": stored["spec"] | {"metrics": {"cost": "-2"}}}
+    assert fields_of(await api.update(changed)) == ["spec"]
+    await api.request("PUT", "corrections/final/status", stored | {"status": {"createdBy": "x"}})
+    assert (await api.delete_object(stored)).status == 405
+    assert (await api.request("DELETE", "corrections")).status == 405
+    assert (await api.request("GET", "corrections/final")).body["status"]["createdBy"] == author
+
+
+async def test_applying_a_correction_again_counts_it_once(apis: tuple[Api, Api], day: str) -> None:
+    statuses = []
+    for api in apis:
+        answer = await api.request(
+            "PATCH",
+            "corrections/applied",
+            a_correction("applied", NAMESPACE, day, {"cost": "-60"}),
+            params={"fieldManager": "flux"},
+            headers={"Content-Type": "application/apply-patch+yaml"},
+        )
+        statuses.append(answer.status)
+
+    assert statuses == [201, 200]
+
+
+@pytest.mark.parametrize(
+    ("wrong", "field"),
+    [
+        ({"date": "20310101"}, "spec.date"),
+        ({"date": "9999-12-31"}, "spec.date"),
+        ({"date": "0001-01-01"}, "spec.date"),
+        ({"metrics": {}}, "spec.metrics"),
+        ({"metrics": {"cost": 0}}, "spec.metrics[cost]"),
+        ({"metrics": {"cost": "1e999"}}, "spec.metrics[cost]"),
+        ({"metrics": {"kost": "1"}}, "spec.metrics[kost]"),
+        ({"metrics": {"gpus": "-1"}}, "spec.metrics[gpus]"),
+        ({"namespace": "a/b"}, "spec.namespace"),
+        ({"reason": ""}, "spec.reason"),
+    ],
+)
+async def test_bad_input_is_refused_at_its_field(
+    apis: tuple[Api, Api], day: str, wrong: Object, field: str
+) -> None:
+    correction = a_correction("wrong", NAMESPACE, day, {"cost": "-1"})
+    correction["spec"] |= wrong
+
+    assert fields_of(await apis[0].create(correction)) == [field]
