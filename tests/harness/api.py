@@ -18,6 +18,7 @@ Object = dict[str, Any]
 PLURALS = {
     "AppliedQuota": "appliedquotas",
     "CloudProfile": "cloudprofiles",
+    "Correction": "corrections",
     "CrossSecretBinding": "crosssecretbindings",
     "Meter": "meters",
     "PrivateSecretBinding": "privatesecretbindings",

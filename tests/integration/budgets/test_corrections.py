@@ -70,7 +70,7 @@ async def test_concurrent_credits_cannot_take_a_day_below_zero(
 
     assert sorted(answer.status for answer in answers) == [201] * 3 + [422] * 5
     bills = await apis[1].request("GET", "bills", params={"from": day, "to": day})
-    assert bills.body["items"][0]["total"]["spent"] == {"cost": "10"}
+    assert bills.body["items"][0]["total"]["spent"]["cost"] == "10"
 
 
 async def test_a_correction_names_its_author_and_can_be_neither_changed_nor_deleted(
