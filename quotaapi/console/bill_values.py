@@ -101,6 +101,11 @@ class Bill:
         return self.as_of.date()
 
     @property
+    def subject(self) -> str:
+        """The quota or else the namespace that the bill is limited to. It is empty for the whole bill."""
+        return self.quota or self.namespace
+
+    @property
     def main_units(self) -> Mapping[str, PlainUnit]:
         """The columns of a table for people: the cost and the restricted metrics, or else all metrics."""
         wanted = {COST, *self.restricted}

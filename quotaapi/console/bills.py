@@ -10,11 +10,14 @@ A query tries them from the widest to the narrowest. Someone who may only read s
 the top-most ones. Those bills may overlap, so clients show them one after the other and never add them up.
 """
 
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Sequence
 from dataclasses import dataclass, replace
+from datetime import date
+from typing import Final
 
 from apis.garden.v1beta1.bill import BILL, BY_NAMESPACE, DAY
 from apis.garden.v1beta1.quota import parent_of
+from apis.meta.values import Object
 from quotaapi.console.bill_values import Bill, parse_bill
 from quotaapi.console.calls import if_allowed, if_readable, path_of
 from quotaapi.console.names import key_of
@@ -23,6 +26,22 @@ from quotaapi.console.reader import Asker, QuotaKey, own_quotas
 from quotaapi.console.reads import BillRead
 from quotaapi.console.usage_reports import usage_path
 from quotaapi.kube.errors import Forbidden
+
+PRESENT: Final = DayRange(date(2999, 12, 31), date(2999, 12, 31))
+"""A period without any spending. Its bill has the present usage and the server's time, and reads no history."""
+
+
+@dataclass(frozen=True, slots=True)
+class ObjectGrouping:
+    """A request for the `limit` largest groups of objects by the metric `sort_by`, such as the largest workloads."""
+
+    by: str
+    sort_by: str
+    limit: int
+
+    @property
+    def parameters(self) -> dict[str, str]:
+        return {"objectsBy": self.by, "sortBy": self.sort_by, "maxGroups": str(self.limit)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +57,13 @@ class BillQuery:
     namespace: str = ""
     by_day: bool = False
     metrics: tuple[str, ...] = ()
+    objects: ObjectGrouping | None = None
+
+
+def scope_of(bill: Bill) -> BillQuery:
+    """Returns a query that is limited to the same quota and namespace as the bill."""
+    namespace, _, name = bill.quota.partition("/")
+    return BillQuery(quota=(namespace, name) if name else None, namespace=bill.namespace)
 
 
 async def read_bill(asker: Asker, query: BillQuery, *, past: bool = False) -> Bill:
@@ -51,8 +77,8 @@ async def read_bill(asker: Asker, query: BillQuery, *, past: bool = False) -> Bi
 
 async def later_pages(asker: Asker, query: BillQuery, first: Bill) -> AsyncIterator[Bill]:
     """Yields the pages that follow `first`, which may be any of the bills that were returned for the query."""
-    namespace, _, name = first.quota.partition("/")
-    query = replace(query, quota=(namespace, name) if name else None, namespace=first.namespace)
+    scope = scope_of(first)
+    query = replace(query, quota=scope.quota, namespace=scope.namespace)
     page = first
     while page.next_page:
         page = await _first_allowed(asker, query, {"continue": page.next_page}, past=True)
@@ -88,12 +114,17 @@ async def read_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> l
         return bills
 
 
-async def read_quota_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> list[Bill]:
-    """Returns a bill for each of the person's own quotas that is not below another quota that they may read.
+async def read_quota_bills(
+    asker: Asker, query: BillQuery, *, past: bool = False, quotas: Sequence[Object] | None = None
+) -> list[Bill]:
+    """Returns a bill for each of the quotas that is not below another quota that the person may read.
 
+    By default, the quotas are the person's own.
     A department admin cannot list the quota that she divides, but may read its usage. So parents are tried first.
     """
-    parents = {key_of(quota): parent_of(quota) for quota in await own_quotas(asker)}
+    if quotas is None:
+        quotas = await own_quotas(asker)
+    parents = {key_of(quota): parent_of(quota) for quota in quotas}
     outside = {parent for parent in parents.values() if parent and parent not in parents}
     waiting = sorted({*outside, *(key for key, parent in parents.items() if not parent)})
     bills = []
@@ -143,4 +174,5 @@ def _common_parameters(query: BillQuery) -> dict[str, str]:
         "groupBy": query.group_by,
         "interval": DAY if query.by_day else "",
         "metrics": ",".join(query.metrics),
+        **(query.objects.parameters if query.objects else {}),
     }

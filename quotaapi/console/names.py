@@ -26,11 +26,6 @@ def quota_name_of(obj: Object) -> str:
     return "/".join(quota_of(obj))
 
 
-def reported_quota(report: Object) -> str:
-    """Returns the `namespace/name` of a UsageReport's quota."""
-    return quota_name_of({"spec": report})
-
-
 def canonical(metric: str) -> str:
     """Returns a metric's canonical name. A name that only a newer server knows is returned unchanged."""
     return canonical_metric(metric) or metric

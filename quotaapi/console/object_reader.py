@@ -11,7 +11,6 @@ from datetime import date
 from typing import Final
 
 from admission.charged_items import charged_item
-from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.register import BY_PLURAL, QUOTA_CLAIM, SHOOT
 from apis.garden.v1beta1.usagereport import MAX_LIMIT
 from apis.meta.types.names import dns1123_subdomain
@@ -21,7 +20,7 @@ from apis.meta.values import Object
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.charged import ChargedObject, of_report_item, once_each
 from quotaapi.console.names import key_of
-from quotaapi.console.reader import Asker, currency, report_paths
+from quotaapi.console.reader import Asker, report_paths
 from quotaapi.console.reads import Listing, ListRead, ReportsRead
 from quotaapi.console.usage_reports import usage_path
 
@@ -64,14 +63,12 @@ EVERYTHING: Final = (CLUSTERS, *CLAIMS)
 class ChargedObjects:
     """The charged objects that were read. `cut` has the nouns of the queries that were not read to their end.
 
-    `unlisted` has the nouns of those that may not be listed, and are known only from reports. `currency` is
-    that of `cost`, if any object has one.
+    `unlisted` has the nouns of those that may not be listed, and are known only from reports.
     """
 
     objects: Sequence[ChargedObject]
     cut: Sequence[str] = ()
     unlisted: Sequence[str] = ()
-    currency: str = ""
 
     @property
     def cut_off(self) -> str:
@@ -116,10 +113,7 @@ async def charged(
                 few, ranked = replace(query, limit=LARGEST), {**parameters, "sortBy": largest_by}
                 found.append(await _reported(asker, few, quotas, ranked, ""))
         items += (item for each in found for item in each.items)
-    objects = once_each(map(of_report_item, items))
-    has_cost = amounts and any(COST in each.amounts for each in objects)
-    unit = await currency(asker, project, quotas) if has_cost else ""
-    return ChargedObjects(objects, cut, unlisted, unit)
+    return ChargedObjects(once_each(map(of_report_item, items)), cut, unlisted)
 
 
 async def findable(

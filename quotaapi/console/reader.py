@@ -85,7 +85,8 @@ async def reports(asker: Asker, quotas: Iterable[QuotaKey], **parameters: str) -
     paths = tuple(usage_path(*key) for key in quotas)
     if not paths:
         return []
-    return (await asker.fetch(ReportsRead(asker.visitor, paths, (*parameters.items(),)))).items
+    read = ReportsRead(asker.visitor, paths, (*parameters.items(),), most=None)
+    return (await asker.fetch(read)).items
 
 
 async def from_report(asker: Asker, quota: QuotaKey) -> Object | None:
@@ -99,7 +100,7 @@ async def from_report(asker: Asker, quota: QuotaKey) -> Object | None:
     return None
 
 
-async def member_paths(asker: Asker, project: str) -> dict[QuotaKey, str] | None:
+async def _member_paths(asker: Asker, project: str) -> dict[QuotaKey, str] | None:
     """Returns the path of the report on a project for each of its quotas, or None if those may not be listed."""
     applied = await if_allowed(asker.items("appliedquotas", project)) if project else None
     if applied is None:
@@ -108,19 +109,15 @@ async def member_paths(asker: Asker, project: str) -> dict[QuotaKey, str] | None
 
 
 async def report_paths(asker: Asker, project: str = "") -> tuple[str, ...]:
-    return tuple((await paths_by_quota(asker, project)).values())
-
-
-async def paths_by_quota(asker: Asker, project: str = "") -> dict[QuotaKey, str]:
     """Returns the path of one report for each quota that applies to a project.
 
     Without a project, that is the person's own, and their own quotas are added.
     """
-    paths = await member_paths(asker, project or asker.home)
+    paths = await _member_paths(asker, project or asker.home)
     if paths is None or not project:
         own = {key_of(it): usage_path(*key_of(it)) for it in await own_quotas(asker)}
         paths = (paths or {}) | own
-    return paths
+    return tuple(paths.values())
 
 
 async def currency(asker: Asker, project: str = "", quotas: Sequence[Object] | None = None) -> str:

@@ -1,20 +1,11 @@
-"""Reads UsageReports, and finds usage and history in them.
+"""Reads UsageReports, which say who uses a quota now."""
 
-Amounts are nanos of a metric times hours, so sums are exact.
-"""
-
-from collections.abc import Awaitable, Callable, Iterable, Mapping
-from datetime import date, timedelta
+from collections.abc import Awaitable, Callable, Mapping
 
 from admission.quota.charge_targets import usage_name
-from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.metric_names import format_of, format_of_limit
-from apis.garden.v1beta1.usagereport import HISTORY, LISTS, SUBRESOURCE
-from apis.meta.types.quantity import nanos_of
-from apis.meta.unstructured import dict_at
+from apis.garden.v1beta1.usagereport import LISTS, SUBRESOURCE
 from apis.meta.values import Object
 from quotaapi.console.calls import path_of
-from quotaapi.console.names import canonical
 
 Get = Callable[[str, Mapping[str, str]], Awaitable[Object]]
 """Sends a GET with a path and query parameters, and returns the body. Raises KubeError."""
@@ -45,30 +36,3 @@ def applied_in(report: Object) -> list[Object]:
         for each in report["projects"]
         if "applied" in each
     ]
-
-
-def daily_spending(report: Object, metric: str) -> dict[date, int]:
-    """Returns what the projects of a report have spent on each of its days, until the day of `asOf`."""
-    first = date.fromisoformat(report["from"])
-    last = date.fromisoformat(min(report["to"], report["asOf"][: len(report["to"])]))
-    days = {first + timedelta(number): 0 for number in range((last - first).days + 1)}
-    for span in (span for each in report["projects"] for span in each[HISTORY]):
-        start, nanos = date.fromisoformat(span["date"]), nanos_of(span["spent"].get(metric, "0"))
-        for day in (start + timedelta(number) for number in range(span["days"])):
-            days[day] = days.get(day, 0) + nanos
-    return days
-
-
-def size_metrics(projects: Iterable[Object]) -> set[str]:
-    """Returns the metrics that a report's projects have in bytes.
-
-    A name such as `example.com/disk` does not tell, so it counts as a size if its limit or budget is written as one.
-    """
-    found = set()
-    for project in projects:
-        budgets = {name: it["hard"] for name, it in budget_metrics(project, "applied").items()}
-        for name, amount in (*dict_at(project, "applied", "hard").items(), *budgets.items()):
-            if format_of_limit(name, amount) == "BinarySI":
-                found.add(canonical(name))
-        found.update(name for name in project["spent"] if format_of(name) == "BinarySI")
-    return found

@@ -207,7 +207,7 @@ def test_a_sponsor_exports_the_last_quarter(sponsor) -> None:
     sponsor.click("Last quarter")
 
     rows = csv.DictReader(sponsor.download("Export CSV").splitlines())
-    (climate,) = (row for row in rows if row["project"] == "climate")
+    (climate,) = (row for row in rows if row["namespace"] == "climate")
     first, last = date.fromisoformat(climate["from"]), date.fromisoformat(climate["to"])
     days = (last - first).days + 1
     assert (first.day, first.month % 3, days // 10) == (1, 1, 9)

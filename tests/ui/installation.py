@@ -86,10 +86,14 @@ class AggregatingCluster(Cluster):
     """Also answers SelfSubject reviews, and forwards the API group. A token is its user's name."""
 
     server: BehindCluster
+    forwarded: list[str] | None = None
+    """If a test sets this to a list, it gets the path and query of each request to the API group."""
     _session: aiohttp.ClientSession | None = None
 
     async def _answer(self, request: web.BaseRequest) -> web.StreamResponse:
         if request.path.startswith(GROUP_PATH):
+            if self.forwarded is not None:
+                self.forwarded.append(request.path_qs)
             if self._session is None:
                 connector = aiohttp.TCPConnector(ssl=self.server.tls(), limit=0)
                 self._session = aiohttp.ClientSession(connector=connector, auto_decompress=False)

@@ -103,12 +103,11 @@ def test_a_sponsor_learns_what_a_project_cost_last_month_in_two_clicks(site) -> 
 
     assert "Report for November 2090" in page.text()
     red, blue, *_, total = page.rows()
-    assert [(row["Project"], row["Cost"]) for row in (red, blue, total)] == [
+    assert [(row["Namespace"], row["Cost"]) for row in (red, blue, total)] == [
         ("red", "1,440.00"),
         ("blue", "720.00"),
         ("Total", "2,160.00"),
     ]
-    assert "Nothing is counted twice" in page.text()
 
 
 def test_a_report_covers_a_quarter_or_any_days(site) -> None:
@@ -159,10 +158,7 @@ def test_a_member_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -
     assert "Cost in November: 720.00 · in December so far: 228.00" in page.text()
     assert rows_of(page, "Cost of each day")[:3:2] == ["Day blue", "Sat 9 Dec 24.00"]
     page.press("November")
-    assert (
-        "under garden-trial/share, garden-trial/total. Nothing is counted twice. Cost 720.00"
-        in page.text()
-    )
+    assert "Cost 720.00" in page.text()
     assert '"red"' not in download(page, "Export CSV", MEMBER)
     assert Reader(site.url, MEMBER, f"{TOTAL}/report").status == 403
 
@@ -207,18 +203,20 @@ def test_each_bar_has_a_sparkline(site, path) -> None:
     assert shapes.count("spark") == shapes.count("bar") > 0
 
 
+def test_the_quotas_of_the_start_page_have_sparklines(site) -> None:
+    cards = Reader(site.url, SPONSOR).page.iter("article")
+
+    drawn = {text_of(card).split()[0] for card in cards if card.findall(".//svg[@class='spark']")}
+
+    assert drawn == {"garden-trial/total", "garden-trial/share", "garden-crowd/crowd"}
+
+
 def test_of_very_many_projects_the_page_reads_little_and_says_what_it_leaves_out(site) -> None:
-    start = Reader(site.url, SPONSOR)
-    sparklines = {
-        text_of(card).split()[0]: card.find(".//svg[@class='spark']") is not None
-        for card in start.page.iter("article")
-    }
     month, year = (
         Reader(site.url, SPONSOR, f"/quotas/garden-crowd/crowd?range={it}")
         for it in ("month", "year")
     )
 
-    assert (sparklines["garden-trial/total"], sparklines["garden-crowd/crowd"]) == (True, False)
     assert rows_of(month, "CPUs")[2].endswith(f" {CROWD / 10:g}")
     assert f"{CROWD - 6} smaller projects are left out" in year.text("history")
     assert download(year, "Export CSV of the history").count("2090-11-15") == CROWD
@@ -241,7 +239,7 @@ def test_hostile_choices_are_ignored_or_refused(site) -> None:
 
     assert "Cost of each day" in chosen.text("history")
     assert len(list(chosen.page.iter("script"))) == 1
-    assert (month.status, "Enter a month such as 2090-12" in month.text()) == (400, True)
+    assert (month.status, "Enter a month such as" in month.text()) == (400, True)
 
 
 @pytest.fixture

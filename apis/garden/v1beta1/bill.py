@@ -17,7 +17,7 @@ from apis.group import GARDEN_V1BETA1
 from apis.meta.columns import text_cell
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import Format, ListOf, MapOf, String, Struct
+from apis.meta.schema.structural import Format, Integer, ListOf, MapOf, QuantityText, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.types.names import label_key
 from apis.meta.unstructured import list_at, text_at
@@ -33,6 +33,9 @@ DAY: Final = "day"
 
 PAGE_ROWS: Final = 20_000
 """With `interval=day`, a page ends after the day that takes it past this number of rows."""
+
+MAX_GROUPS: Final = 5000
+"""The most items in `inUse.groups`."""
 
 
 class Unit(StrEnum):
@@ -78,6 +81,19 @@ PARAMETERS: Final = {
         f"With `{DAY}`, each day has rows of its own. By default, a row is the sum of all days.",
     ),
     "metrics": ("string", "Return only these metrics, separated by commas."),
+    "objectsBy": (
+        "string",
+        "Also add up the objects that exist now in `inUse.groups`, by `workload`, `creator` or "
+        f"`{LABEL_PREFIX}KEY`. For the objects under one quota, read its usage report instead.",
+    ),
+    "sortBy": (
+        "string",
+        "Return the groups with the most of this metric first. By default, they are ordered by name.",
+    ),
+    "maxGroups": (
+        "integer",
+        f"The maximum number of groups: {MAX_GROUPS} by default, and at most.",
+    ),
 }
 """The query parameters of a list, each with its type and description."""
 
@@ -132,6 +148,21 @@ _PRESENT = {
     "pending": _amounts("The part of `charged` that is still waiting, and so is not being billed."),
 }
 
+OBJECT_GROUP: Final = Struct(
+    doc="The objects that have the same workload, creator or value of a label.",
+    fields={
+        "name": String(
+            doc="The value, or empty for the objects without one. A workload begins with its namespace, "
+            "as in `shop/Deployment/web`."
+        ),
+        "count": Integer(doc="The number of objects.", minimum=1),
+        "charged": MapOf(
+            doc="What they are charged together, by metric.",
+            values=QuantityText(doc="The amount of the metric.", canonical=False),
+        ),
+    },
+)
+
 _IN_USE = Struct(
     doc="The usage at `asOf`, grouped like `rows`. Present only if `to` is today or later.",
     fields={
@@ -152,6 +183,10 @@ _IN_USE = Struct(
         ),
         "total": Struct(
             doc=f"The sum of the rows. Absent with `groupBy={BY_QUOTA}`.", fields=_PRESENT
+        ),
+        "groups": ListOf(
+            doc="The sums of the objects in the bill's namespaces. Present only with `objectsBy`.",
+            items=OBJECT_GROUP,
         ),
     },
 )

@@ -7,7 +7,7 @@ The former can also include the quota's bill, for people who have no right to re
 from typing import Final
 
 from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA
-from apis.garden.v1beta1.bill import BILL_FIELDS, BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.bill import BILL_FIELDS, BY_NAMESPACE, BY_QUOTA, OBJECT_GROUP
 from apis.garden.v1beta1.bill import PARAMETERS as BILL_PARAMETERS
 from apis.garden.v1beta1.common import quota_reference
 from apis.garden.v1beta1.quota import QUOTA, SCOPES
@@ -38,8 +38,6 @@ GROUPS: Final = "groups"
 
 LISTS: Final = (GROUPS, "projects", "requests", "bindings", DESCENDANTS, "objects")
 """The lists of a report, in the order in which pages return them."""
-
-HISTORY: Final = "history"
 
 BILL: Final = "bill"
 """The value of the parameter `include` that adds the field of this name. Pages return it after the lists."""
@@ -183,18 +181,6 @@ _OBJECT = Struct(
     },
 )
 
-_GROUP = Struct(
-    doc="The objects that have the same workload, creator or value of a label.",
-    fields={
-        "name": String(
-            doc="The value, or empty for the objects without one. A workload begins with its project, "
-            "as in `shop/Deployment/web`."
-        ),
-        "count": Integer(doc="The number of objects.", minimum=1),
-        "charged": _amounts("What they are charged together, by metric."),
-    },
-)
-
 USAGE_REPORT: Final = Struct(
     doc="Who uses a quota at present. It is computed for each request.",
     fields={
@@ -212,7 +198,7 @@ USAGE_REPORT: Final = Struct(
         "bindings": ListOf(doc="The bindings that name the quota.", items=_BINDING),
         DESCENDANTS: ListOf(doc="The quotas into which it is divided.", items=_DESCENDANT),
         "objects": ListOf(doc="The objects that are charged on the quota.", items=_OBJECT),
-        GROUPS: ListOf(doc="The sums of all objects that match, by `groupBy`.", items=_GROUP),
+        GROUPS: ListOf(doc="The sums of all objects that match, by `groupBy`.", items=OBJECT_GROUP),
         BILL: Struct(
             doc=f"The days that belong to this quota, if `include` has `{BILL}`. Days of an earlier quota "
             "with the same name are left out. It names only this quota and its descendants.",

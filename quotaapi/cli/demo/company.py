@@ -53,8 +53,13 @@ TEAMS: Final = {
     "shop-ci": ("engineering", "shop"),
     "search": ("engineering", "search"),
     "payments": ("engineering", "payments"),
+    # No quota selects this namespace, but it is on the bill like any other.
+    "analytics": ("sales", "analytics"),
 }
 """The labels `department` and `team` of each metered namespace."""
+
+COST_CENTERS: Final = {"research": "cc-100", "engineering": "cc-200", "sales": "cc-300"}
+"""The label `cost-center` of each department's namespaces."""
 
 WORKLOADS: Final = (
     Workload("vision-training", "Job/pretrain-detector", "mei", 2, 24, 62, days=38, gpus=4),
@@ -82,6 +87,7 @@ WORKLOADS: Final = (
     Workload("payments", "Deployment/gateway", "arjun", 6, 2, 62),
     Workload("payments", "Deployment/fraud-check", "karin", 3, 4, 22),
     Workload("payments", "StatefulSet/ledger", "jonas", 3, 4, 54),
+    Workload("analytics", "Deployment/dashboards", "wanda", 2, 4, 62),
 )
 
 DATABASES: Final = (

@@ -30,6 +30,7 @@ DAYS: Final = 63
 _TRIAL_LIFETIME: Final = timedelta(days=14)
 _FRIDAY: Final = 4
 _GPU: Final = "requests.nvidia.com/gpu"
+_METERED: Final = {"quota.garden.sapcloud.io/metered": "true"}
 _PODS: Final = ApiResource("", "v1", "pods")
 _DATABASES: Final = ApiResource("postgresql.cnpg.io", "v1", "clusters")
 
@@ -44,21 +45,26 @@ def story(now: datetime) -> list[StoryRequest]:
     )
     prices = next(MeterPrices(obj["spec"]) for obj in catalog if "prices" in obj["spec"])
     pods = (_pods(now, each, prices) for each in (*company.WORKLOADS, *_daily_jobs(now)))
-    parts = chain(setup, *pods, _databases(now), _trials(now), _requests(now))
+    parts = chain(setup, *pods, _databases(now), _trials(now), _requests(now), [_correction(now)])
     past = sorted((write for write in parts if write.at <= now), key=lambda write: write.at)
     return [*past, *_reports(now, past)]
 
 
 def namespaces() -> list[Object]:
     """Returns the Namespaces, from which a stand-alone server learns their labels."""
-    labels: dict[str, dict[str, str]] = {name: {} for name in (*HEADS, *company.CUSTOMERS)}
-    metered = {"quota.garden.sapcloud.io/metered": "true"}
+    labels: dict[str, dict[str, str]] = {name: {} for name in HEADS}
+    for name in company.CUSTOMERS:
+        labels[name] = _billing_labels("sales", "trials")
     for name, (department, team) in company.TEAMS.items():
-        labels[name] = {"department": department, "team": team, **metered}
+        labels[name] = _billing_labels(department, team) | _METERED
     return [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": each}}
         for name, each in labels.items()
     ]
+
+
+def _billing_labels(department: str, team: str) -> dict[str, str]:
+    return {"department": department, "team": team, "cost-center": company.COST_CENTERS[department]}
 
 
 def _ago(now: datetime, days: float) -> datetime:
@@ -140,6 +146,14 @@ def _requests(now: datetime) -> Iterator[StoryRequest]:
     budget = {"metrics": {COST: "500"}}
     credit = writes.request("summer-school", "credit", "research/students", reason, budget=budget)
     yield writes.create(_ago(now, 0.8), "kofi", credit)
+
+
+def _correction(now: datetime) -> StoryRequest:
+    """Returns a credit for an outage. Unless today is the first of a month, this month's report shows it."""
+    reason = "A failed GPU node kept the assistant's pods idle for six hours."
+    day = _ago(now, 1).date()
+    credit = writes.correction("gpu-outage", "language-serving", day, {COST: "-60"}, reason)
+    return writes.create(now, HEADS["finance"], credit)
 
 
 def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import date, datetime
 from typing import Final
 
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER
@@ -100,6 +100,13 @@ def request(project: str, name: str, quota: str, reason: str, **terms: object) -
 def decide(at: datetime, user: str, asked: Object, decision: str, message: str) -> StoryRequest:
     body = {"decision": decision, "message": message}
     return StoryRequest(at, user, "PATCH", f"{_path_of(asked)}/approval", body)
+
+
+def correction(
+    name: str, namespace: str, day: date, metrics: Mapping[str, str], reason: str
+) -> Object:
+    spec = {"namespace": namespace, "date": day.isoformat(), "metrics": metrics, "reason": reason}
+    return {"kind": "Correction", "metadata": {"name": name}, "spec": spec}
 
 
 def metered(resource: ApiResource, key: Key, metrics: Mapping[str, str]) -> Object:

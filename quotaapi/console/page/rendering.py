@@ -19,7 +19,8 @@ from apis.garden.v1beta1.secretbindings import secret_of
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.console import reader
-from quotaapi.console.calls import ConsoleError, WriteUnconfirmed, if_allowed
+from quotaapi.console.bills import PRESENT, BillQuery, read_bill
+from quotaapi.console.calls import ConsoleError, WriteUnconfirmed, if_allowed, if_readable
 from quotaapi.console.display import amounts_words, relative_time, visible, why_not_enforced
 from quotaapi.console.faults import faults
 from quotaapi.console.grant_effects import more_text
@@ -72,10 +73,16 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
 
 
 async def _currency(visit: Visit) -> str:
-    """Returns the installation's currency. Any quota's report tells it, so the page need not list and watch all."""
+    """Returns the installation's currency, which any bill or UsageReport has. It reads a small one."""
     one = ListRead(visit.visitor, "quotas", visit.home, limit=1, watched=False)
     found = await if_allowed(visit.fetch(one))
-    return await reader.currency(visit, quotas=found.items if found else None)
+    if found and found.items:
+        return await reader.currency(visit, quotas=found.items)
+    if not (visit.everywhere or visit.home):
+        return ""
+    query = BillQuery(PRESENT, namespace=visit.home or "default")
+    bill = await if_readable(read_bill(visit, query, past=True))
+    return bill.currency if bill else await reader.currency(visit)
 
 
 def screen_html(screen: Screen, visit: Visit, user: str, *, live: bool) -> str:

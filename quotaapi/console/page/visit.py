@@ -45,7 +45,7 @@ class Visit:
     ends when that list changes. `everywhere` is set if the visitor may list quotas in all namespaces. Otherwise
     `home` is the namespace in which they work, if that is known. Unless `has_profiles` is set, the installation has
     no CloudProfiles, and the page says nothing about clusters, bindings, cloud accounts and lifetimes. `currency`
-    is that of the installation, if it has one and the visitor sees any quota.
+    is that of the installation, if it has one.
     `sees_quotas` and `sees_meters` say whether the navigation leads to those lists.
     """
 

@@ -4,7 +4,7 @@ Each list has a task that ends when the list is out of date: at the first event 
 resourceVersion, when that watch fails, or after a minute. The list is dropped then, and the pages that wait for the
 task read it again. So no event has to be interpreted, and searching or paging does not read a long list again.
 
-Lists that cannot be watched (AppliedQuotas, or without the right) are polled. UsageReports and lists of pods cost too
+Lists that cannot be watched (AppliedQuotas, or without the right) are polled. Bills, UsageReports and lists of pods cost too
 much for that, and are only read again periodically. Visitors never share a list.
 """
 
@@ -28,7 +28,7 @@ KEEP_SECONDS: Final = 60
 """The lifetime of a cached list, and so the time for which an open page can outlast the right to see it."""
 POLL_SECONDS: Final = 0.7
 REFRESH_SECONDS: Final = 15
-"""The lifetime of a UsageReport, and of a list that is not watched."""
+"""The lifetime of a bill or UsageReport about the present, and of a list that is not watched."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,8 +6,9 @@ from contextlib import suppress
 from datetime import date, datetime
 from typing import Final
 
-from apis.garden.v1beta1.bill import BY_NAMESPACE, DAY, is_bill_grouping
+from apis.garden.v1beta1.bill import BY_NAMESPACE, DAY, MAX_GROUPS, is_bill_grouping
 from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.usagereport import is_grouping
 from apis.meta import errors
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote
@@ -23,6 +24,15 @@ _STANDARD_PARAMETERS: Final = frozenset({
     "resourceVersion", "resourceVersionMatch", "timeout", "timeoutSeconds", "watch",
 })  # fmt: skip
 """The parameters that Kubernetes clients add to their requests."""
+
+
+@valueclass
+class ObjectGrouping:
+    """A request for the first `limit` groups of objects. `sort_by` is a metric, or empty to sort by name."""
+
+    by: str
+    sort_by: str
+    limit: int
 
 
 @valueclass
@@ -42,6 +52,7 @@ class BillQuery:
     quota: str = ""
     quota_uid: str = ""
     metrics: frozenset[str] = frozenset()
+    objects: ObjectGrouping | None = None
 
     def has_metric(self, metric: str) -> bool:
         return not self.metrics or metric in self.metrics
@@ -77,6 +88,7 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> BillQue
         namespace=namespace_parameter(given, "namespace"),
         quota=_quota(query.first(given, "quota")),
         metrics=frozenset(metric_parameter("metrics", name) for name in metrics),
+        objects=_object_grouping(given),
     )
 
 
@@ -105,6 +117,22 @@ def metric_parameter(parameter: str, name: str) -> str:
 def invalid(parameter: str, value: str, expected: str) -> StatusError:
     """Returns the 400 for a parameter's value."""
     return errors.bad_request(f"invalid {parameter} {go_quote(value[:64])}: must be {expected}")
+
+
+def _object_grouping(given: Query) -> ObjectGrouping | None:
+    if not (by := query.first(given, "objectsBy")):
+        return None
+    if not is_grouping(by):
+        raise invalid("objectsBy", by, "workload, creator, or label: and the key of a label")
+    if query.first(given, "quota"):
+        expected = "absent if a quota is given. Use groupBy in the quota's usage report instead"
+        raise invalid("objectsBy", by, expected)
+    if (limit := query.integer(given, "maxGroups") or MAX_GROUPS) < 0:
+        raise invalid("maxGroups", str(limit), "positive")
+    sort_by = query.first(given, "sortBy")
+    return ObjectGrouping(
+        by, sort_by and metric_parameter("sortBy", sort_by), min(limit, MAX_GROUPS)
+    )
 
 
 def _quota(text: str) -> str:

@@ -7,12 +7,13 @@ from dataclasses import dataclass, replace
 from datetime import date, timedelta
 from typing import Final
 
+from admission.charged_kinds import CHARGED_KINDS
 from admission.enforcement import PATIENCE
 from admission.quota.books import Books
 from admission.quota.history import KEPT_DAYS
 from admission.quota.usage import QuotaLimit
 from admission.quota.view_cache import ViewCache
-from apis.garden.storage_keys import namespace_ledger_key, object_key
+from apis.garden.storage_keys import namespace_ledger_key, object_key, resource_prefix
 from apis.garden.v1beta1.bill import LABEL_PREFIX, PAGE_ROWS, Unit, unit_of
 from apis.garden.v1beta1.correction import CORRECTION, DATE_INDEX, DAY_INDEX, amounts_of
 from apis.garden.v1beta1.metric_names import COST
@@ -26,6 +27,7 @@ from quotaapi.quotaserver.computed.bill_query import BillQuery
 from quotaapi.quotaserver.computed.bill_shares import visible_quotas
 from quotaapi.quotaserver.computed.bill_sums import BillSums, CorrectionLine, PresentUsage
 from quotaapi.quotaserver.computed.days_reader import DaysReader
+from quotaapi.quotaserver.computed.usage_objects import first_groups
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from storage.interface import Backend, Reader
 
@@ -102,15 +104,23 @@ class Biller:
         sums, last = await self._sums(query, days, books, since)
         page = replace(query, last=last)
         metrics = sums.metrics()
-        fields = {"rows": await _collected(sums.rows()), **sums.totals()}
+        fields: Object = {"rows": await _collected(sums.rows()), **sums.totals()}
         if last >= query.now.date():
             present = _present_usage(query, books)
             metrics |= present.metrics()
             fields["inUse"] = {"rows": await _collected(present.rows()), **present.totals()}
+            if query.objects:
+                objects = self._charged_objects(query.namespace) if books else []
+                fields["inUse"]["groups"] = await first_groups(objects, query.objects)
         heading = self._heading(page, metrics, await self._limits(query, books))
         heading["warnings"] = [*warnings, *self._warnings(page), *await self._meter_warnings(page)]
         token = (last + timedelta(1)).isoformat() if last < query.last else ""
         return BillPage(heading | fields, token)
+
+    def _charged_objects(self, namespace: str) -> list[Record]:
+        """Returns the Shoots and claims of a namespace, or of all namespaces if it is empty."""
+        prefixes = (resource_prefix(plural, namespace) for plural in CHARGED_KINDS)
+        return [record for prefix in prefixes for record in self.reader.cached(prefix) or ()]
 
     async def _sums(
         self, query: BillQuery, reader: DaysReader, books: Mapping[str, Books], since: date

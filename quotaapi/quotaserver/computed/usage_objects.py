@@ -1,4 +1,4 @@
-"""Filters, groups and sorts the charged objects of a UsageReport.
+"""Filters, groups and sorts the charged objects of a UsageReport, and groups those of a bill.
 
 Groups and sorted lists need all objects for each page. That takes linear time, in parts between which other tasks
 run; only the final sort does not yield. Sorting reads the charges in the headers, so it decodes only the objects that
@@ -6,7 +6,9 @@ it comes to. An item's amount is part of its position, so a sorted list is conti
 """
 
 from collections import Counter, defaultdict
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import aclosing
+from functools import partial
 from operator import itemgetter
 from typing import Final
 
@@ -20,6 +22,7 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
+from quotaapi.quotaserver.computed.bill_query import ObjectGrouping
 from quotaapi.quotaserver.computed.usage_query import Position, UsageQuery
 
 Items = AsyncGenerator[tuple[Position, Object], None]
@@ -55,16 +58,38 @@ async def objects(records: Sequence[Record], query: UsageQuery, after: Position)
                 yield position, item
 
 
-async def groups(records: Sequence[Record], query: UsageQuery, after: Position) -> Items:
+def groups(records: Sequence[Record], query: UsageQuery, after: Position) -> Items:
     """Yields the sums of the objects that the query asks for, in its order."""
+    wanted = partial(_wanted_item, query=query)
+    return _groups(records, wanted, query.group_by, query.sort_by, after)
+
+
+async def first_groups(records: Sequence[Record], grouping: ObjectGrouping) -> list[Object]:
+    """Returns the sums of all the objects, up to the grouping's limit."""
+    found = []
+    async with aclosing(_groups(records, _item, grouping.by, grouping.sort_by, ())) as items:
+        async for _, group in items:
+            found.append(group)
+            if len(found) == grouping.limit:
+                break
+    return found
+
+
+async def _groups(
+    records: Sequence[Record],
+    item_of: Callable[[Record], Object | None],
+    group_by: str,
+    sort_by: str,
+    after: Position,
+) -> Items:
     counts, sums = Counter[str](), defaultdict[str, Usage](dict)
     async for some in in_parts(records):
         for record in some:
-            if item := _wanted_item(record, query):
-                name = _group_of(item, query.group_by)
+            if item := item_of(record):
+                name = _group_of(item, group_by)
                 counts[name] += 1
                 add(sums[name], decode(item["charged"]))
-    placed = (((*_rank(sums[it], query.sort_by), *it.split("/")), it) for it in sums)
+    placed = (((*_rank(sums[it], sort_by), *it.split("/")), it) for it in sums)
     for position, name in sorted(each for each in placed if each[0] > after):
         group = {"name": name, "count": counts[name], "charged": encode(sums[name])}
         yield position, group
@@ -87,6 +112,10 @@ def _group_of(item: Object, group_by: str) -> str:
     project, namespace = item["metadata"]["namespace"], text_at(item, "objectRef", "namespace")
     inside = text_at(item, "shootRef", "name"), "" if namespace == project else namespace
     return "/".join(filter(None, (project, *inside, workload)))
+
+
+def _item(record: Record) -> Object:
+    return charged_item(record.object(), without_adjustments(record.header.charge or {}))
 
 
 def _wanted_item(record: Record, query: UsageQuery) -> Object | None:

@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
 LISTS = ("shoots", "quotarequests", "meters", "appliedquotas", "quotas")
 GPU = "requests.nvidia.com/gpu"
-SHOP = "namespaces/platform/quotas/team-shop/usage"
+BUILDS = "namespaces/shop-ci/bills"
 
 
 async def read_demo(directory: Path, now: datetime) -> dict[str, Object]:
@@ -30,8 +30,13 @@ async def read_demo(directory: Path, now: datetime) -> dict[str, Object]:
 
     async def read(admin: AdminAccess) -> None:
         client = await KubeClient.connect(admin.kubeconfig, time.monotonic)
-        month = f"{now.replace(day=1) - timedelta(days=1):%Y-%m}"
-        for path, query in (*((each, {}) for each in LISTS), (SHOP, {"month": month})):
+        last_month_end = now.date().replace(day=1) - timedelta(days=1)
+        queries = {path: {} for path in LISTS} | {
+            BUILDS: {"to": str(last_month_end), "interval": "day"},
+            "bills": {"from": str(now.date() - timedelta(days=1)), "groupBy": "label:cost-center"},
+            "namespaces/analytics/bills": {},
+        }
+        for path, query in queries.items():
             response = await client.request("GET", f"/apis/{GARDEN_V1BETA1}/{path}", query=query)
             found[path] = response.body
         await client.close()
@@ -79,11 +84,19 @@ async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now:
     }
     assert (states["trial-acme"], states["summer-school"]) == ("NearLimit", "Exhausted")
 
-    (builds,) = (each["history"] for each in found[SHOP]["projects"] if each["name"] == "shop-ci")
+    (by_label,) = found["bills"]["items"]
+    assert {row["name"] for row in by_label["rows"]} == {"cc-100", "cc-200", "cc-300"}
+    (credit,) = (row for row in by_label["rows"] if "correction" in row)
+    assert (credit["name"], credit["correction"]["createdBy"]) == ("cc-100", "fatima")
+    (without_quota,) = found["namespaces/analytics/bills"]["items"]
+    assert [row["quotas"] for row in without_quota["inUse"]["rows"]] == [[]]
+    assert float(without_quota["total"]["spent"]["cost"]) > 0
+
+    builds = found[BUILDS]["items"][0]["rows"]
     assert builds[0]["date"].endswith("-01")
     cpu_hours = {
-        (datetime.fromisoformat(each["date"]).weekday(), int(each["spent"]["requests.cpu"]))
-        for each in builds
+        (datetime.fromisoformat(row["date"]).weekday(), int(row["spent"]["requests.cpu"]))
+        for row in builds
     }
     on_weekends = max(hours for weekday, hours in cpu_hours if weekday >= 5)
     assert on_weekends < min(hours for weekday, hours in cpu_hours if weekday < 5)

@@ -1,19 +1,16 @@
-"""The columns of the tables of projects and of charged objects."""
+"""The columns of the tables of charged objects, and the columns of amounts that other tables share."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from decimal import Decimal
 from typing import Final, TypeVar
 
 from apis.garden.v1beta1.amounts import PlainUnit, metric_title
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, counts_as, measured
-from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.charged import CLUSTER, ChargedObject
 from quotaapi.console.object_reader import ChargedObjects
 from quotaapi.console.page.models.tables import Cell, TableColumn, amount_cell
-from quotaapi.console.project_totals import ProjectTotal
 
 T = TypeVar("T")
 
@@ -102,38 +99,6 @@ def largest_by(query: Mapping[str, str], key: str) -> str:
     return canonical_metric(query.get(f"{key}-sort", "").removeprefix("-")) or _GPUS.key
 
 
-def project_columns(
-    rows: Sequence[ProjectTotal], next_expiry: Mapping[str, str], currency: str
-) -> list[TableColumn[ProjectTotal]]:
-    """Returns the columns for these projects, whose `spent` must be that of this month."""
-
-    def amount(metric: str, read: Callable[[ProjectTotal], int]) -> Callable[[ProjectTotal], Cell]:
-        return lambda row: amount_cell(PlainUnit.of(metric), read(row))
-
-    def name(row: ProjectTotal) -> Cell:
-        note = "" if row.exact else "at least these amounts"
-        return replace(project_cell(row.name), note=note if row.quotas else "no quota applies")
-
-    clusters = amount("shoots", lambda row: row.charged.get("shoots", 0))
-    cost = amount(COST, lambda row: row.spent.get(COST, 0))
-    gpu_hours = amount("gpu", lambda row: _GPUS.of(row.spent))
-    numbers = [
-        TableColumn("clusters", "Clusters", clusters, "number"),
-        *amount_columns(rows, lambda row: row.charged, currency),
-        TableColumn("spent", "Spent", cost, "number", f"{currency} this month".strip()),
-        TableColumn("gpu-hours", "GPU hours", gpu_hours, "number", "this month"),
-    ]
-    return [
-        TableColumn("name", "Project", name),
-        TableColumn("quotas", "Quotas", lambda row: Cell(" ".join(row.quotas)), shown=False),
-        TableColumn("fullest", "Fullest", _fullest, "number", "limit or budget"),
-        *(column for column in numbers if any(column.cell(row).text for row in rows)),
-        TableColumn(
-            "expires", "Next expiry", lambda row: Cell(next_expiry.get(row.name, "")), "expiry"
-        ),
-    ]
-
-
 def amount_columns(
     rows: Sequence[T], amounts: Callable[[T], Mapping[str, int]], currency: str
 ) -> list[TableColumn[T]]:
@@ -177,14 +142,6 @@ def _amount_text(metric: str, nanos: int) -> str:
 
 def project_cell(name: str) -> Cell:
     return Cell(name, link=f"/projects/{name}")
-
-
-def _fullest(row: ProjectTotal) -> Cell:
-    percent, metric = row.fullest
-    if not percent:
-        return Cell()
-    level = "full" if percent >= 100 else "near" if percent >= DEFAULT_WARN_AT_PERCENT else ""
-    return Cell(f"{percent}%", Decimal(percent), note=metric, level=level)
 
 
 def _unit_of(metric: str, amounts: Iterable[int]) -> PlainUnit:

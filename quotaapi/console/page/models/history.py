@@ -1,25 +1,23 @@
-"""Turns the history in a UsageReport into the numbers of charts and sparklines.
+"""Turns a bill by day into the numbers of charts and sparklines.
 
 The API has what was spent on each day, which is usage times hours. Divided by the day's hours, that is the
 average usage, and can be compared with a limit. These numbers are only looked at, so they are floats.
 """
 
+from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import Final
 
 from apis.garden.v1beta1.amounts import GIBI, PlainUnit, metric_title
-from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.usagereport import HISTORY
 from apis.meta.types.quantity import NANOS
-from apis.meta.types.times import parse_rfc3339
-from apis.meta.values import Object
+from quotaapi.console.bill_values import Amounts, Bill
 from quotaapi.console.display import day_text
 from quotaapi.console.page.models.drawing import Drawing, draw, sparkline
-from quotaapi.console.usage_reports import size_metrics
+from quotaapi.console.periods import DayRange
 
 RANGES: Final = {"week": 7, "month": 30, "year": 364}
 """The days of the ranges that end today."""
@@ -32,37 +30,48 @@ _X_LABELS: Final = 5
 
 
 class History:
-    """The days of a report that ends today at the latest. If it is `ongoing`, its last day is incomplete."""
+    """The spending of each group on each day, after corrections. If it is `ongoing`, its last day is incomplete.
 
-    def __init__(self, report: Object) -> None:
-        self.projects: Mapping[str, Object] = {it["name"]: it for it in report["projects"]}
-        self.first, now = date.fromisoformat(report["from"]), parse_rfc3339(report["asOf"])
-        self.sizes = size_metrics(report["projects"])
-        self.today, self.currency = now.date(), currency_of(report)
+    `pages` are bills by day that cover the `period`, which must end today at the latest. The groups are their
+    namespaces or quotas.
+    """
+
+    def __init__(self, period: DayRange, pages: Sequence[Bill]) -> None:
+        now = pages[-1].as_of
+        self.first = period.first
+        self.today = now.date()
+        self.currency = pages[-1].currency
+        self.units = {metric: unit for page in pages for metric, unit in page.units.items()}
+        self.ongoing = period.last == self.today
         seconds_today = max(1, now.hour * 3600 + now.minute * 60 + now.second)
-        last = min(self.today, date.fromisoformat(report["to"]))
-        self.ongoing = last == self.today
-        self.hours = [24.0] * (last - self.first).days
+        self.hours = [24.0] * (period.last - period.first).days
         self.hours.append(seconds_today / 3600 if self.ongoing else 24.0)
+        self.groups = defaultdict[str, dict[int, Amounts]](dict)
+        for row in (row for page in pages for row in page.rows):
+            if row.day and not row.correction:
+                self.groups[row.name][(row.day - self.first).days] = row.net
 
     def totals(self, metric: str) -> dict[str, float]:
-        """Returns what each project has spent on all days, the most first. Those that spent nothing are left out."""
-        spent = {name: float(it["spent"].get(metric, 0)) for name, it in self.projects.items()}
-        return dict(sorted(((k, v) for k, v in spent.items() if v), key=lambda pair: -pair[1]))
+        """Returns each group's spending on all days, the highest first. Groups that spent nothing are left out."""
+        spent = {name: sum(self.spent(metric, name)) for name in self.groups}
+        ranked = sorted(filter(spent.get, spent), key=lambda name: -spent[name])
+        return {name: spent[name] for name in ranked}
 
     def metrics(self) -> set[str]:
-        return {metric for each in self.projects.values() for metric in each["spent"]}
+        """Returns the metrics that were spent on any day."""
+        days = (amounts for group in self.groups.values() for amounts in group.values())
+        return {metric for amounts in days for metric in amounts}
 
     def unit(self, metric: str) -> int:
-        return GIBI if metric in self.sizes else 1
+        unit = self.units.get(metric) or PlainUnit.of(metric)
+        return GIBI if unit.is_size else 1
 
-    def spent(self, metric: str, project: str) -> list[float]:
-        """Returns what a project has spent on each day. Sizes are in GiB hours."""
-        days, unit = [0.0] * len(self.hours), self.unit(metric)
-        for span in self.projects[project][HISTORY] if project in self.projects else ():
-            start = (date.fromisoformat(span["date"]) - self.first).days
-            end = min(start + span["days"], len(days))
-            days[start:end] = [float(span["spent"].get(metric, 0)) / unit] * (end - start)
+    def spent(self, metric: str, group: str) -> list[float]:
+        """Returns a group's spending on each day. Sizes are in GiB hours."""
+        days = [0.0] * len(self.hours)
+        nanos = NANOS * self.unit(metric)
+        for index, amounts in self.groups.get(group, {}).items():
+            days[index] = amounts.get(metric, 0) / nanos
         return days
 
     def combined(self, metric: str, projects: Iterable[str], *, shared: bool) -> list[float]:
@@ -72,9 +81,9 @@ class History:
         )
         return [sum(day) if shared else max(day) for day in days]
 
-    def sparkline(self, metric: str, project: str = "", *, shared: bool = True) -> str:
-        """Draws the average usage per day, of one project or of all."""
-        spent = self.combined(metric, [project] if project else self.projects, shared=shared)
+    def sparkline(self, metric: str, group: str = "", *, shared: bool = True) -> str:
+        """Draws the average usage per day, of one group or of all."""
+        spent = self.combined(metric, [group] if group else self.groups, shared=shared)
         return sparkline([amount / hours for amount, hours in zip(spent, self.hours, strict=True)])
 
 
@@ -170,7 +179,7 @@ def chart(history: History, metric: str, levels: Iterable[ChartLine], *, shared:
     scale = 24 * step if metric == COST else 1
     lines = {each.name: each.nanos * scale / NANOS / unit for each in levels}
     periods = [history.first + timedelta(at) for at in starts]
-    total, stacked = sum(totals.values()) / unit, shared or len(series) == 1
+    total, stacked = sum(totals.values()), shared or len(series) == 1
     currency = unit_of(COST, history.currency)
     remark = "so far" if history.ongoing else "in part" if len(history.hours) % step else ""
     return Chart(metric, unit > 1, total, step, periods, series, lines, stacked, currency, remark)

@@ -1,28 +1,30 @@
 """Reads the history for the charts and sparklines of the pages that show usage.
 
-The query chooses the chart: `metric`; the days, as a `range` that ends today or as for a report; and, for a project,
-`under`, which names one of its quotas. With `export=history`, the answer is the chart's days as CSV.
+The query chooses the chart: `metric`; the days, as a `range` that ends today or as for a report; and `under`, which
+names a quota if the visitor sees a namespace only through several quotas. With `export=history`, the answer is the
+chart's days as CSV. All numbers come from bills by day.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import date, timedelta
 from typing import Final
 
 from admission.quota.history import KEPT_DAYS
 from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.appliedquota import currency_of
+from apis.garden.v1beta1.bill import BY_QUOTA
 from apis.garden.v1beta1.budget import Period, budget_metrics
-from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST, canonical_metric
 from apis.garden.v1beta1.quota import Scope
-from apis.garden.v1beta1.usagereport import HISTORY
 from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import ConsoleError
+from quotaapi.console.allowances import bindings_of
+from quotaapi.console.bill_values import Bill
+from quotaapi.console.bills import PRESENT, BillQuery, later_pages, read_bill, scope_of
+from quotaapi.console.calls import if_readable
 from quotaapi.console.limits import as_whole
-from quotaapi.console.names import canonical, key_of, quota_name_of
+from quotaapi.console.names import canonical, full_name, key_of, quota_name_of
 from quotaapi.console.page.models.history import (
     MAX_SERIES,
     RANGES,
@@ -31,19 +33,14 @@ from quotaapi.console.page.models.history import (
     History,
     chart,
 )
+from quotaapi.console.page.readers import consumers
 from quotaapi.console.page.visit import Visit, download
 from quotaapi.console.periods import HOURS_PER_MONTH, DayRange, period_of, presets
-from quotaapi.console.reads import ReportsRead
-from quotaapi.console.usage_reports import daily_spending, size_metrics, usage_path
 
 MAX_PROJECT_DAYS: Final = 40_000
 """The most projects times days that a chart reads, which takes the server about two seconds."""
-MAX_LISTED_PROJECTS: Final = 40
-"""In a list of quotas, one with more projects has no sparklines."""
 MAX_PROJECTS_OF_A_LIST: Final = 200
-"""Once a list has read the history of so many projects, its further quotas have no sparklines."""
-
-_RECENT: Final = {"days": str(RANGES["month"]), "include": HISTORY}
+"""A list of quotas has no sparklines if the server would have to read the history of more projects for them."""
 
 Trend = Callable[[str], str]
 """Returns the sparkline of a metric, or "" if there is none."""
@@ -51,7 +48,7 @@ Trend = Callable[[str], str]
 
 @dataclass(frozen=True, slots=True)
 class HistoryPanel:
-    """A chart and its choices. `recent` has the last 30 days of each quota, by `namespace/name`.
+    """A chart and its choices. It shows what `bill` covers, which is one of `choices`. `recent` has the last 30 days.
 
     `left_out` counts the projects that the chart lacks. `costs` has a project's cost by month.
     """
@@ -59,103 +56,95 @@ class HistoryPanel:
     chart: Chart
     days: DayRange
     metrics: Sequence[str]
-    quota: str
-    recent: Mapping[str, History]
+    bill: Bill
+    choices: Sequence[Bill]
+    recent: History
     left_out: int = 0
     costs: Mapping[date, int] = field(default_factory=dict)
 
     @property
     def presets(self) -> dict[str, DayRange]:
-        return presets(self.recent[self.quota].today)
+        return presets(self.bill.today)
 
-    def trend(self, quota: str, project: str = "", *, shared: bool = True) -> Trend:
-        return _trend(self.recent.get(quota), project, shared=shared)
+    def trend(self, project: str = "", *, shared: bool = True) -> Trend:
+        return _trend(self.recent, project, shared=shared)
 
 
 async def of_quota(visit: Visit, quota: Object) -> HistoryPanel | None:
     """Returns the history of all projects of a quota, or None if the visitor may not read it."""
-    key, spec = key_of(quota), quota["spec"]
-    if (report := await _report(visit, usage_path(*key), _RECENT)) is None:
+    spec = quota["spec"]
+    query = BillQuery(PRESENT, quota=key_of(quota), metrics=(COST,))
+    bill = await if_readable(read_bill(visit, query, past=True))
+    if bill is None:
         return None
-    recent, shared = History(report), spec["scope"] != Scope.PROJECT
-    metrics, metric = _metrics(visit, [spec], [recent])
-    history, left_out = await _in_range(visit, usage_path(*key), metric, recent)
+    recent = await _history(visit, scope_of(bill), _recent_days(bill.today))
+    shared = spec["scope"] != Scope.PROJECT
+    metrics, metric = _metrics(visit, [spec], recent)
+    history, left_out = await _in_range(visit, scope_of(bill), metric, recent)
     whose = "" if shared else " per project, without grants"
     status = as_whole(quota)["status"]
-    budgets = {name: each["hard"] for name, each in budget_metrics(status).items()}
+    budgets = {name: budget["hard"] for name, budget in budget_metrics(status).items()}
     levels = _levels(metric, spec, status["hard"], budgets or budget_metrics(spec), whose)
     shown = chart(history, metric, levels, shared=shared)
-    name = "/".join(key)
-    return HistoryPanel(
-        shown, _chosen_days(visit, recent.today), metrics, name, {name: recent}, left_out
-    )
+    days = _chosen_days(visit, recent.today)
+    return HistoryPanel(shown, days, metrics, bill, [bill], recent, left_out)
 
 
-async def of_project(
-    visit: Visit, project: str, applied: Sequence[Object], *, as_member: bool
-) -> HistoryPanel | None:
-    """Returns a project's history under one of its AppliedQuotas, or None if the visitor may read none.
+async def of_project(visit: Visit, project: str, applied: Sequence[Object]) -> HistoryPanel | None:
+    """Returns the history of a namespace, or None if the visitor may not read it, or it has neither quota nor history.
 
-    Quotas may count the same, so they are not added up. The default is the one that counts most.
-    A sponsor without rights in the project reads the quotas' own reports instead of those for members.
+    A quota's owner without rights in the namespace sees what it has spent under one of their quotas.
     """
-    quotas = {quota_name_of(each): each for each in applied}
-    member_of = project if as_member else ""
-    paths = {name: usage_path(*quota_of(it), member_of=member_of) for name, it in quotas.items()}
-    recent = {
-        name: History(report)
-        for name, path in paths.items()
-        if (report := await _report(visit, path, _RECENT | {"project": project}))
-    }
-    if not recent:
+    bills = await consumers.this_month(visit, project)
+    bills = [bill for bill in bills if not bill.quota or bill.rows or bill.in_use] or bills[:1]
+    if not bills:
         return None
-    metrics, metric = _metrics(visit, [quotas[name]["spec"] for name in recent], recent.values())
-
-    def levels(name: str) -> list[ChartLine]:
-        spec, status = quotas[name]["spec"], quotas[name]["status"]
-        budgets = {metric: each["hard"] for metric, each in budget_metrics(status).items()}
-        whose = "" if spec["scope"] == Scope.PROJECT else " of all projects"
-        return _levels(metric, spec, dict_at(status, "hard"), budgets, whose)
-
-    def merit(name: str) -> tuple[float, float]:
-        # Two reports are read at different times, so their sums differ a little even if they count the same.
-        past = sum(recent[name].spent(metric, project)[:-1])
-        return past, -min((each.nanos for each in levels(name)), default=float("inf"))
-
-    name = asked if (asked := visit.query.get("under", "")) in recent else max(recent, key=merit)
-    history, _ = await _in_range(visit, paths[name], metric, recent[name], project)
-    shown = chart(history, metric, levels(name), shared=True)
-    costs = await _costs(visit, paths[name], project, history.today)
-    return HistoryPanel(
-        shown, _chosen_days(visit, history.today), metrics, name, recent, costs=costs
-    )
+    bill = consumers.chosen(visit, bills)
+    recent = await _history(visit, scope_of(bill), _recent_days(bill.today))
+    if not applied and not recent.groups:
+        return None
+    metrics, metric = _metrics(visit, [quota["spec"] for quota in applied], recent)
+    history, _ = await _in_range(visit, scope_of(bill), metric, recent)
+    shown = chart(history, metric, _lowest_levels(metric, _covering(bill, applied)), shared=True)
+    days = _chosen_days(visit, recent.today)
+    return HistoryPanel(shown, days, metrics, bill, bills, recent, costs=await _costs(visit, bill))
 
 
-async def trends(visit: Visit, quotas: Iterable[Object]) -> dict[str, Trend]:
-    """Returns the sparklines of listed quotas, by `namespace/name`. It reads at most one short page for each."""
-    found, projects = {}, 0
-    for quota in quotas:
-        key, spec = key_of(quota), quota["spec"]
-        wanted = {"metrics": ",".join(_restricted([spec])), "limit": str(MAX_LISTED_PROJECTS)}
-        report = None
-        if wanted["metrics"] and projects < MAX_PROJECTS_OF_A_LIST:
-            report = await _report(visit, usage_path(*key), _RECENT | wanted)
-            projects += len(report["projects"]) if report else 0
-        history = History(report) if report and "continue" not in report else None
-        found["/".join(key)] = _trend(history, "", shared=spec["scope"] != Scope.PROJECT)
+async def trends(visit: Visit, bills: Sequence[Bill], quotas: Sequence[Object]) -> dict[str, Trend]:
+    """Returns the sparklines of listed quotas, by `namespace/name`. It sends one request for each of the bills."""
+    metrics = tuple(_restricted([quota["spec"] for quota in quotas]))
+    found = {full_name(quota): _trend(None, "") for quota in quotas}
+    projects = 0
+    for bill in bills if metrics else ():
+        projects += len(bill.rows)
+        if projects > MAX_PROJECTS_OF_A_LIST:
+            break
+        if bill.namespace:
+            continue  # it has only a part of each quota
+        query = replace(scope_of(bill), group_by=BY_QUOTA, metrics=metrics)
+        history = await _history(visit, query, _recent_days(bill.today))
+        known = {bill.quota, *history.groups} if bill.quota else found.keys()
+        found |= {name: _trend(history, name) for name in known & found.keys()}
     return found
 
 
-def _trend(history: History | None, project: str, *, shared: bool) -> Trend:
-    return lambda name: (
-        history.sparkline(canonical(name), project, shared=shared) if history else ""
-    )
+def _trend(history: History | None, group: str, *, shared: bool = True) -> Trend:
+    return lambda name: history.sparkline(canonical(name), group, shared=shared) if history else ""
 
 
-async def _report(visit: Visit, path: str, parameters: Mapping[str, str]) -> Object | None:
-    """Returns a report, or None if it is forbidden or its quota has just been deleted."""
-    read = ReportsRead(visit.visitor, (path,), (*parameters.items(),), past=True)
-    return next(iter((await visit.fetch(read)).items), None)
+async def _pages(visit: Visit, query: BillQuery, days: DayRange) -> list[Bill]:
+    """Returns all pages of a bill by day."""
+    query = replace(query, period=days, by_day=True)
+    first = await read_bill(visit, query, past=True)
+    return [first, *[page async for page in later_pages(visit, query, first)]]
+
+
+async def _history(visit: Visit, query: BillQuery, days: DayRange) -> History:
+    return History(days, await _pages(visit, query, days))
+
+
+def _recent_days(today: date, count: int = RANGES["month"]) -> DayRange:
+    return DayRange(today - timedelta(count - 1), today)
 
 
 def _chosen_days(visit: Visit, today: date) -> DayRange:
@@ -164,8 +153,7 @@ def _chosen_days(visit: Visit, today: date) -> DayRange:
         asked, oldest = period_of(visit.query, today), today - timedelta(KEPT_DAYS)
         first, last = (max(oldest, min(day, today)) for day in (asked.first, asked.last))
         return DayRange(first, last)
-    count = RANGES.get(visit.query.get("range", ""), RANGES["month"])
-    return DayRange(today - timedelta(count - 1), today)
+    return _recent_days(today, RANGES.get(visit.query.get("range", ""), RANGES["month"]))
 
 
 def _restricted(specs: Sequence[Object]) -> list[str]:
@@ -175,11 +163,9 @@ def _restricted(specs: Sequence[Object]) -> list[str]:
     return list(dict.fromkeys((*budgeted, *limited)))
 
 
-def _metrics(
-    visit: Visit, specs: Sequence[Object], recent: Iterable[History]
-) -> tuple[list[str], str]:
+def _metrics(visit: Visit, specs: Sequence[Object], recent: History) -> tuple[list[str], str]:
     """Returns the metrics to choose from, and the chosen one. By default, that is the first that was used."""
-    used = {metric for history in recent for metric in history.metrics()}
+    used = recent.metrics()
     used = {it for it in used if it != CLAIM_COUNT and not it.startswith("count/")} or used
     asked = canonical_metric(visit.query.get("metric", ""))
     others = sorted(used | {asked} if asked else used, key=lambda it: (it != COST, it))
@@ -202,47 +188,65 @@ def _levels(
     ]
 
 
+def _covering(bill: Bill, applied: Sequence[Object]) -> list[Object]:
+    """Returns the AppliedQuotas that count everything in a namespace's bill, so that their limits suit its chart."""
+    if bill.quota:
+        return [quota for quota in applied if quota_name_of(quota) == bill.quota]
+    bindings = {name for quota in applied for name in bindings_of(quota)}
+    return [quota for quota in applied if bindings_of(quota) in (set(), bindings)]
+
+
+def _lowest_levels(metric: str, applied: Sequence[Object]) -> list[ChartLine]:
+    """Returns the lines of the AppliedQuota that restricts a metric the most."""
+    choices = []
+    for quota in applied:
+        spec = quota["spec"]
+        budgets = {name: use["hard"] for name, use in budget_metrics(quota["status"]).items()}
+        whose = "" if spec["scope"] == Scope.PROJECT else " of all projects"
+        choices.append(_levels(metric, spec, dict_at(quota, "status", "hard"), budgets, whose))
+    return min(
+        filter(None, choices), key=lambda lines: min(line.nanos for line in lines), default=[]
+    )
+
+
 async def _in_range(
-    visit: Visit, path: str, metric: str, recent: History, project: str = ""
+    visit: Visit, scope: BillQuery, metric: str, recent: History
 ) -> tuple[History, int]:
     """Returns the history of the chosen range, and the number of projects that were too many to read."""
-    chosen, count = _chosen_days(visit, recent.today), len(recent.projects)
-    days = (chosen.last - chosen.first).days + 1
-
-    async def read(only: str) -> Object:
-        parameters = chosen.parameters | {"include": HISTORY, "metrics": metric, "project": only}
-        if (report := await _report(visit, path, parameters)) is None:
-            raise ConsoleError("The quota has just been deleted.", 404)
-        return report
-
+    chosen = _chosen_days(visit, recent.today)
+    query = replace(scope, metrics=(metric,))
     if visit.exports("history"):
-        raise await download("history.csv", _days(await read(project), metric))
-    if chosen == DayRange(recent.first, recent.today):
+        raise await download("history.csv", _days(await _pages(visit, query, chosen), metric))
+    if chosen == _recent_days(recent.today):
         return recent, 0
+    count = len(recent.groups)
+    days = (chosen.last - chosen.first).days + 1
     if days <= RANGES["month"] or count * days <= MAX_PROJECT_DAYS:
-        return History(await read(project)), 0
-    largest = list(dict.fromkeys((*recent.totals(metric), *recent.projects)))[:MAX_SERIES]
-    reports = [await read(name) for name in largest]
-    projects = [each for report in reports for each in report["projects"]]
-    return History(reports[0] | {"projects": projects}), count - len(largest)
+        return await _history(visit, query, chosen), 0
+    largest = list(dict.fromkeys((*recent.totals(metric), *recent.groups)))[:MAX_SERIES]
+    pages = []
+    for name in largest:
+        pages += await _pages(visit, replace(query, namespace=name), chosen)
+    return History(chosen, pages), count - len(largest)
 
 
-def _days(report: Object, metric: str) -> Iterator[Sequence[str]]:
-    """Yields a header, and the exact amount of each project and day."""
-    in_bytes = metric in size_metrics(report["projects"])
-    unit = PlainUnit.of(metric, in_bytes=in_bytes, currency=currency_of(report))
+def _days(pages: Sequence[Bill], metric: str) -> Iterator[Sequence[str]]:
+    """Yields a header, and the exact amount of each day and project after its corrections."""
+    default = PlainUnit.of(metric, currency=pages[0].currency)
+    unit = next((page.units[metric] for page in pages if metric in page.units), default)
     yield "date", "project", f"{metric} {unit.name_over_time}".strip()
-    for project in report["projects"]:
-        for day, nanos in daily_spending(report | {"projects": [project]}, metric).items():
-            yield day.isoformat(), project["name"], f"{unit.number(nanos):f}"
+    for row in (row for page in pages for row in page.rows):
+        if row.day and not row.correction:
+            yield row.day.isoformat(), row.name, f"{unit.number(row.net.get(metric, 0)):f}"
 
 
-async def _costs(visit: Visit, path: str, project: str, today: date) -> dict[date, int]:
-    """Returns a project's cost in the last month and in this one, or nothing if it had none."""
-    costs = {}
-    for month in (DayRange.month(today).neighbours()[0].first, today.replace(day=1)):
-        parameters = {"month": f"{month:%Y-%m}", "include": "projects", "metrics": COST}
-        report = await _report(visit, path, parameters | {"project": project})
-        projects = report["projects"] if report else ()
-        costs[month] = sum(nanos_of(each["spent"].get(COST, "0")) for each in projects)
+async def _costs(visit: Visit, this_month: Bill) -> dict[date, int]:
+    """Returns the cost in the last month and in this one, or nothing if there was none."""
+    period = DayRange.month(this_month.today).neighbours()[0]
+    query = replace(scope_of(this_month), period=period, metrics=(COST,))
+    last_month = await read_bill(visit, query, past=True)
+    costs = {
+        first: bill.total.rounded_cost if bill.total else 0
+        for first, bill in ((period.first, last_month), (period.last + timedelta(1), this_month))
+    }
     return costs if any(costs.values()) else {}

@@ -68,7 +68,7 @@ async def detail(visit: Visit) -> Screen:
     shoot = await if_allowed(visit.named("shoots"))
     rows = list(map(_seen_from_inside, inside))
     columns = [
-        it for it in charged_columns(rows, found.currency, project=False) if it.key != "expires"
+        it for it in charged_columns(rows, visit.currency, project=False) if it.key != "expires"
     ]
     quotas = allowance_of(applied, cluster.binding).quotas
     return Screen(
@@ -77,7 +77,7 @@ async def detail(visit: Visit) -> Screen:
         shoot=shoot,
         workers=[worker for _, worker in workers_of(shoot or {})],
         by_budget=shoot is not None and expires_by_budget(annotations_of(shoot)),
-        comparisons=compared(cluster, inside, found.currency),
+        comparisons=compared(cluster, inside, visit.currency),
         objects=table("objects", columns, rows, visit.query, order="type", cut_off=found.cut_off),
         quotas=quotas,
         readable=[it for it in map(quota_of, quotas) if await visit.may("list", "quotas", it[0])],

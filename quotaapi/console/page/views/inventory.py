@@ -4,10 +4,10 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from decimal import Decimal
+from itertools import chain
 from typing import TypeVar
 from urllib.parse import urlencode
 
-from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.quota import Scope
 from apis.meta.types.names import dns1123_label
@@ -22,16 +22,15 @@ from quotaapi.console.page.models.columns import (
     first_order,
     largest_by,
     main_measure,
-    project_columns,
 )
 from quotaapi.console.page.models.object_columns import request_columns
 from quotaapi.console.page.models.paging import matching
+from quotaapi.console.page.models.project_rows import ProjectRow, project_columns, project_rows
 from quotaapi.console.page.models.tables import Cell, Table, TableColumn, matching_rows, table
-from quotaapi.console.page.readers import listings
+from quotaapi.console.page.readers import consumers, listings
 from quotaapi.console.page.views import start
 from quotaapi.console.page.visit import Screen, Visit
-from quotaapi.console.project_totals import ProjectTotal, project_totals
-from quotaapi.console.reads import MAX_REPORTS, ReportsRead
+from quotaapi.console.reads import ListRead
 
 T = TypeVar("T")
 
@@ -77,7 +76,7 @@ async def charged(visit: Visit) -> Screen:
         found.cut_off
         and f"{found.cut_off} Sort by an amount to see the largest, or search for a whole name."
     )
-    columns = charged_columns(rows, found.currency, project=not project)
+    columns = charged_columns(rows, visit.currency, project=not project)
     order = first_order(replace(found, objects=rows))
     return Screen(
         "inventory",
@@ -108,14 +107,14 @@ async def search(visit: Visit) -> Screen:
         owners=_found("owners", _OWNER_COLUMNS, sorted(owners.items()), visit, words),
         clusters=table(
             "clusters",
-            charged_columns(clusters, found.currency),
+            charged_columns(clusters, visit.currency),
             clusters,
             visit.query,
             order="name",
         ),
         objects=table(
             "objects",
-            charged_columns(others, found.currency),
+            charged_columns(others, visit.currency),
             others,
             visit.query,
             order="name",
@@ -127,22 +126,34 @@ async def search(visit: Visit) -> Screen:
 
 async def _projects(
     visit: Visit, objects: Sequence[ChargedObject], words: str = ""
-) -> Table[ProjectTotal]:
-    asked = ("include", "projects"), ("month", f"{visit.clock():%Y-%m}")
-    reports = await visit.fetch(ReportsRead(visit.visitor, await reader.report_paths(visit), asked))
-    rows = project_totals(reports.items)
-    unlimited = set(map(own_namespace, await reader.bindings(visit))) - {row.name for row in rows}
-    rows += [ProjectTotal(name, (), {}, {}) for name in unlimited if reports.complete]
+) -> Table[ProjectRow]:
+    bills = [
+        await consumers.with_present_usage(visit, bill)
+        for bill in await consumers.this_month(visit)
+    ]
+    applied = await _applied_quotas(visit)
+    bound = map(own_namespace, await reader.bindings(visit))
+    rows = project_rows(bills, applied, bound)
     latest_first = sorted((it for it in objects if it.expires), key=lambda it: it.expires)[::-1]
-    columns = project_columns(
-        rows, {each.project: each.expires for each in latest_first}, currency_of(*reports.items)
-    )
-    cut_off = "" if reports.complete else f"Only the first {MAX_REPORTS} quotas are counted here."
+    next_expiry = {obj.project: obj.expires for obj in latest_first}
+    columns = project_columns(rows, next_expiry, visit.currency, everywhere=visit.everywhere)
     found = matching(rows, words, lambda row: row.name)
     # Without limits, the only question is who uses the most.
-    is_limited = any(limited_metrics(each["spec"]) for each in reports.items)
+    is_limited = any(limited_metrics(quota["spec"]) for quota in applied)
     order = "name" if is_limited else f"-{main_measure(row.charged for row in rows)}"
-    return table("projects", columns, found, visit.query, order=order, cut_off=cut_off)
+    return table("projects", columns, found, visit.query, order=order)
+
+
+async def _applied_quotas(visit: Visit) -> list[Object]:
+    """Returns the AppliedQuotas that the visitor may see. Every pod changes them, so they are not watched."""
+    listed = await if_allowed(
+        visit.fetch(ListRead(visit.visitor, "appliedquotas", visit.home, watched=False))
+    )
+    applied = list(listed.items) if listed else []
+    if listed is None or not visit.everywhere:
+        of_own = await reader.projects_of(visit, await reader.own_quotas(visit))
+        applied += chain.from_iterable(of_own.values())
+    return applied
 
 
 async def _quotas(visit: Visit) -> list[Cell]:

@@ -147,7 +147,8 @@ async def _screen(
         more_metrics=MORE_METRICS,
         budget_hints=budget_hints(stored, selects=selects),
         other_budget=OTHER_BUDGET,
-        currency=await reader.currency(visit, quotas=[tree.root] if tree else quotas),
+        currency=visit.currency
+        or await reader.currency(visit, quotas=[tree.root] if tree else quotas),
         metrics=[name for name in await pickers.metrics(visit) if name not in hints],
         machine_types=_machine_types(offers),
         namespaces=sorted(namespaces),

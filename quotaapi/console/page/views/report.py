@@ -1,98 +1,140 @@
-"""The report: what each project has spent on all quotas or on one, or what one project has spent.
+"""The report: the server's bill for everything, for one quota or for one namespace.
 
-It has the rows of `kubectl quota report`, and its CSV is the same.
+It has the rows of `kubectl quota report`, and its CSV is the same. The query has the period, and `by`, which is the
+bill's `groupBy`.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Final
 
 from admission.quota.history import KEPT_DAYS
 from apis.garden.v1beta1.amounts import PlainUnit, metric_title
-from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.bill import BY_NAMESPACE, LABEL_PREFIX, is_bill_grouping
 from apis.garden.v1beta1.metric_names import COST
-from quotaapi.console import reader
-from quotaapi.console.bill import bill_of
+from quotaapi.console.bill_values import Bill, BillRow
+from quotaapi.console.bills import BillQuery, read_bills
+from quotaapi.console.calls import ConsoleError
+from quotaapi.console.display import day_text
 from quotaapi.console.names import key_of
-from quotaapi.console.page.models.tables import Cell, TableColumn, table
-from quotaapi.console.page.readers.consumers import server_day
+from quotaapi.console.page.models.tables import Cell, Table, TableColumn, table
+from quotaapi.console.page.views import start
 from quotaapi.console.page.visit import Screen, Visit, download
-from quotaapi.console.periods import period_of, presets
-from quotaapi.console.project_totals import ProjectTotal
-from quotaapi.console.reads import ReportsRead
-from quotaapi.console.usage_reports import usage_path
+from quotaapi.console.periods import DayRange, period_of, presets
 
 _MAX_COLUMNS: Final = 5
-"""The page shows the metrics on which most projects have spent, and the CSV has all."""
+"""The page shows the metrics that most rows have, and the CSV has all."""
+
+
+@dataclass(frozen=True, slots=True)
+class Section:
+    """One bill of a report. `totals` has each column of amounts with its cell, and is empty if there is no total."""
+
+    bill: Bill
+    rows: Table[BillRow]
+    totals: Sequence[tuple[TableColumn[BillRow], Cell]]
+    has_more_metrics: bool
 
 
 async def of_all(visit: Visit) -> Screen:
-    """Reports on the visitor's quotas, and on their own project under those of others."""
-    return await _screen(visit, "", await reader.report_paths(visit))
+    """Reports on everything that the visitor may see."""
+    if not (visit.everywhere or visit.home or await visit.may("list", "bills")):
+        return await start.choose(visit)
+    return await _screen(visit, "", BillQuery())
 
 
 async def of_quota(visit: Visit) -> Screen:
     key = key_of(await visit.named("quotas"))
     await visit.require("get", "quotas/usage", *key)
-    return await _screen(visit, "/".join(key), (usage_path(*key),))
+    return await _screen(visit, "/".join(key), BillQuery(quota=key))
 
 
 async def of_project(visit: Visit) -> Screen:
-    project = visit.namespace
-    found = await reader.quotas_of_project(visit, project)
-    member_of = project if found.complete else ""
-    paths = (usage_path(*quota_of(it), member_of=member_of) for it in found.applied)
-    return await _screen(visit, project, (*paths,), project)
+    return await _screen(visit, visit.namespace, BillQuery(namespace=visit.namespace))
 
 
-async def _screen(visit: Visit, subject: str, paths: tuple[str, ...], project: str = "") -> Screen:
-    today = await server_day(visit, paths)
-    period, oldest = period_of(visit.query, today), today - timedelta(KEPT_DAYS)
-    parameters = *period.parameters.items(), ("include", "projects"), ("project", project)
-    reports = (await visit.fetch(ReportsRead(visit.visitor, paths, parameters, past=True))).items
-    bill, missing = bill_of(period, reports), len(paths) - len(reports)
-    if visit.exports("report"):
-        name = f"report-{period.name.replace(' ', '-')}{'-incomplete' if missing else ''}.csv"
-        raise await download(name, bill.exported())
-    units, total = bill.main_units, bill.total
-    common = sorted(units, key=lambda it: (it != COST, -sum(it in row.spent for row in bill.rows)))
-    amounts = [_column(it, units[it], units) for it in common[:_MAX_COLUMNS]]
-    columns = [TableColumn[ProjectTotal]("project", "Project", _project_cell), *amounts]
+async def _screen(visit: Visit, subject: str, query: BillQuery) -> Screen:
+    by = visit.query.get("by", BY_NAMESPACE)
+    if not is_bill_grouping(by):
+        raise ConsoleError("A report can be grouped by namespace, quota or label:KEY.", 400)
+    # Without a choice, the server's clock decides which month it is.
+    is_chosen = any(map(visit.query.get, ("month", "quarter", "from", "to")))
+    asked = period_of(visit.query, visit.clock().date()) if is_chosen else None
+    bills = await read_bills(visit, replace(query, period=asked, group_by=by), past=True)
+    today = bills[0].today
+    period = asked or DayRange.month(today)
+    sections = [_section(visit, bill, number) for number, bill in enumerate(bills)]
+    for section in sections:
+        if visit.exports(section.rows.part.key):
+            parts = ("report", section.bill.subject if bills[1:] else "", period.name)
+            name = "-".join(filter(None, parts)).replace(" ", "-").replace("/", "-")
+            raise await download(f"{name}.csv", section.bill.exported())
     previous, following = period.neighbours()
+    has_earlier = period.first > today - timedelta(KEPT_DAYS)
     return Screen(
         "report",
         subject=subject,
-        bill=bill,
-        projects=table(
-            "projects", columns, bill.rows, visit.query, order=f"-{next(iter(common), '')}"
-        ),
-        totals=[(column, column.cell(total)) for column in amounts],
-        previous=previous if period.kind and period.first > oldest else None,
+        period=period,
+        by=by,
+        labels=bills[0].billing_labels,
+        sections=sections,
+        warnings=list(dict.fromkeys(warning for bill in bills for warning in bill.warnings)),
+        previous=previous if period.kind and has_earlier else None,
         following=following if period.kind and following.first <= today else None,
         presets=presets(today),
         has_ended=period.last < today,
-        kept_from=oldest if period.first < oldest else None,
-        missing=missing,
-        has_more=len(bill.units) > len(amounts),
     )
 
 
-def _project_cell(row: ProjectTotal) -> Cell:
-    """Returns the project's name. A sponsor may not be allowed to open one that the quota no longer restricts."""
-    return Cell(
-        row.name,
-        link=f"/projects/{row.name}" if row.quotas else "",
-        note="" if row.spent_is_exact else "at least these amounts",
+def _section(visit: Visit, bill: Bill, number: int) -> Section:
+    def usual_first(metric: str) -> tuple[bool, int]:
+        return metric != COST, -sum(metric in row.spent for row in bill.rows)
+
+    units = bill.main_units
+    metrics = sorted(units, key=usual_first)[:_MAX_COLUMNS]
+    amounts = [_amount_column(metric, units[metric], units) for metric in metrics]
+    key = f"report{number + 1}" if number else "report"
+    columns = [_name_column(visit, bill), *amounts]
+    rows = _largest_first(bill.rows, metrics[0]) if metrics else bill.rows
+    return Section(
+        bill,
+        table(key, columns, rows, visit.query),
+        [(column, column.cell(bill.total)) for column in amounts] if bill.total else [],
+        len(bill.units) > len(amounts),
     )
 
 
-def _column(metric: str, unit: PlainUnit, among: Iterable[str]) -> TableColumn[ProjectTotal]:
+def _largest_first(rows: Sequence[BillRow], metric: str) -> list[BillRow]:
+    """Sorts the groups by their spending after corrections. Each correction stays below the row that it corrects."""
+    net = {row.name: row.net.get(metric, 0) for row in rows if not row.correction}
+    return sorted(rows, key=lambda row: -net.get(row.name, 0))
+
+
+def _name_column(visit: Visit, bill: Bill) -> TableColumn[BillRow]:
+    """Returns the first column. It links only to namespaces whose page the visitor can open."""
+    is_label = bill.group_by.startswith(LABEL_PREFIX)
+    present = {row.name for row in bill.in_use} | {visit.home}
+
+    def cell(row: BillRow) -> Cell:
+        name = row.name or f"(no {bill.group_noun})"
+        if correction := row.correction:
+            place = "" if row.name == correction.namespace else f" in {correction.namespace}"
+            day = day_text(correction.day, bill.today)
+            note = f"For {day}{place}, by {correction.created_by}: {correction.reason}"
+            return Cell(f"{name} (correction)", note=note)
+        has_page = bill.group_by == BY_NAMESPACE and (visit.everywhere or row.name in present)
+        return Cell(name, link=f"/projects/{name}" if has_page else "")
+
+    return TableColumn("name", bill.group_noun if is_label else bill.group_noun.title(), cell)
+
+
+def _amount_column(metric: str, unit: PlainUnit, among: Iterable[str]) -> TableColumn[BillRow]:
     """Returns a column of money, or of hours."""
 
-    def cell(row: ProjectTotal) -> Cell:
-        nanos = row.spent.get(metric, 0)
-        number = unit.number(unit.rounded(nanos))
-        return Cell(f"{number:,.2f}" if nanos else "", number)
+    def cell(row: BillRow) -> Cell:
+        number = unit.number(unit.rounded(row.shown(metric)))
+        return Cell(f"{number:,.2f}" if metric in row.spent else "", number)
 
     if unit.is_money or unit.is_size or metric_title(metric) == metric:
         return TableColumn(metric, metric_title(metric, among), cell, "number", unit.name_over_time)

@@ -25,7 +25,6 @@ from quotaapi.console.page.models.paging import excerpt
 from quotaapi.console.page.readers import charts, consumers, pickers
 from quotaapi.console.page.views import usage
 from quotaapi.console.page.visit import Screen, Visit
-from quotaapi.console.usage_reports import usage_path
 
 _MAX_TRIED: Final = 40
 """The most namespaces in which the visitor's rights are looked up. Each takes up to two requests."""
@@ -67,17 +66,21 @@ async def start(visit: Visit) -> Screen:
     projects = await reader.projects_of(visit, [it for it in quotas if not is_shared(it)])
     every = (of_quota(it, projects.get(key_of(it)), visit.clock(), visit.currency) for it in quotas)
     cards = excerpt(sorted(every, key=Fullness.urgency), visit.query, "quotas", lambda it: it.name)
-    usage_now = await consumers.read(visit, {key_of(it): usage_path(*key_of(it)) for it in quotas})
+    if visit.everywhere and namespace:
+        bills = await consumers.this_month_under(visit, quotas)
+    else:
+        bills = await consumers.this_month(visit)
     ledgers = [as_whole(it, visit.currency) for it in quotas if is_shared(it)]
     ledgers += (it for each in projects.values() for it in each)
     observing = not any(limited_metrics(it["spec"]) for it in quotas)
     return Screen(
         "overview",
         namespace=namespace,
-        summary=await consumers.summary(visit, usage_now, observing=observing),
+        summary=await consumers.summary(visit, bills, observing=observing),
+        observing=observing,
         attention=await _for_sponsor(visit, quotas, ledgers, everything=not namespace),
         quotas=cards,
-        trends=await charts.trends(visit, (card.source for card in cards.rows)),
+        trends=await charts.trends(visit, bills, [card.source for card in cards.rows]),
         may_create=may_create,
         may_bind=await visit.may("create", "secretbindings"),
         may_price=await visit.may("patch", "meters", name=PODS)
@@ -133,8 +136,7 @@ async def _for_member(visit: Visit, applied: Sequence[Object]) -> Screen:
         not_ready=not_ready,
     )
     project = await usage.project_detail(visit, visit.home)
-    usage_now = await consumers.read(visit, await reader.member_paths(visit, visit.home) or {})
-    summary = await consumers.summary(visit, usage_now)
+    summary = await consumers.summary(visit, await consumers.this_month(visit, visit.home))
     return Screen("project_start", attention=found, summary=summary, **project.variables)
 
 

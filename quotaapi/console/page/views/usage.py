@@ -94,7 +94,7 @@ async def project_detail(visit: Visit, namespace: str = "") -> Screen:
         namespace=namespace,
         quotas=applied,
         observed=await _observed(visit, namespace, applied) if complete and not bindings else None,
-        history=await charts.of_project(visit, namespace, applied, as_member=complete),
+        history=await charts.of_project(visit, namespace, applied),
         allowances=[
             (it, grants_of(it, requests))
             for it in allowances(applied, bindings if complete else ())
@@ -116,11 +116,13 @@ async def project_detail(visit: Visit, namespace: str = "") -> Screen:
 async def _observed(
     visit: Visit, project: str, applied: Sequence[Object]
 ) -> consumers.Summary | None:
-    """Returns the sums of a project whose quotas only count, which take the place of what is left."""
-    if not applied or any(limited_metrics(each["spec"]) for each in applied):
+    """Returns the usage of a namespace that nothing limits, which takes the place of the remaining quota."""
+    if any(limited_metrics(quota["spec"]) for quota in applied):
         return None
-    paths = await reader.member_paths(visit, project) or {}
-    return await consumers.summary(visit, await consumers.read(visit, paths), observing=True)
+    bills = await consumers.this_month(visit, project)
+    if not applied and not any(bill.rows or bill.in_use for bill in bills):
+        return None
+    return await consumers.summary(visit, bills, observing=True)
 
 
 def _selected(
@@ -138,7 +140,7 @@ def _selected(
 def _table(
     visit: Visit, key: str, found: ChargedObjects, *, project: bool = False
 ) -> Table[ChargedObject]:
-    columns = charged_columns(found.objects, found.currency, project=project)
+    columns = charged_columns(found.objects, visit.currency, project=project)
     return table(
         key, columns, found.objects, visit.query, order=first_order(found), cut_off=found.cut_off
     )

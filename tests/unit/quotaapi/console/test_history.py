@@ -6,6 +6,7 @@ from xml.etree.ElementTree import fromstring
 import pytest
 
 from apis.meta.values import Object
+from quotaapi.console.bill_values import parse_bill
 from quotaapi.console.limits import applied_budgets
 from quotaapi.console.page.models.drawing import draw
 from quotaapi.console.page.models.history import History, chart
@@ -13,27 +14,35 @@ from quotaapi.console.page.models.history import History, chart
 NOW = datetime(2026, 12, 20, 6, tzinfo=UTC)
 
 
+def history_of(rows: list[Object]) -> History:
+    """Returns the history of a bill by day for two days and a quarter."""
+    heading = {"from": "2026-12-18", "to": "2026-12-20", "asOf": "2026-12-20T06:00:00Z"}
+    bill = parse_bill(heading | {"groupBy": "namespace", "rows": rows})
+    return History(bill.period, [bill])
+
+
 def history(*cpus: int) -> History:
-    """Returns two days and a quarter of projects that each use some cpus all the time."""
-    projects = [
-        {
-            "name": f"p{used}",
-            "spent": {"cpu": str(54 * used)},
-            "history": [
-                {"date": "2026-12-18", "days": 2, "spent": {"cpu": str(24 * used)}},
-                {"date": "2026-12-20", "days": 1, "spent": {"cpu": str(6 * used)}},
-            ],
-        }
-        for used in cpus
-    ]
-    return History(
-        {
-            "from": "2026-12-18",
-            "to": "2026-12-20",
-            "asOf": "2026-12-20T06:00:00Z",
-            "projects": projects,
-        }
+    """Returns the history of projects that each use some CPUs all the time."""
+    return history_of(
+        [
+            {"name": f"p{used}", "date": f"2026-12-{day}", "spent": {"cpu": str(hours * used)}}
+            for day, hours in ((18, 24), (19, 24), (20, 6))
+            for used in cpus
+        ]
     )
+
+
+def test_a_chart_shows_a_corrected_day_once_and_with_its_correction() -> None:
+    row: Object = {"name": "blue", "date": "2026-12-19"}
+    correction = {"name": "wrong-price", "namespace": "blue", "date": "2026-12-19"}
+    rows = [
+        row | {"spent": {"cost": "1000"}, "net": {"cost": "10"}},
+        row | {"spent": {"cost": "-990"}, "correction": correction},
+    ]
+
+    shown = chart(history_of(rows), "cost", [], shared=True)
+
+    assert (shown.series, shown.total) == ({"blue": [0, 10, 0]}, 10)
 
 
 @pytest.mark.parametrize(

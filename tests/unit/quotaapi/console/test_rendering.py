@@ -15,9 +15,11 @@ from quotaapi.kube.kube_api import KubeResponse
 class AllowsEverything:
     server = "https://k"
 
-    async def request(self, *_arguments, **_options) -> KubeResponse:
-        empty_list = {"metadata": {"resourceVersion": "1"}, "items": []}
-        return KubeResponse(200, {"status": {"allowed": True}} | empty_list)
+    async def request(self, _method, path, *_arguments, **_options) -> KubeResponse:
+        days = {"from": "2026-12-01", "to": "2026-12-01", "asOf": "2026-12-01T00:00:00Z"}
+        items = [days | {"groupBy": "namespace"}] if path.endswith("/bills") else []
+        listing = {"metadata": {"resourceVersion": "1"}, "items": items}
+        return KubeResponse(200, {"status": {"allowed": True}} | listing)
 
 
 async def test_a_template_that_fails_leaves_an_error_page_and_a_log_entry(caplog) -> None:

@@ -416,6 +416,23 @@ async def test_selectors_apply_to_the_bill_as_to_any_object(world: World, select
     assert await world.bill_pages("", selector, 1000) == []
 
 
+async def test_objects_are_grouped_with_or_without_a_quota_and_only_in_the_bills_namespaces(
+    world: World,
+) -> None:
+    for namespace, cpus in (("vision", "1"), ("loose", "3"), ("speech", "2")):
+        reference = {"resource": "pods", "name": "train", "workload": "Job/train"}
+        await world.have(
+            a_claim("train", {"cpu": cpus}, namespace=namespace, binding=None, objectRef=reference)
+        )
+
+    async def largest(within: str, limit: int) -> list[str]:
+        bill = await world.bill(f"objectsBy=workload&sortBy=cpu&maxGroups={limit}", within=within)
+        return [group["name"] for group in bill["inUse"]["groups"]]
+
+    assert await largest("", 2) == ["loose/Job/train", "speech/Job/train"]
+    assert await largest("vision", 9) == ["vision/Job/train", ""]
+
+
 @pytest.mark.parametrize(
     ("given", "message"),
     [
@@ -431,6 +448,9 @@ async def test_selectors_apply_to_the_bill_as_to_any_object(world: World, select
         ("groupBy=label:", 'invalid groupBy "label:"'),
         ("interval=week", 'invalid interval "week"'),
         ("metrics=gpu,gups", 'invalid metrics "gups"'),
+        ("objectsBy=team", 'invalid objectsBy "team"'),
+        ("objectsBy=workload&quota=platform/research", "absent if a quota is given"),
+        ("objectsBy=workload&maxGroups=-1", 'invalid maxGroups "-1"'),
         ("continue=x", 'invalid continue "x"'),
     ],
 )

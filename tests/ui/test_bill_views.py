@@ -1,0 +1,165 @@
+"""The web UI shows the server's bill: with namespaces that have no quota, with corrections, and within a person's rights.
+
+The server's clock stands at midnight on 11 December 2090. For ten days, each namespace has paid its `HOURLY` cost.
+"""
+
+import csv
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from urllib.parse import urljoin
+
+import pytest
+
+from tests.builders import a_claim, a_quota, an_object
+from tests.harness.api import Object
+from tests.harness.set_clock import SetClock
+from tests.ui.installation import SPONSOR, Installation, fetch, installed
+from tests.ui.reader import Reader
+
+pytestmark = pytest.mark.integration
+
+GPU = "requests.nvidia.com/gpu"
+HOURLY = {"vision": 3, "speech": 2, "sandbox": 1}
+LABELS = {
+    "vision": {"department": "research", "team": "vision"},
+    "speech": {"department": "research", "team": "speech"},
+    "sandbox": {},
+}
+REASON = "The price lacked its unit. <script>"
+QUOTA_OWNER = "operator@finance"
+"""Has rights only in the namespace of the department's quota."""
+
+
+def a_team_quota(name: str, namespace: str, parent: str | None = None, **selects: str) -> Object:
+    return a_quota(
+        name=name,
+        namespace=namespace,
+        scope="shared",
+        metrics={GPU: "100"},
+        selects=selects,
+        parent=parent,
+    )
+
+
+def a_running_workload(namespace: str) -> Object:
+    size = str(HOURLY[namespace])
+    reference = {
+        "resource": "pods",
+        "namespace": namespace,
+        "name": "train",
+        "workload": "Job/train",
+    }
+    metrics = {"cost": size, GPU: size}
+    return a_claim("train", metrics, namespace=namespace, binding=None, objectRef=reference)
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
+    directory = tmp_path_factory.mktemp("ui")
+    clock = SetClock(directory / "now", datetime(2090, 12, 1, tzinfo=UTC))
+    with installed(directory, program=clock.program(), arguments=["--currency=EUR"]) as site:
+        for name, labels in LABELS.items():
+            site.cluster.add_namespace(name, labels=labels)
+        site.have(
+            a_team_quota("research", "finance", department="research"),
+            a_team_quota("vision", "research-leads", "finance/research", team="vision"),
+            *map(a_running_workload, HOURLY),
+        )
+        clock.set(datetime(2090, 12, 11, tzinfo=UTC))
+        spec = {"namespace": "vision", "date": "2090-12-09", "metrics": {"cost": "-20"}}
+        correction = an_object(
+            "Correction", name="credit", namespace="", spec=spec | {"reason": REASON}
+        )
+        site.api("POST", "corrections", correction).raise_for_status()
+        yield site
+
+
+def costs(page: Reader) -> list[tuple[str, str]]:
+    """Returns the first column and the cost of each row of a report."""
+    return [(next(iter(row.values())), row["Cost"]) for row in page.rows()]
+
+
+def test_the_overview_counts_namespaces_without_a_quota(site) -> None:
+    text = Reader(site.url, SPONSOR).text()
+
+    assert "Spent so far 1,420.00 EUR" in text
+    assert "Per hour now 6.00 EUR" in text
+    assert "GPUs 6" in text
+    assert "vision 700.00 speech 480.00 sandbox 240.00" in text
+    assert "Job/train in sandbox 1.00" in text
+
+
+def test_a_namespace_without_a_quota_has_a_row_and_a_page_for_its_users(site) -> None:
+    rows = {row["Project"]: row["Spent"] for row in Reader(site.url, SPONSOR, "/projects").rows()}
+    page = Reader(site.url, site.user("view@sandbox"), "/?namespace=sandbox")
+
+    assert rows == {"vision": "700.00", "speech": "480.00", "sandbox no quota applies": "240.00"}
+    assert "Spent so far 240.00 EUR" in page.text()
+    assert "240.00 EUR in all" in page.text("history")
+    page.press("Who uses it?")
+    assert [(row["Project"], row["GPUs"]) for row in page.rows()] == [("sandbox", "1")]
+
+
+def test_a_correction_is_a_row_of_its_own_in_the_report_and_its_csv(site) -> None:
+    page = Reader(site.url, SPONSOR, "/report")
+
+    exported = fetch("GET", urljoin(page.url, page.control("Export CSV").attrib["href"]), SPONSOR)
+
+    assert costs(page) == [
+        ("vision", "720.00"),
+        (f"vision (correction)For 9 Dec, by {SPONSOR}: {REASON}", "-20.00"),
+        ("speech", "480.00"),
+        ("sandbox", "240.00"),
+        ("Total", "1,420.00"),
+    ]
+    (credit,) = (row for row in csv.DictReader(exported.text.splitlines()) if row["correction"])
+    assert (credit["cost EUR"], credit["reason"]) == ("-20.00", REASON)
+
+
+@pytest.mark.parametrize(
+    ("choice", "expected"),
+    [
+        ("By label department", {"research": "1,200.00", "(no department)": "240.00", "Total": "1,420.00"}),
+        ("By quota", {"finance/research": "1,200.00", "research-leads/vision": "720.00"}),
+    ],
+)  # fmt: skip
+def test_a_report_is_grouped_by_a_billing_label_or_by_quota(site, choice, expected) -> None:
+    page = Reader(site.url, SPONSOR, "/report")
+
+    page.press(choice)
+    page.press("This quarter")
+
+    assert {name: cost for name, cost in costs(page) if "correction" not in name} == expected
+
+
+def test_a_report_shows_the_warnings_of_the_server(site) -> None:
+    (bill,) = site.api("GET", "bills?groupBy=label:colour").json()["items"]
+    (warning,) = bill["warnings"]
+
+    assert warning.lower() in Reader(site.url, SPONSOR, "/report?by=label:colour").text().lower()
+
+
+@pytest.mark.parametrize("path", ["/", "/projects", "/usage", "/report", "/report?by=quota"])
+def test_the_owner_of_a_divided_quota_sees_its_department_once_and_nothing_else(site, path) -> None:
+    page = Reader(site.url, site.user(QUOTA_OWNER), "/?namespace=finance")
+    assert "Spent so far 1,180.00 EUR" in page.text()
+
+    page.open(path)
+
+    assert "vision" in page.text()
+    assert "sandbox" not in page.text()
+
+
+def test_the_overview_sends_no_more_requests_if_there_are_more_quotas(site, monkeypatch) -> None:
+
+    def overview() -> list[str]:
+        sent: list[str] = []
+        monkeypatch.setattr(site.cluster, "forwarded", sent)
+        assert Reader(site.url, SPONSOR).status == 200
+        return sorted(address.partition("?")[0].rpartition("/")[2] for address in sent)
+
+    before = overview()
+    site.have(*(a_team_quota(f"idle-{number}", "spare", team="none") for number in range(5)))
+
+    assert overview() == before
+    assert 0 < before.count("bills") + before.count("usage") <= 4
