@@ -18,6 +18,7 @@ import pytest
 from apis.meta.encoding.codec import decode_json
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import main
+from quotaapi.cli.kubectl_quota_completion import main as complete
 from tests.builders import a_claim, a_core, a_quota
 from tests.documented import example
 from tests.harness.admission_folder import AdmissionFolder
@@ -117,7 +118,12 @@ def focus_file(quota: Run) -> str:
     return quota(command)
 
 
-def test_the_bill_is_read_and_corrected_as_documented(server: ServerProcess, quota: Run) -> None:
+def test_the_bill_is_read_and_corrected_as_documented(
+    server: ServerProcess, quota: Run, capsys: pytest.CaptureFixture[str]
+) -> None:
+    kubeconfig = f"--kubeconfig={server.data_dir / 'admin.kubeconfig'}"
+    assert complete(["report", kubeconfig, "-A", "--by", "label:d"]) == 0
+    assert capsys.readouterr().out.splitlines()[:-1] == ["label:department"]
     assert_as_documented(quota, "bill-namespaces")
     assert_as_documented(quota, "bill-labels")
     tried = quota("correct -n speech --date 2026-11-20 --metric cost=-20 --reason Test --dry-run")

@@ -67,9 +67,9 @@ def quota(server: ServerProcess, capsys: pytest.CaptureFixture[str]) -> Run:
     return run
 
 
-def test_top_ranks_and_has_each_project_once(quota: Run) -> None:
+def test_top_ranks_and_has_each_namespace_once(quota: Run) -> None:
     assert quota("top -A").startswith(
-        "PROJECT COST REQUESTS.CPU PODS\nwarehouse 5.00 5 1\nshop 3.00 3 2\nWarning: "
+        "NAMESPACE COST REQUESTS.CPU PODS\nwarehouse 5.00 5 1\nshop 3.00 3 2\nWarning: "
     )
     here = quota("top -n shop --no-headers")
     assert here.startswith("worker 2.00 2 1\nweb 1.00 1 1\n")

@@ -8,6 +8,7 @@ from decimal import Decimal
 import pytest
 
 from apis.meta.encoding.codec import decode_json, encode
+from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
 from tests.builders import a_pod, a_quota
@@ -107,10 +108,12 @@ def test_the_bill_is_complete_and_can_be_corrected(
         start_pod(cluster, namespace, count)
     cluster.wait(lambda: sum(cost > 0 for cost in finance.costs().values()) == len(gpus))
     ranked = finance.run("top -A")["items"]
-    in_use = finance.bill()["inUse"]
-    shown = {row["namespace"]: int(row["charged"].get(GPU, 0)) for row in ranked}
-    assert {namespace: shown[namespace] for namespace in gpus} == gpus
-    assert int(in_use["total"]["charged"][GPU]) == sum(shown.values())
+    shown = {row["namespace"]: row["charged"].get(GPU) for row in ranked}
+    assert {namespace: int(shown[namespace]) for namespace in gpus} == gpus
+    in_use = finance.bill("--by label:team")["inUse"]
+    by_team = {row["name"]: nanos_of(row["charged"].get(GPU, "0")) for row in in_use["rows"]}
+    assert by_team[team.name] == nanos_of("7")
+    assert nanos_of(in_use["total"]["charged"][GPU]) == sum(by_team.values())
 
     stop_pods(team)
     before = finance.costs()

@@ -60,6 +60,38 @@ def test_a_sponsor_needs_rights_only_in_the_namespace_of_the_quota(quota: Run, t
     assert f"{team}/more {team}-lab/share cpu: 8, gpu: 4 Pending" in shown("requests")
 
 
+@pytest.mark.parametrize(
+    ("home", "arguments", "is_partial"),
+    [
+        ("{team}", "", False),
+        ("{team}", "--quota={team}-lab/share", True),
+        ("{team}-lab", "", False),
+        ("{team}-lab", "--quota={team}-lab/share", False),
+    ],
+)
+def test_the_report_uses_the_right_that_a_user_has(
+    site, capsys, team: str, home: str, arguments: str, is_partial: bool
+) -> None:
+    home = home.format(team=team)
+    line = f"report -n {home} -o json {arguments.format(team=team)}"
+
+    assert site.plugin(site.user(f"view@{home}"), *line.split()) == 0
+
+    printed = capsys.readouterr()
+    bill = codec.decode_json(printed.out.encode()).value
+    assert [row["name"] for row in bill["inUse"]["rows"]] == [team]
+    assert ("you may read only" in printed.err) == is_partial
+
+
+def test_a_team_can_neither_read_other_bills_nor_correct_its_own(quota: Run, team: str) -> None:
+    correction = f"correct -n {team} --date {datetime.now(UTC).date()} --metric cpu=1 --reason x"
+
+    assert quota(f"admin@{team}", "report -A")[0] == 1
+    assert quota(f"admin@{team}", "report -n elsewhere")[0] == 1
+    code, text = quota(f"admin@{team}", correction)
+    assert (code, "forbidden" in text.lower()) == (1, True), text
+
+
 def test_show_tells_a_member_what_concerns_her_of_a_quota_that_she_may_not_read(
     quota: Run, team: str
 ) -> None:

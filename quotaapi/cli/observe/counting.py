@@ -1,7 +1,7 @@
 """Makes a temporary server count everything in a cluster, and limit nothing.
 
-A ledger sums all metrics, even those that its quota does not limit. So one quota without limits, which selects all
-namespaces, has their usage and spending.
+The bill covers every namespace without any quota. But the rankings by workload and by label are part of a quota's usage
+report, so there is one quota without limits, which selects all namespaces.
 
 A meter drops the metrics whose names tenants choose, such as `requests.example.com/fpga`, unless a quota or a price names
 them. So each device that the meter comes across gets a price: that of a GPU, or else zero.

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import date
 
 from apis.garden.v1beta1.amounts import PlainUnit
-from apis.meta.types.quantity import nanos_of
+from apis.garden.v1beta1.correction import CORRECTION, amounts_of
 from apis.meta.values import Object
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import BillQuery, read_bill
@@ -37,7 +37,7 @@ class CorrectionRequest:
             "metrics": dict(self.metrics),
             "reason": self.reason,
         }
-        manifest = new_object("Correction", name=self.name, spec=spec)
+        manifest = new_object(CORRECTION.kind, name=self.name, spec=spec)
         if not self.name:
             manifest["metadata"]["generateName"] = f"{self.namespace}-{self.day}-"
         return manifest
@@ -46,7 +46,9 @@ class CorrectionRequest:
 async def create(session: Session, request: CorrectionRequest, *, dry_run: bool) -> Object:
     """Returns the Correction as the server has stored it, or would store it. Raises KubeError."""
     query = {"dryRun": "All"} if dry_run else {}
-    return await session.request("POST", path_of("corrections"), request.manifest(), query=query)
+    return await session.request(
+        "POST", path_of(CORRECTION.plural), request.manifest(), query=query
+    )
 
 
 async def create_and_show(
@@ -69,8 +71,8 @@ async def create_and_show(
         # A failure would make a script try again, and so credit the namespace twice.
         note(f"Warning: the corrected bill could not be read: {error.message}")
         return
-    changes = stored["spec"]["metrics"].items()
-    view.columns([_row(metric, nanos_of(change), before, after) for metric, change in changes])
+    changes = amounts_of(stored).items()
+    view.columns([_row(metric, change, before, after) for metric, change in changes])
 
 
 def _row(metric: str, change: int, before: Bill, after: Bill | None) -> Row:

@@ -37,6 +37,9 @@ async def read_report(
             "Choose a namespace with -n NAMESPACE, or a quota with --quota NAMESPACE/NAME.",
             403,
         )
+    for bill in bills:
+        if bill.quota and bill.namespace:
+            note(f"Warning: you may read only the share of {bill.namespace} in {bill.quota}.")
     bills = [bill for bill in bills if bill.rows] or bills[:1]
     _print_notes(bills, period)
     return bills
