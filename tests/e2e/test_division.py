@@ -10,9 +10,9 @@ from uuid import uuid4
 import pytest
 
 from apis.group import GROUP
-from apis.meta.encoding.codec import decode_yaml, encode
+from apis.meta.encoding.codec import decode_json, decode_yaml, encode
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
-from tests.builders import a_claim, a_core, a_quota, a_request
+from tests.builders import a_claim, a_core, a_correction, a_quota, a_request
 from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.people import person, refusal, wait_allowed
@@ -150,6 +150,50 @@ def test_a_head_divides_her_quota_and_reaches_nothing_beyond_it(
     assert_refusals_tell_nothing_of_others(company)
     assert_her_selectors_reach_no_other_department(company)
     assert not re.search("shop|sales", plugin() + plugin("top") + plugin("report"))
+
+
+def test_a_department_admin_finds_no_other_department_in_any_bill(company: Company) -> None:
+    cluster = company.cluster
+    shop = company.named("shop")
+    vision = company.named("vision")
+
+    def read_bill(quota: str, parameters: str = "") -> Object:
+        namespace, name = quota.split("/")
+        path = f"{API}/{namespace}/quotas/{name}/usage?include=bill&from=2000-01-01&{parameters}"
+        bill: Object = decode_json(company.tries("get", "--raw", path).stdout).value["bill"]
+        return bill
+
+    # Sales has had a quota whose name the admin of research can take over.
+    reused = f"{company.home}/vision"
+    cluster.apply(company.child("vision", 8, parent=f"{company.platform}/sales"))
+    cluster.kubectl("wait", "--for=condition=Ready", "-n", company.home, QUOTAS, "vision")
+    assert company.claims("shop", 4) == company.claims("vision", 1) == ""
+    (row, *_) = read_bill(reused, "interval=day")["rows"]
+    assert row["name"] == shop
+    cluster.apply(a_correction(shop, shop, row["date"], {GPU: "1"}))
+    cluster.kubectl("delete", "-n", company.home, QUOTAS, "vision")
+    company.divide(company.child("vision", 8))
+
+    bills = [
+        read_bill(quota, f"groupBy={grouping}")
+        for quota in (company.parent, reused)
+        for grouping in ("namespace", "quota", "label:department")
+    ]
+    others = [
+        f"/apis/{GROUP}/v1beta1/bills?quota={reused}",
+        f"/apis/{GROUP}/v1beta1/corrections",
+        f"{API}/{shop}/bills",
+        f"{API}/{company.home}/bills?quota={company.platform}/sales",
+        f"{API}/{company.platform}/quotas/sales/usage?include=bill",
+    ]
+
+    assert [[row["name"] for row in bill["rows"]] for bill in bills[::3]] == [[vision]] * 2
+    assert not re.search("shop|sales", str(bills))
+    assert read_bill(reused, f"project={shop}")["rows"] == []
+    for path in others:
+        assert "Forbidden" in refusal(company.tries("get", "--raw", path))
+    credit = a_correction(vision, vision, row["date"], {GPU: "-1n"})
+    assert "Forbidden" in refusal(company.tries("create", sent=credit))
 
 
 def assert_she_cannot_raise_or_leave_her_quota(company: Company) -> None:

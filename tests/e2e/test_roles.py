@@ -6,7 +6,7 @@ import pytest
 
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.encoding.codec import encode, encode_yaml
-from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
+from tests.builders import a_binding, a_correction, a_profile, a_quota, a_shoot, a_worker, an_object
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.people import member, person, refusal, wait_allowed
 
@@ -98,6 +98,20 @@ def test_no_member_can_change_quotas_ledgers_limit_ranges_or_shared_secrets(
     assert [text for text in denied if "cannot" not in text] == []
 
 
+@pytest.mark.parametrize("role", ["admin", "quotaapi:operator"])
+def test_no_role_in_a_namespace_reads_the_whole_bill_or_corrects_it(
+    cluster, namespace, role
+) -> None:
+    may = hands(cluster, namespace, role)
+
+    assert may("get", "bills") == ""
+    assert MAY_NOT.format("list") in may("get", "bills", "--all-namespaces")
+    assert MAY_NOT.format("list") in may("get", "corrections")
+    assert MAY_NOT.format("create") in may.create(
+        a_correction("credit", namespace, "2026-01-01", {"cost": "-1"})
+    )
+
+
 def test_a_viewer_cannot_write(cluster, namespace, shoot) -> None:
     may = hands(cluster, namespace, "view")
 
@@ -184,7 +198,8 @@ def test_an_operator_can_write_every_kind_of_the_group(cluster, namespace, spons
         sponsor.label("shoot/shoot"),
         sponsor.label("csb/binding"),
         sponsor("get", ",".join(READ_IN_A_NAMESPACE)),
-    ] == [""] * 13
+        sponsor("get", "bills,corrections", "--all-namespaces"),
+    ] == [""] * 14
 
 
 def test_an_operator_can_bind_a_secret_with_the_right_to_read_it(

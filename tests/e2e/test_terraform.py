@@ -183,7 +183,8 @@ def test_the_examples_and_all_other_kinds_are_applied_once(
     )
     for kind in ("SecretBinding", "PrivateSecretBinding"):
         objects.append(a_binding(namespace=namespace, kind=kind, quota_namespace=namespace))
-    written = {each.kind for each in RESOURCES if each.is_stored and "create" in each.verbs}
+    # Corrections cannot be deleted, so Terraform could not destroy one.
+    written = {kind.kind for kind in RESOURCES if {"create", "delete"} <= set(kind.verbs)}
     assert {obj["kind"] for obj in objects} == written
 
     apply_plan_and_destroy(cluster, tmp_path, objects)

@@ -1,4 +1,4 @@
-"""Who may read which usage and history, with the shipped roles behind a real kube-apiserver."""
+"""Who may read which usage and bills, with the shipped roles behind a real kube-apiserver."""
 
 from pathlib import Path
 
@@ -43,7 +43,7 @@ def test_a_sponsor_reads_all_projects_and_a_member_only_the_own(cluster, namespa
     admin = member(cluster, blue, "admin", f"admin-{blue}")
     whole = f"{namespace}/quotas/trial/usage"
     own, others = (f"{each}/appliedquotas/{namespace}.trial/usage" for each in (blue, red))
-    cluster.wait(lambda: all(each["history"] for each in read(cluster, sponsor, whole)["projects"]))
+    since = "from=2000-01-01"
 
     report, part = read(cluster, viewer, whole), read(cluster, admin, own)
 
@@ -51,8 +51,15 @@ def test_a_sponsor_reads_all_projects_and_a_member_only_the_own(cluster, namespa
     assert [len(report[name]) for name in ("requests", "bindings", "objects")] == [2, 2, 4]
     assert report["objects"][1]["createdBy"]
     assert "Forbidden" in refused(cluster, sponsor, f"{blue}/shoots")
-    assert [(each["name"], bool(each["history"])) for each in part["projects"]] == [(blue, True)]
-    assert red not in str(part)
+    assert [project["name"] for project in part["projects"]] == [blue]
+    billed = read(cluster, viewer, f"{whole}?include=bill&{since}")["bill"]
+    (own_bill,) = read(cluster, admin, f"{blue}/bills?quota={namespace}/trial&{since}")["items"]
+    assert [row["name"] for row in billed["rows"]] == [blue, red]
+    assert [row["name"] for row in own_bill["rows"]] == [blue]
+    assert red not in str((part, own_bill))
+    assert "Forbidden" in refused(cluster, admin, f"{red}/bills")
+    assert "invalid namespace" in refused(cluster, admin, f"{blue}/bills?namespace={red}")
+    assert "invalid include" in refused(cluster, admin, f"{own}?include=bill")
     assert "Forbidden" in refused(cluster, admin, whole)
     assert "Forbidden" in refused(cluster, admin, others)
     assert "invalid project" in refused(cluster, admin, f"{own}?project={red}")

@@ -133,9 +133,10 @@ async def spend_80_percent(api: Api, team: str) -> None:
     """Lets a GPU run for a moment, and then sets a budget of which 80 % are spent."""
 
     async def spent() -> int:
-        # A budget's status is rounded, and a report is not.
-        report = await api.request("GET", f"namespaces/garden-trial/quotas/{team}/usage")
-        return nanos_of(report.body["projects"][0]["spent"].get(GPU, "0"))
+        # A budget's status is rounded, and a bill is not.
+        asked = {"from": "2000-01-01"}
+        bills = await api.request("GET", f"namespaces/{team}/bills", params=asked)
+        return nanos_of(bills.body["items"][0]["total"]["spent"].get(GPU, "0"))
 
     async def has_spent() -> bool:
         return await spent() >= 2 * NANOS // 1000

@@ -58,9 +58,9 @@ def lifetime_seconds(status: Object) -> float:
 
 
 def spent(team: Team) -> float:
-    path = f"{GROUP_PATH}/namespaces/{team.name}/quotas/{team.name}/usage"
-    (project,) = decode(team.node.kubectl("get", "--raw", path))["projects"]
-    return nanos_of(project.get("spent", {}).get("cost", "0")) / NANOS
+    path = f"{GROUP_PATH}/namespaces/{team.name}/bills?from=2000-01-01"
+    (bill,) = decode(team.node.kubectl("get", "--raw", path))["items"]
+    return nanos_of(bill["total"]["spent"].get("cost", "0")) / NANOS
 
 
 @pytest.mark.usefixtures("_prices")

@@ -36,8 +36,9 @@ async def states(metered: MeteredCluster, team: str) -> dict[str, str]:
 
 
 async def spent(metered: MeteredCluster, team: str) -> Object:
-    [project] = (await report(metered, team))["projects"]
-    return dict(project["spent"])
+    path = f"namespaces/{team}/bills"
+    [bill] = (await metered.api.request("GET", path, params={"from": "2000-01-01"})).body["items"]
+    return dict(bill["total"]["spent"])
 
 
 async def webhook_for_pods(metered: MeteredCluster) -> Object:

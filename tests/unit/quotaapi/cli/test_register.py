@@ -109,6 +109,20 @@ def test_viewers_read_everything_that_is_in_a_namespace() -> None:
     assert {r.plural for r in RESOURCES if r.namespaced and "get" in r.verbs} <= read
 
 
+def test_only_operators_write_corrections_and_only_viewers_list_bills() -> None:
+    def roles_with(resource: str, verbs: set[str]) -> set[str]:
+        return {
+            role["metadata"]["name"]
+            for role in registration(ServiceLocation(), b"")
+            for rule in role.get("rules", ())
+            if {resource, "*"} & set(rule["resources"]) and {*verbs, "*"} & set(rule["verbs"])
+        }
+
+    assert roles_with("corrections", WRITES) == {"quotaapi:operator"}
+    assert roles_with("corrections/status", WRITES) == {"quotaapi:operator"}
+    assert roles_with("bills", {"list"}) == {"quotaapi:operator", "quotaapi:view"}
+
+
 def test_who_may_create_shoots_may_review_them() -> None:
     rules = named(registration(ServiceLocation(), b""), "ClusterRole", "quotaapi:edit")["rules"]
     verbs = {resource: rule["verbs"] for rule in rules for resource in rule["resources"]}
