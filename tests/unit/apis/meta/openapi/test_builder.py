@@ -127,7 +127,7 @@ def test_a_status_is_read_and_written_where_there_is_one() -> None:
     assert with_status == {
         f"{GROUP_PATH}/namespaces/{{namespace}}/{plural}/{{name}}/status"
         for plural in (QUOTA.plural, "quotaclaims", QUOTA_REQUEST.plural, SHOOT.plural)
-    } | {f"{GROUP_PATH}/meters/{{name}}/status"}
+    } | {f"{GROUP_PATH}/{plural}/{{name}}/status" for plural in ("corrections", "meters")}
     assert set(V3["paths"][min(with_status)]) == {"get", "put", "patch"}
 
 
