@@ -1,74 +1,151 @@
-"""Bounds the number of a quota's children, and warns if their parent is missing or has less than their sum.
+"""Bounds the number of a quota's children, and warns if their parent is missing or overcommitted.
 
-The refusal and the warning reveal something about the parent and its other children. So a child is checked only if
-its writer may `divide` the parent. Anybody else can change only its amounts.
+The refusal and the warnings reveal something about the parent and its other children. So a child is only checked if
+its writer may `divide` the parent; anybody else can change only its amounts. Likewise, whoever approves a grant is only
+warned if they may divide the parent or read its usage.
 
 Creates that race may all pass the bound. The youngest children then select nothing (`admission.quota.division`).
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable
+from dataclasses import replace
 from itertools import islice
 from typing import Final
 
 from admission.attributes import Attributes
 from admission.cluster_lookups import Rights
-from admission.plugins.lookups import QuotaTree
-from admission.quota.division import overcommitments
+from admission.plugins.lookups import MeteredClusters, QuotaTree
+from admission.quota.division_sums import DivisionSum, Share, division_sums
+from admission.quota.grants import grant_of
 from admission.quota.views import QuotaView, quota_view
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.amounts import shown_amount
-from apis.garden.v1beta1.quota import DIVIDE, MAX_CHILDREN, QUOTA, Scope, parent_of
+from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.quota import DIVIDE, MAX_CHILDREN, QUOTA, Scope, parent_of, selector_of
+from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
+from apis.garden.v1beta1.usagereport import SUBRESOURCE
 from apis.meta.resource import Resource
 from apis.meta.unstructured import at
+from apis.meta.user import UserInfo
+from apis.meta.values import Object
 
 _MAX_WARNINGS: Final = 10
 
 
 class ChildQuotas:
-    """Checks a quota whose spec is written: as a parent, and as a child."""
+    """Checks a quota whose spec is written, as a parent and as a child, and checks new grants on a child."""
 
-    def __init__(self, tree: QuotaTree, rights: Rights) -> None:
+    def __init__(self, tree: QuotaTree, clusters: MeteredClusters, rights: Rights) -> None:
         self._tree = tree
+        self._clusters = clusters
         self._rights = rights
 
     def handles(self, resource: Resource, _operation: str) -> bool:
-        return resource is QUOTA
+        return resource is QUOTA or resource is QUOTA_REQUEST
 
     async def validate(self, attributes: Attributes) -> None:
-        obj, user = attributes.obj, attributes.user
-        if obj is None or obj["spec"] == at(attributes.old, "spec"):
+        obj = attributes.obj
+        if obj is None:
             return
+        if attributes.resource is QUOTA_REQUEST:
+            await self._check_grant(attributes, obj)
+        elif obj["spec"] != at(attributes.old, "spec"):
+            await self._check_quota(attributes, obj)
+
+    async def _check_quota(self, attributes: Attributes, obj: Object) -> None:
         quota = quota_view(object_key(QUOTA.plural, attributes.namespace, attributes.name), obj)
         parent = parent_of(obj)
-        if parent and await self._rights.may(user, DIVIDE, QUOTA.group, QUOTA.plural, *parent):
-            await self._check_child(attributes, quota, parent)
+        if parent and await self._may_divide(attributes.user, parent):
+            await self._check_child(attributes, obj, quota, parent)
         if quota.scope is Scope.SHARED:
             children = await self._tree.children(quota.namespace, quota.name)
-            attributes.warnings.extend(_warnings(quota, children))
+            sums = division_sums(
+                self._tree.share(quota), [await self._share(child) for child in children]
+            )
+            attributes.warnings.extend(_warnings(quota, sums))
 
     async def _check_child(
-        self, attributes: Attributes, child: QuotaView, parent: tuple[str, str]
+        self, attributes: Attributes, obj: Object, child: QuotaView, parent_name: tuple[str, str]
     ) -> None:
-        siblings = [each for each in await self._tree.children(*parent) if each.key != child.key]
+        siblings = await self._siblings(child, parent_name)
         if attributes.old is None and len(siblings) >= MAX_CHILDREN:
             raise attributes.forbidden(
-                f"quota {'/'.join(parent)} has {len(siblings)} children, and may have at most "
+                f"quota {'/'.join(parent_name)} has {len(siblings)} children, and may have at most "
                 f"{MAX_CHILDREN}: delete one, or let one child of scope project select several namespaces"
             )
-        found = await self._tree.quotas([object_key(QUOTA.plural, *parent)])
-        if shared := next((each for each in found if each.scope is Scope.SHARED), None):
-            attributes.warnings.extend(_warnings(shared, [*siblings, child]))
+        if (parent := await self._parent(parent_name)) is not None:
+            keeps_selector = selector_of(obj) == selector_of(attributes.old)
+            share = await self._share(child, None if keeps_selector else obj)
+            sums = division_sums(parent, [*siblings, share])
+            attributes.warnings.extend(_warnings(parent.quota, sums))
         elif attributes.old is None:
             attributes.warnings.append(
-                f"spec.parentRef: there is no quota {'/'.join(parent)} of scope shared yet, "
+                f"spec.parentRef: there is no quota {'/'.join(parent_name)} of scope shared yet, "
                 "and until then this quota limits nothing"
             )
 
+    async def _check_grant(self, attributes: Attributes, request: Object) -> None:
+        """Warns about each overcommitted limit or budget of the parent to which a grant adds."""
+        grant = grant_of(request)
+        if grant is None or grant == grant_of(attributes.old):
+            return
+        found = await self._tree.quotas([object_key(QUOTA.plural, *quota_of(request))])
+        if not found or (parent_name := found[0].parent) is None:
+            return
+        if not await self._may_see_sums(attributes.user, parent_name):
+            return
+        if (parent := await self._parent(parent_name)) is None:
+            return
+        siblings = await self._siblings(found[0], parent_name)
+        before = await self._share(found[0])
+        grants = {**before.grants, f"{attributes.namespace}/{attributes.name}": grant}
+        old_sums = division_sums(parent, [*siblings, before])
+        new_sums = division_sums(parent, [*siblings, replace(before, grants=grants)])
+        raised = (new for old, new in zip(old_sums, new_sums, strict=True) if new.given > old.given)
+        warnings = _warnings(parent.quota, raised)
+        attributes.warnings.extend(f"with this grant, {warning}" for warning in warnings)
 
-def _warnings(parent: QuotaView, children: Sequence[QuotaView]) -> Iterator[str]:
-    for word, limit, nanos in islice(overcommitments(parent, children), _MAX_WARNINGS):
-        given, whole = (shown_amount(limit.metric, it, limit.format) for it in (nanos, limit.nanos))
-        yield (
-            f"the {word} of the children of quota {parent.namespace}/{parent.name} add up to "
-            f"{limit.shown}={given}, but it has only {whole}: they cannot all use their share"
-        )
+    async def _share(self, quota: QuotaView, unsettled: Object | None = None) -> Share:
+        """Returns a quota's share. `unsettled` is the Quota, if this request sets its selector.
+
+        A new selector takes a moment to reach the ledgers of its namespaces, and tools apply several children at once.
+        Until then, the namespaces are found by their labels.
+        """
+        share = self._tree.share(quota)
+        if quota.scope.has_total:
+            return share
+        unsettled = unsettled or await self._tree.if_not_ready(quota)
+        selected = None if unsettled is None else await self._clusters.selected_by(unsettled)
+        return share if selected is None else replace(share, namespaces=selected.keys())
+
+    async def _parent(self, name: tuple[str, str]) -> Share | None:
+        found = await self._tree.quotas([object_key(QUOTA.plural, *name)])
+        return self._tree.share(found[0]) if found and found[0].scope is Scope.SHARED else None
+
+    async def _siblings(self, child: QuotaView, parent: tuple[str, str]) -> list[Share]:
+        children = await self._tree.children(*parent)
+        return [await self._share(other) for other in children if other.key != child.key]
+
+    async def _may_divide(self, user: UserInfo, quota: tuple[str, str]) -> bool:
+        return await self._rights.may(user, DIVIDE, QUOTA.group, QUOTA.plural, *quota)
+
+    async def _may_see_sums(self, user: UserInfo, quota: tuple[str, str]) -> bool:
+        if await self._may_divide(user, quota):
+            return True
+        usage = f"{QUOTA.plural}/{SUBRESOURCE}"
+        return await self._rights.may(user, "get", QUOTA.group, usage, *quota)
+
+
+def _warnings(parent: QuotaView, sums: Iterable[DivisionSum]) -> list[str]:
+    overcommitted = (amount for amount in sums if amount.overcommitted)
+    return [_warning(parent, amount) for amount in islice(overcommitted, _MAX_WARNINGS)]
+
+
+def _warning(parent: QuotaView, amount: DivisionSum) -> str:
+    limit = amount.declared
+    given = shown_amount(limit.metric, amount.given, limit.format)
+    total = shown_amount(limit.metric, amount.total, limit.format)
+    return (
+        f"the {'budgets' if amount.period else 'limits'} of the children of quota {parent.namespace}/{parent.name} "
+        f"add up to {limit.shown}={given}, but it has only {total}: they cannot all use their share"
+    )

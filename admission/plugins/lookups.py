@@ -8,6 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Protocol
 
 from admission.enforcement import Metering
+from admission.quota.division_sums import Share
 from admission.quota.views import BindingView, QuotaLifetime, QuotaView
 from apis.garden.v1beta1.claim_owners import Owner
 from apis.meta.storage.record import Record
@@ -65,6 +66,12 @@ class NamespaceQuotas(Protocol):
 class QuotaTree(Protocol):
     async def children(self, namespace: str, name: str) -> Sequence[QuotaView]:
         """Returns the quotas whose `spec.parentRef` has this namespace and name. They may be stale."""
+
+    def share(self, quota: QuotaView) -> Share:
+        """Returns a quota with its stored grants and namespaces. They may be stale."""
+
+    async def if_not_ready(self, quota: QuotaView) -> Object | None:
+        """Returns the stored Quota, unless its condition `Ready` says that its selector has been applied."""
 
     async def quotas(self, keys: Collection[str]) -> Sequence[QuotaView]:
         """Returns those of the quotas with these storage keys that exist."""

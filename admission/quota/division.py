@@ -1,4 +1,4 @@
-"""Divided quotas: which children are attached to the tree of their parents, and how much they add up to.
+"""Divided quotas: which children are attached to the tree of their parents. `division_sums.py` adds them up.
 
 A child applies where its own selector and those of all its ancestors match. Its ancestors go on applying, with their
 own ledgers, so admission knows nothing of the tree: a child is one more quota in a namespace's selection
@@ -9,11 +9,9 @@ tree is derived from all quotas whenever a selector changes. A child that is not
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence, Set
+from collections.abc import Mapping, Set
 from enum import StrEnum
 
-from admission.quota.usage import QuotaLimit
-from admission.quota.views import QuotaView
 from apis.garden.v1beta1.quota import MAX_CHILDREN, MAX_DEPTH
 
 
@@ -53,22 +51,3 @@ def arrange(
     for key in links.keys() - depths.keys():
         detached[key] = Detachment.TOO_DEEP if links[key] in depths else Detachment.PARENT_DETACHED
     return list(depths), detached
-
-
-def overcommitments(
-    parent: QuotaView, children: Sequence[QuotaView]
-) -> Iterator[tuple[str, QuotaLimit, int]]:
-    """Yields each limit and budget of a parent that is less than the sum of its children's.
-
-    An item is the word "limits" or "budgets", the parent's amount, and the children's sum in nanos. A child of scope
-    `project` counts once, since its namespaces are not known here. Only budgets with the parent's period are added.
-    """
-    compared = [("limits", parent.limits, [child.limits for child in children])]
-    if (budget := parent.budget) is not None:
-        budgets = [it.budget for it in children if it.budget and it.budget.period is budget.period]
-        compared.append(("budgets", budget.limits, [each.limits for each in budgets]))
-    for word, whole, parts in compared:
-        given = Counter[str]()
-        for part in parts:
-            given.update({limit.metric: limit.nanos for limit in part})
-        yield from ((word, it, given[it.metric]) for it in whole if given[it.metric] > it.nanos)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from admission.quota.usage import QuotaLimit, limits_of
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.budget import Period, WhenSpent
-from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
+from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
 from apis.garden.v1beta1.refusal_causes import Recourse
 from apis.garden.v1beta1.secretbindings import allows_missing, secret_of
 from apis.meta.storage.record import Record
@@ -34,7 +34,8 @@ class QuotaBudget:
 class QuotaView:
     """A decoded quota.
 
-    A quota that `selects` namespaces is named by no binding (`selection.py`).
+    A quota that `selects` namespaces is named by no binding (`selection.py`). `parent` is the namespace and name in
+    its `spec.parentRef`, if it has one.
     `budget`, `machine_types` and `lifetime` are None if the quota does not restrict them. Usage counts as
     near a limit from `warn_at` percent.
     """
@@ -45,6 +46,7 @@ class QuotaView:
     uid: str
     scope: Scope
     selects: bool
+    parent: tuple[str, str] | None
     limits: tuple[QuotaLimit, ...]
     hard: Mapping[str, str]
     budget: QuotaBudget | None
@@ -82,6 +84,7 @@ def quota_view(key: str, obj: Object) -> QuotaView:
         uid=metadata.get("uid", ""),
         scope=Scope(spec["scope"]),
         selects="namespaceSelector" in spec,
+        parent=parent_of(obj),
         limits=limits_of(hard),
         hard=hard,
         budget=budget_of(obj),

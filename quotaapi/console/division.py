@@ -1,136 +1,158 @@
-"""The trees of divided quotas: what each parent has, what it has given away, and what is used.
+"""Reads the trees of divided quotas: each quota's limits, its usage, and how much it has given to its children.
 
-All of it comes from the parents' UsageReports, since the head of a department may not read her parent itself.
+The server computes all amounts. They come from the parent's UsageReport, because a department admin may not read the
+parent itself.
 """
 
-from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
-from datetime import datetime
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 
-from apis.garden.v1beta1.amounts import in_one_unit
+from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit, parsed_nanos
 from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.budget import Period
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.quota import Scope, parent_of
+from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
 from apis.garden.v1beta1.usagereport import DESCENDANTS
-from apis.meta.types.quantity import nanos_of
-from apis.meta.unstructured import text_at
+from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.values import Object
 from quotaapi.console import reader
-from quotaapi.console.limits import (
-    AppliedBudget,
-    AppliedLimit,
-    applied_budgets,
-    applied_limits,
-    as_whole,
-    declared_budgets,
-    is_shared,
-)
 from quotaapi.console.names import canonical, key_of
 
 
 @dataclass(frozen=True, slots=True)
-class Allotment:
-    """A limit or a budget, in nanos. `period` is that of a budget, and "" for a limit.
+class DividedLimit:
+    """A limit or a budget of a quota in a tree. Amounts are in nanos. `period` is that of a budget, and "" for a limit.
 
-    `used` is None if it is unknown, and `given` if the quota has no children. `text` formats any of the amounts.
+    `limit` is for all the quota's namespaces together, and includes `granted`. `per_namespace` is None unless the quota
+    has scope `project`. `used` is None if it is unknown, and `given` is None if the quota has no children.
     """
 
-    name: str
+    metric: str
     period: str
-    hard: int
+    limit: Quantity
+    per_namespace: Quantity | None
+    granted: int
     used: int | None
-    text: Callable[[int], str]
-    given: int | None = None
+    given: int | None
+    overcommitted_by: int
 
     @property
     def key(self) -> tuple[str, str]:
-        """The canonical metric and the period. Only amounts with equal keys can be added."""
-        return canonical(self.name), self.period
+        """The canonical metric and the period, which identify the same limit in other quotas."""
+        return canonical(self.metric), self.period
 
     @property
-    def excess(self) -> int:
-        """The nanos by which the children add up to more than the quota has."""
-        return max(0, (self.given or 0) - self.hard)
+    def percent(self) -> int:
+        """How much of the limit is used, rounded down."""
+        if not self.used:
+            return 0
+        return self.used * 100 // self.limit.nanos if self.limit.nanos else 100
+
+    def text(self, nanos: int) -> str:
+        """Formats one of the amounts in the unit of the limit."""
+        declared = self.per_namespace or self.limit
+        if self.period:
+            return PlainUnit.of(self.metric, in_bytes=declared.format == "BinarySI").text(nanos)
+        return in_one_unit(self.metric, declared, nanos)[1]
 
 
 @dataclass(frozen=True, slots=True)
 class Branch:
-    """A quota in a tree, whose root has the `depth` 0."""
+    """A quota in a tree, whose root has the `depth` 0.
 
-    quota: Object
+    `quota` is None for a root whose Quota the person may not read. `namespaces` is the number of namespaces of a child.
+    """
+
+    key: reader.QuotaKey
     depth: int
-    allotments: Sequence[Allotment]
+    quota: Object | None
+    namespaces: int
+    warn_at_percent: int
+    limits: Sequence[DividedLimit]
+
+    @property
+    def name(self) -> str:
+        return "/".join(self.key)
 
 
 @dataclass(frozen=True, slots=True)
 class Tree:
-    """A Quota, and the `descendants` and `currency` of its UsageReport."""
+    """A quota and its descendants. In `branches`, each quota is followed by its own descendants."""
 
-    root: Object
-    descendants: Sequence[Object]
+    branches: Sequence[Branch]
     currency: str = ""
 
-    def branches(self, now: datetime) -> list[Branch]:
-        """Returns all quotas, each followed by its descendants."""
-        return list(self._below(self.root, 0, now))
+    @property
+    def root(self) -> Branch:
+        return self.branches[0]
 
-    def _below(self, quota: Object, depth: int, now: datetime) -> Iterator[Branch]:
-        children = [each for each in self.descendants if parent_of(each) == key_of(quota)]
-        given = Counter[tuple[str, str]]()
-        for child in children:
-            times = 1 if is_shared(child) else child["namespaces"]
-            given.update({it.key: it.hard * times for it in _allotments(child, now)})
-        own = _allotments(quota, now)
-        yield Branch(
-            quota, depth, [replace(it, given=given[it.key]) for it in own] if children else own
-        )
-        for child in children:
-            yield from self._below(child, depth + 1, now)
+    @property
+    def columns(self) -> list[DividedLimit]:
+        """The first limit or budget for each metric and period that any parent in the tree has."""
+        found: dict[tuple[str, str], DividedLimit] = {}
+        for branch in self.branches:
+            for limit in branch.limits:
+                if limit.given is not None:
+                    found.setdefault(limit.key, limit)
+        return list(found.values())
 
 
 async def read_trees(asker: reader.Asker, quotas: Sequence[Object]) -> list[Tree]:
     """Returns the trees of the Quotas and of their parents, as far as the user may read them. Raises KubeError."""
-    known = {key_of(each): each for each in quotas}
+    known = {key_of(quota): quota for quota in quotas}
     keys = set(filter(None, map(parent_of, quotas)))
     # In a list of all namespaces, the children have named every parent.
     if not asker.everywhere or len(quotas) == 1:
-        keys.update(key for key, each in known.items() if each["spec"]["scope"] == Scope.SHARED)
+        keys.update(key for key, quota in known.items() if quota["spec"]["scope"] == Scope.SHARED)
     reports = await reader.reports(asker, sorted(keys), include=DESCENDANTS)
-    found = {quota_of(each): each[DESCENDANTS] for each in reports if each.get(DESCENDANTS)}
-    below = {key_of(each) for descendants in found.values() for each in descendants}
+    divided = [report for report in reports if report.get(DESCENDANTS)]
+    below = {key_of(child) for report in divided for child in report[DESCENDANTS]}
     return [
-        Tree(root, descendants, currency_of(*reports))
-        for key, descendants in found.items()
-        if key not in below and (root := known.get(key) or await reader.from_report(asker, key))
+        _tree(report, known.get(quota_of(report)))
+        for report in divided
+        if quota_of(report) not in below
     ]
 
 
 async def read_tree(asker: reader.Asker, key: reader.QuotaKey) -> Tree | None:
     """Returns the tree of one quota, even without children, or None if it may not be read. Raises KubeError."""
-    for report in await reader.reports(asker, [key], include=DESCENDANTS):
-        if root := await reader.from_report(asker, key):
-            return Tree(root, report.get(DESCENDANTS, ()), currency_of(report))
-    return None
+    reports = await reader.reports(asker, [key], include=DESCENDANTS)
+    return _tree(reports[0], None) if reports else None
 
 
-def _allotments(quota: Object, now: datetime) -> list[Allotment]:
-    whole, period = as_whole(quota), text_at(quota, "spec", "budget", "period") or Period.MONTH
-    counted = applied_budgets([whole], now)
-    budgets = counted or declared_budgets(whole, now)
-    return [
-        *(_limit(it, quota) for it in applied_limits([whole])),
-        *(_budget(it, period, is_counted=bool(counted)) for it in budgets),
-    ]
+def _tree(report: Object, quota: Object | None) -> Tree:
+    root = _branch(quota_of(report), 0, quota, report)
+    return Tree([root, *_below(root, report.get(DESCENDANTS, ()))], currency_of(report))
 
 
-def _limit(it: AppliedLimit, quota: Object) -> Allotment:
-    used = it.used_nanos if it.shared else nanos_of(text_at(quota, "charged", it.metric) or "0")
-    name, limit = it.name, it.limit
-    return Allotment(name, "", limit.nanos, used, lambda nanos: in_one_unit(name, limit, nanos)[1])
+def _below(parent: Branch, descendants: Sequence[Object]) -> Iterator[Branch]:
+    for child in descendants:
+        if parent_of(child) == parent.key:
+            branch = _branch(key_of(child), parent.depth + 1, child, child)
+            yield branch
+            yield from _below(branch, descendants)
 
 
-def _budget(it: AppliedBudget, period: str, *, is_counted: bool) -> Allotment:
-    spent = it.use.spent if is_counted else None
-    return Allotment(it.name, period, it.use.hard, spent, it.use.unit.text)
+def _branch(key: reader.QuotaKey, depth: int, quota: Object | None, reported: Object) -> Branch:
+    """Decodes a quota's part of a report: `reported` is the UsageReport itself, or one of its descendants."""
+    return Branch(
+        key=key,
+        depth=depth,
+        quota=quota,
+        namespaces=reported.get("namespaces", 0),
+        warn_at_percent=reported["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT),
+        limits=[_limit(item) for item in reported.get("sums", ())],
+    )
+
+
+def _limit(item: Object) -> DividedLimit:
+    per_namespace = item.get("limitPerNamespace")
+    return DividedLimit(
+        metric=item["metric"],
+        period=item.get("period", ""),
+        limit=Quantity.parse(item["limit"]),
+        per_namespace=None if per_namespace is None else Quantity.parse(per_namespace),
+        granted=nanos_of(item.get("granted", "0")),
+        used=parsed_nanos(item.get("used")),
+        given=parsed_nanos(item.get("givenToChildren")),
+        overcommitted_by=nanos_of(item.get("overcommittedBy", "0")),
+    )

@@ -1,6 +1,7 @@
-"""Computes what a grant would change for a project, and whether the project's other quotas have room for it.
+"""Computes what a grant would change for a project, and compares it with the present usage of the project's other quotas.
 
-The page and the plugin show the same sentences before a sponsor decides.
+The web UI and the plugin show the same sentences before a decision. Whether a grant overcommits a parent quota is the
+server's answer: they show the warnings of a dry run beside these sentences.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -156,7 +157,7 @@ def _room(other: AppliedLimit, growth: int) -> Room:
     hard, _, left, wanted = other.texts(growth)
     name = f"{'the shared total' if other.shared else 'the quota'} {other.quota_name}"
     if growth <= other.left_nanos:
-        return Room(f"There is room: {name} has {left} of {hard} left.", enough=True)
+        return Room(f"At present, {name} has {left} of {hard} left.", enough=True)
     text = f"Not enough room: the project could use {wanted} more, but {name} has {left} of {hard} left."
     return Room(text, enough=False)
 

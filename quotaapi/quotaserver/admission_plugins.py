@@ -27,6 +27,7 @@ from admission.plugins.namespace_lifecycle import NamespaceLifecycle
 from admission.plugins.namespace_selectors import NamespaceSelectors
 from admission.plugins.omitted_quotas import OmittedQuotaWarnings
 from admission.plugins.protected_finalizers import ProtectedFinalizers
+from admission.plugins.quota_removal_warnings import QuotaRemovalWarnings
 from admission.plugins.quota_requests import QuotaRequests
 from admission.plugins.reference_manager import ReferenceManager
 from admission.plugins.resource_quota import ResourceQuota
@@ -136,7 +137,7 @@ def build_plugins(
     )
     for_clients = [
         MeterExpressions(metered),
-        *_clients_only(config, newest, access),
+        *_clients_only(config, newest, metered, access),
         *validating,
         *_enabled(config, limits),
     ]
@@ -148,7 +149,7 @@ def build_plugins(
 
 
 def _clients_only(
-    config: QuotaConfig, newest: NewestRecords, access: AccessControl
+    config: QuotaConfig, newest: NewestRecords, metered: MeteredClusters, access: AccessControl
 ) -> list[ValidatingPlugin]:
     """Returns the validating plugins that do not apply to controllers."""
     return _enabled(
@@ -158,7 +159,8 @@ def _clients_only(
         ProtectedFinalizers(config.protected_finalizers, access.references),
         QuotaRequests(newest, access.references),
         NamespaceSelectors(access.references),
-        ChildQuotas(newest, access.references),
+        ChildQuotas(newest, metered, access.references),
+        QuotaRemovalWarnings(newest),
     )
 
 

@@ -13,6 +13,7 @@ OPTIONAL_PLUGINS: Final = (
     "MutatingAdmissionWebhook",
     "NamespaceLifecycle",
     "ProtectedFinalizers",
+    "QuotaRemovalWarnings",
     "ResourceQuota",
     "StorageLimits",
     "UnknownTypeWarnings",

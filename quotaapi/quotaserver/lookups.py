@@ -8,6 +8,7 @@ from admission.interface import FinalAdmission, ObjectWrite
 from admission.parsed_records import ParsedRecords
 from admission.plugins.lookups import SHOOTS
 from admission.quota.charge_targets import usage_key
+from admission.quota.division_sums import Share
 from admission.quota.grants import granted_lifetime
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import (
@@ -25,13 +26,15 @@ from apis.garden.storage_keys import (
 )
 from apis.garden.v1beta1.claim_owners import Owner
 from apis.garden.v1beta1.metric_names import canonical_metric
-from apis.garden.v1beta1.quota import PARENT_INDEX, QUOTA, Scope
+from apis.garden.v1beta1.quota import PARENT_INDEX, QUOTA, Scope, ready_condition
 from apis.garden.v1beta1.register import BY_KIND, CLOUD_PROFILE, METER, SHOOT_LIMIT_RANGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Committed, Unavailable
 from apis.meta.storage.transactor import Transactor
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
+from quotaapi.quotaserver.computed.shares import read_share
 from storage.interface import ListOptions, Reader, StorageError
 
 _SAMPLED_BINDINGS = 100
@@ -95,6 +98,14 @@ class NewestRecords:
         await CacheReferenceIndex(self._reader).catch_up()
         records = self._reader.by_index(QUOTA.plural, PARENT_INDEX, f"{namespace}/{name}")
         return [self._views.quota(record) for record in records]
+
+    def share(self, quota: QuotaView) -> Share:
+        return read_share(self._reader, self._views, quota)
+
+    async def if_not_ready(self, quota: QuotaView) -> Object | None:
+        record = await self._newest(quota.key)
+        obj = None if record is None else record.object()
+        return None if text_at(ready_condition(obj), "status") == "True" else obj
 
     async def exists(self, owner: Owner) -> bool:
         def is_owner(record: Record | None) -> bool:

@@ -138,9 +138,9 @@ def test_a_head_divides_her_quota_and_reaches_nothing_beyond_it(
     assert company.claims("students", 6) == ""
 
     tree = (
-        f"{company.parent} {GPU} 46 82 18 64\n"
+        f"{company.parent} {GPU} 46 86 22 64\n"
         f"├─{company.home}/speech {GPU} 0 - - 40\n"
-        f"├─{company.home}/students {GPU} 6 - - 2 for each of 1\n"
+        f"├─{company.home}/students {GPU} 6 - - 2 for each of 1, plus 4 granted\n"
         f"├─{company.home}/vision {GPU} 40 - - 40\n"
     )
     assert tree in plugin()

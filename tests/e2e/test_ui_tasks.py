@@ -335,7 +335,7 @@ def test_a_head_divides_her_quota(start, institute, cluster) -> None:
     head.click("Create this quota")
 
     head.sees("20 given away", ".tree")
-    head.sees("12 too much", ".tree")
+    head.sees("Overcommitted by 12", ".tree")
     assert head.offers("Divide platform/ml")
     spec = cluster.get("quotas.garden.sapcloud.io", "training", "-n", "ml-leads")["spec"]
     assert spec["parentRef"] == {"namespace": "platform", "name": "ml"}

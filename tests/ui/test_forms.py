@@ -151,7 +151,7 @@ def test_a_sponsor_sees_that_the_total_lacks_room_and_grants_half(site, home, pr
 
     assert f"Requested by {SPONSOR}" in before
     assert re.search(
-        "cpu 8 more: 20 to 28 .*There is room.* gpu 4 more: 4 to 8 .*Not enough room.* 1 of 1 left",
+        "cpu 8 more: 20 to 28 .*At present.* gpu 4 more: 4 to 8 .*Not enough room.* 1 of 1 left",
         before,
     )
     assert "4 more: 20 to 24" in page.text()

@@ -9,7 +9,7 @@ from admission.quota.selection import MAX_QUOTAS
 from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
 from quotaapi.console.page.models.attention import not_ready
 from quotaapi.console.page.models.object_columns import enforcement
-from tests.builders import a_claim, a_meter, a_quota
+from tests.builders import a_claim, a_meter, a_quota, a_request
 from tests.harness.api import Object
 from tests.ui.installation import OPERATOR, SPONSOR, Installation
 from tests.ui.reader import Reader
@@ -136,8 +136,43 @@ def test_a_part_is_made_from_the_page_of_its_quota_and_shown_in_the_tree(site, t
     page.press("Create this quota")
 
     wait_until(
-        lambda: "2 of 5 7 given away 2 too much" in Reader(site.url, SPONSOR, page.url).text()
+        lambda: (
+            "2 of 5 7 given away Overcommitted by 2" in Reader(site.url, SPONSOR, page.url).text()
+        )
     )
+
+
+def test_the_server_warns_before_a_grant_overcommits_a_parent_and_before_it_is_deleted(
+    site, team
+) -> None:
+    site.cluster.add_namespace(home := f"{team}-head")
+    child = a_quota(
+        name="part",
+        namespace=home,
+        scope="project",
+        metrics={LICENSES: "4"},
+        selects={},
+        parent=f"{team}/budget",
+    )
+    request = a_request(name="more", namespace=team, metrics={LICENSES: "3"})
+    request["spec"]["quotaRef"] = {"namespace": home, "name": "part"}
+    site.have(quota_of(team), child)
+    site.have(request)
+
+    page = Reader(site.url, SPONSOR, f"/requests/{team}/more")
+    assert f"{LICENSES}=7, but it has only 5" in page.text()
+    page.fill({LICENSES: "2"})
+    page.press("Grant")
+    assert f"{LICENSES}=6, but it has only 5" in page.text()
+    stored = site.api("GET", f"namespaces/{team}/quotarequests/more").json()
+    assert stored["status"]["phase"] == "Pending"
+    page.press("Confirm")
+
+    quota = f"/quotas/{team}/budget"
+    wait_until(lambda: "4 + 2 granted" in Reader(site.url, SPONSOR, quota).text())
+    assert f"{home}/part" in Reader(site.url, SPONSOR, f"{quota}/delete").text()
+    stored = site.api("GET", f"namespaces/{team}/quotas/budget").json()
+    assert "deletionTimestamp" not in stored["metadata"]
 
 
 @pytest.fixture

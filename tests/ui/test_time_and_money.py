@@ -282,7 +282,7 @@ def test_the_form_keeps_a_budget_and_extends_it(site, own) -> None:
 
 def test_a_budget_is_only_removed_after_a_confirmation(site, own) -> None:
     page = edited(site, own, {"Memory budget": "", "GPU budget": ""})
-    assert "The budget of memory is removed." in page.text()
+    assert "memory is removed from quota" in page.text()
     assert budget_of(site, own) is not None
 
     page.press("Save anyway")

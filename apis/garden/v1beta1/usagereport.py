@@ -10,6 +10,7 @@ from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA
 from apis.garden.v1beta1.bill import BILL_FIELDS, BY_NAMESPACE, BY_QUOTA, OBJECT_GROUP
 from apis.garden.v1beta1.bill import PARAMETERS as BILL_PARAMETERS
 from apis.garden.v1beta1.common import quota_reference
+from apis.garden.v1beta1.division_sums import SUMS
 from apis.garden.v1beta1.quota import QUOTA, SCOPES
 from apis.garden.v1beta1.quotaclaim import INACTIVE, PENDING, QUOTA_CLAIM, RUNNING, STATE_DOC
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
@@ -163,6 +164,7 @@ _DESCENDANT = Struct(
         "status": _field(QUOTA, "status"),
         "namespaces": Integer(doc="The number of namespaces to which it applies.", minimum=0),
         "charged": _amounts("What those are charged together. Its parent counts the same."),
+        "sums": SUMS,
     },
 )
 
@@ -196,6 +198,7 @@ USAGE_REPORT: Final = Struct(
         ),
         "requests": ListOf(doc="The requests for more of the quota.", items=_REQUEST),
         "bindings": ListOf(doc="The bindings that name the quota.", items=_BINDING),
+        "sums": SUMS,
         DESCENDANTS: ListOf(doc="The quotas into which it is divided.", items=_DESCENDANT),
         "objects": ListOf(doc="The objects that are charged on the quota.", items=_OBJECT),
         GROUPS: ListOf(doc="The sums of all objects that match, by `groupBy`.", items=OBJECT_GROUP),

@@ -2,6 +2,7 @@
 
 import signal
 import sys
+from collections.abc import Sequence
 
 from rich.console import Console
 
@@ -19,8 +20,10 @@ from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View
 
 
-async def confirm(session: Session, request: Object, decision: Object, *, ask: bool) -> None:
-    """Shows the request and the effects of the decision on standard error.
+async def confirm(
+    session: Session, request: Object, decision: Object, warnings: Sequence[str], *, ask: bool
+) -> None:
+    """Shows the request, the effects of the decision and the server's `warnings` on standard error.
 
     Raises KubeError if the sponsor is asked and does not agree.
     """
@@ -32,6 +35,7 @@ async def confirm(session: Session, request: Object, decision: Object, *, ask: b
     for effect in increases(request, terms, quotas.applied):
         fields.append(("Effect", f"{effect.subject}: {effect.text}"))
         fields += [("" if room.enough else "Warning", room.text) for room in effect.rooms]
+    fields += [("Warning", warning) for warning in warnings]
     View(Console(stderr=True)).fields([*fields, ("Note", quotas.caveat)])
     if ask and not _agrees():
         raise ConsoleError("Nothing was granted. Answer y, or use --yes in a script.")

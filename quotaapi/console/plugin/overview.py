@@ -47,7 +47,7 @@ async def show(session: Session, view: View, only: Choice) -> None:
         view.line(f"\nThe quotas that {session.namespace} sponsors:")
     print_quotas(view, sponsored)
     for tree in await read_trees(session, quotas or ()):
-        print_tree(view, tree, session.clock())
+        print_tree(view, tree)
     specs = [each["spec"] for each in (*(applied or ()), *(quotas or ()))]
     if specs and not any(map(limited_metrics, specs)):
         note("No metric is limited. `kubectl quota top` shows what is used.")

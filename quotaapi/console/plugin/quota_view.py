@@ -65,7 +65,7 @@ async def describe(session: Session, view: View, quota: Object) -> None:
         _print_facts(view, key_of(quota), quota, _namespaces(view, sponsored), currency)
         print_quotas(view, [sponsored])
         for tree in await read_trees(session, [quota]):
-            print_tree(view, tree, session.clock())
+            print_tree(view, tree)
     if requests:
         view.line("")
         rows = map(request_row, requests)

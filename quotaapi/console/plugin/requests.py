@@ -155,9 +155,9 @@ async def approve(
     if uid and uid != found:
         raise ConsoleError(f"The request {name} has been replaced: its uid is now {found}.")
     decision = _decision(GRANT, found, message) | terms.granted(request["spec"])
-    await session.try_decision(name, decision)
-    await confirm(session, request, decision, ask=not yes)
-    return await session.decide(name, decision)
+    warnings = await session.try_decision(name, decision)
+    await confirm(session, request, decision, warnings, ask=not yes)
+    return await session.decide(name, decision, shown=warnings)
 
 
 async def deny(session: Session, name: str, *, uid: str, message: str) -> Object:

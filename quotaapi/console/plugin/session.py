@@ -1,7 +1,7 @@
 """Calls the API for the plugin, with the kubeconfig's identity."""
 
 import time
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import Any
@@ -75,12 +75,19 @@ class Session:
     async def create(self, plural: str, obj: Object) -> Object:
         return await self.request("POST", path_of(plural, self.namespace), obj)
 
-    async def decide(self, name: str, decision: Object) -> Object:
-        return await self.request("PUT", self._approval(name), decision)
+    async def decide(self, name: str, decision: Object, shown: Sequence[str] = ()) -> Object:
+        """Stores a decision, and prints the server's warnings unless they were `shown` already."""
+        response = await self.call("PUT", self._approval(name), decision)
+        for warning in response.warnings:
+            if warning not in shown:
+                note(f"Warning: {warning}")
+        decided: Object = response.body
+        return decided
 
-    async def try_decision(self, name: str, decision: Object) -> None:
-        """Raises KubeError if the decision would be refused. Its warnings are left for the real write."""
-        await self.call("PUT", self._approval(name), decision, query={"dryRun": "All"})
+    async def try_decision(self, name: str, decision: Object) -> Sequence[str]:
+        """Returns the server's warnings about a decision, from a dry run. Raises KubeError if it would be refused."""
+        trial = await self.call("PUT", self._approval(name), decision, query={"dryRun": "All"})
+        return trial.warnings
 
     async def patch(self, plural: str, name: str, patch: Object) -> Object:
         path = path_of(plural, self.namespace, name)

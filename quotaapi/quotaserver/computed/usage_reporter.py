@@ -16,6 +16,7 @@ from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.applied_quotas import AppliedQuotas, applied_spec
 from admission.quota.charge_targets import usage_name
 from admission.quota.dependencies import Dependencies
+from admission.quota.spending import millis_of
 from admission.quota.usage import decode, encode, rate_of, without_adjustments
 from admission.quota.views import QuotaView
 from apis.garden.storage_keys import (
@@ -27,6 +28,7 @@ from apis.garden.storage_keys import (
     split_object_key,
 )
 from apis.garden.v1beta1.appliedquota import with_currency
+from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.register import APPLIED_QUOTA, BY_PLURAL, QUOTA, QUOTA_REQUEST, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.usagereport import BILL, DESCENDANTS, GROUPS, KIND, LISTS
@@ -42,6 +44,7 @@ from quotaapi.quotaserver.computed import usage_items, usage_objects
 from quotaapi.quotaserver.computed.biller import Biller
 from quotaapi.quotaserver.computed.descendants import Descendants
 from quotaapi.quotaserver.computed.ledger_indexes import selected_ledgers
+from quotaapi.quotaserver.computed.shares import reported_sums
 from quotaapi.quotaserver.computed.usage_objects import Items, position_of
 from quotaapi.quotaserver.computed.usage_query import Position, UsageQuery
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
@@ -160,6 +163,9 @@ class UsageReporter:
         }
         lists: dict[str, list[Object]] = {name: [] for name in LISTS if name in query.include}
         report = with_currency(_heading(users, query), self._dependencies.currency) | lists
+        is_first_page = query.start == LISTS[0] and not query.after
+        if is_first_page and DESCENDANTS in lists and users.quota.scope is Scope.SHARED:
+            report |= self._sums(users.record, query)
         count = 0
         amounts = 0
         token = ""
@@ -235,7 +241,10 @@ class UsageReporter:
     async def _descendants(self, users: _Users, query: UsageQuery, after: Position) -> Items:
         descendants = Descendants(self._reader, self._views, users.record, query.project)
         async for position, record in _in_order(descendants.records, after):
-            yield position, descendants.item(record)
+            yield position, descendants.item(record) | self._sums(record, query)
+
+    def _sums(self, quota: Record, query: UsageQuery) -> Object:
+        return {"sums": reported_sums(self._reader, self._views, quota, millis_of(query.now))}
 
     async def _objects(self, users: _Users, query: UsageQuery, after: Position) -> Items:
         # An unsorted page needs only the projects that it comes to.

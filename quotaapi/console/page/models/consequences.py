@@ -72,8 +72,6 @@ def budget_consequences(
     `spec` is the new, valid spec. `usages` are the AppliedQuotas in use, or None if they may not be read.
     """
     old, new = _nanos(quota["spec"], "budget", "metrics"), _nanos(spec, "budget", "metrics")
-    for metric in sorted(old.keys() - new.keys()):
-        yield f"The budget of {metric_word(metric)} is removed."
     before, after = dict_at(quota, "spec", "budget"), dict_at(spec, "budget")
     if after.get("whenSpent") == WhenSpent.EXPIRE != before.get("whenSpent"):
         yield "Once the budget is spent, the clusters that spend it will be deleted."

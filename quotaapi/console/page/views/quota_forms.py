@@ -128,12 +128,11 @@ async def _screen(
     hints = metric_hints(stored.get("metrics", ()), classes or {"standard", "premium"})
     parent = parent_of({"spec": stored}) or parent_in(visit.form)
     tree = await read_tree(visit, parent) if parent else None
-    branches = tree.branches(visit.clock()) if tree else []
-    allotments = {it.key: it for root in branches[:1] for it in root.allotments}
+    parent_limits = tree.root.limits if tree else ()
     if selects:
         named = {
             *stored.get("metrics", ()),
-            *(it.name for it in allotments.values() if not it.period),
+            *(limit.metric for limit in parent_limits if not limit.period),
         }
         hints = {it: "" for it in sorted(named) if it not in TEAM_METRICS} | TEAM_METRICS
     may_bind = not (visit.name or selects) and await visit.may("create", "secretbindings")
@@ -147,14 +146,15 @@ async def _screen(
         more_metrics=MORE_METRICS,
         budget_hints=budget_hints(stored, selects=selects),
         other_budget=OTHER_BUDGET,
-        currency=visit.currency
-        or await reader.currency(visit, quotas=[tree.root] if tree else quotas),
+        currency=tree.currency
+        if tree
+        else visit.currency or await reader.currency(visit, "", quotas),
         metrics=[name for name in await pickers.metrics(visit) if name not in hints],
         machine_types=_machine_types(offers),
         namespaces=sorted(namespaces),
         labels=selections.common_labels(namespaces),
         parents=sorted(map("/".join, parents)),
-        allotments=allotments,
+        parent_limits=parent_limits,
         accounts=await binding_forms.accounts(visit, namespace) if may_bind else None,
         may_select=await visit.may("update", "quotas"),
         effects=effects,
@@ -167,14 +167,16 @@ def _machine_types(offers: dict[str, Object]) -> dict[str, Object]:
 
 
 async def delete(visit: Visit) -> Screen:
+    """Shows the server's warnings from a dry run, and deletes the quota once the visitor confirms."""
     await visit.require("delete", "quotas", visit.namespace, visit.name)
     quota = await visit.named("quotas")
-    if visit.posted:
-        with visit.attempt():
+    path = path_of("quotas", visit.namespace, visit.name)
+    warnings: list[str] = []
+    with visit.attempt():
+        if visit.posted:
             options = {"preconditions": {"uid": visit.form.get("uid", "")}}
-            path = path_of("quotas", visit.namespace, visit.name)
             stays = (await visit.call("DELETE", path, options)).body["kind"] != "Status"
             done = "deleting" if stays else "deleted"
             raise web.HTTPSeeOther(f"/?namespace={visit.namespace}&done={done}")
-    bindings = await reader.bindings_for(visit, quota)
-    return Screen("quota_delete", quota=quota, bindings=bindings)
+        warnings = confirming.warnings(await visit.call("DELETE", path, query=confirming.DRY_RUN))
+    return Screen("quota_delete", quota=quota, warnings=warnings)

@@ -1,7 +1,5 @@
 """The list of quotas, and what it shares with the page of one: trees, and the Meters that a quota needs."""
 
-from collections.abc import Sequence
-
 from admission.meter_pricing.charged_metrics import meter_for
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.meter import PODS
@@ -10,7 +8,7 @@ from apis.garden.v1beta1.quota import Scope
 from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import if_allowed
-from quotaapi.console.division import Branch, Tree, read_trees
+from quotaapi.console.division import Tree, read_trees
 from quotaapi.console.fullness import of_quota
 from quotaapi.console.limits import is_shared
 from quotaapi.console.names import key_of
@@ -31,9 +29,9 @@ async def index(visit: Visit) -> Screen:
     )
 
 
-async def shown(visit: Visit, tree: Tree) -> tuple[Sequence[Branch], bool]:
-    """Returns the branches of a tree, and whether the visitor may divide its root."""
-    return tree.branches(visit.clock()), await may_divide(visit, tree.root)
+async def shown(visit: Visit, tree: Tree) -> tuple[Tree, bool]:
+    """Returns a tree, and whether the visitor may divide its root."""
+    return tree, await visit.may("divide", "quotas", *tree.root.key)
 
 
 async def may_divide(visit: Visit, quota: Object) -> bool:

@@ -25,7 +25,7 @@ from quotaapi.console.page.models.form_fields import Form, name_suffix, terms, t
 from quotaapi.console.page.readers import listings
 from quotaapi.console.page.views import start
 from quotaapi.console.page.visit import Screen, Visit, fingerprint
-from quotaapi.kube.errors import AlreadyExists, Forbidden
+from quotaapi.kube.errors import AlreadyExists, Forbidden, Refused
 
 _HALF: Final = "Half"
 """The value of the button that grants half of what was asked for."""
@@ -114,6 +114,8 @@ async def decide(visit: Visit) -> Screen:
         visit.form = terms_form(_offered(request))
     quotas = await reader.quotas_for_decision(visit, request)
     is_sponsor = await visit.may("approve", "quotas", *quota_of(request))
+    may_decide = is_sponsor and await visit.may("update", "quotarequests/approval", *here)
+    warnings = await _warnings_as_requested(visit, request) if may_decide else []
     asked, half = request["spec"], halved(request["spec"])
     is_relied_on = is_granted(request) and any(
         is_shared(each) for each in quotas.applied if quota_of(each) == quota_of(request)
@@ -129,7 +131,9 @@ async def decide(visit: Visit) -> Screen:
         effects=effects,
         confirmation=fingerprint(decision),
         is_sponsor=is_sponsor,
-        may_decide=is_sponsor and await visit.may("update", "quotarequests/approval", *here),
+        may_decide=may_decide,
+        warnings=warnings,
+        warnings_shown=fingerprint(warnings),
         may_withdraw=(is_sponsor or not is_relied_on)
         and await visit.may("delete", "quotarequests", *here),
     )
@@ -139,15 +143,39 @@ async def _decide(visit: Visit, request: Object, decision: Object, version: str)
     """Stores the decision and redirects, or returns the effects that must be confirmed first."""
     if "decidedBy" in request["status"] and visit.form.get("version") != version:
         raise ConsoleError("The decision has changed meanwhile. Read it above first.", 409)
-    if is_granted(request) and visit.form.get("confirm") != fingerprint(decision):
-        action = "replaces" if decision["decision"] == GRANT else "takes back"
-        return [
-            f"This {action} what {visit.namespace} was granted: {more_text(_offered(request))}.",
-            "What exists stays, but cannot grow beyond a lower limit.",
-        ]
-    path = path_of("quotarequests", visit.namespace, visit.name)
-    await visit.call("PUT", f"{path}/approval", decision)
+    path = _approval_path(visit)
+    if visit.form.get("confirm") != fingerprint(decision):
+        warnings = confirming.warnings(
+            await visit.call("PUT", path, decision, query=confirming.DRY_RUN)
+        )
+        effects = [] if fingerprint(warnings) == visit.form.get("warningsShown") else warnings
+        if is_granted(request):
+            action = "replaces" if decision["decision"] == GRANT else "takes back"
+            effects += [
+                f"This {action} what {visit.namespace} was granted: {more_text(_offered(request))}.",
+                "What exists stays, but cannot grow beyond a lower limit.",
+            ]
+        if effects:
+            return effects
+    await visit.call("PUT", path, decision)
     raise web.HTTPSeeOther(f"{visit.request.path}?done=decided")
+
+
+async def _warnings_as_requested(visit: Visit, request: Object) -> list[str]:
+    """Returns the server's warnings about granting all that is requested, from a dry run."""
+    if is_granted(request):
+        return []
+    decision = {"metadata": {"uid": request["metadata"]["uid"]}, "decision": GRANT}
+    try:
+        trial = await visit.call("PUT", _approval_path(visit), decision, query=confirming.DRY_RUN)
+    except Refused:
+        # The visitor may want to grant other terms. If not, the form shows this refusal when it is sent.
+        return []
+    return confirming.warnings(trial)
+
+
+def _approval_path(visit: Visit) -> str:
+    return f"{path_of('quotarequests', visit.namespace, visit.name)}/approval"
 
 
 async def _readable_request(visit: Visit) -> Object:

@@ -1,18 +1,22 @@
 """What the writer of a parent or a child is told, and what is kept from one who may not divide the parent."""
 
 from collections.abc import Collection
+from typing import cast
 
 import pytest
 
-from admission.attributes import CreateAttributes, UpdateAttributes
+from admission.attributes import Attributes, CreateAttributes, UpdateAttributes
 from admission.plugins.child_quotas import ChildQuotas
+from admission.plugins.lookups import MeteredClusters
+from admission.quota.division_sums import Share
 from admission.quota.views import QuotaView, quota_view
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.quota import MAX_CHILDREN, QUOTA, parent_of
+from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
 from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from tests.builders import a_quota
+from tests.builders import a_quota, a_request
 
 
 def a_part(name: str, gpus: int, *, hours: int = 0, period: str = "Month") -> Object:
@@ -37,7 +41,7 @@ def view_of(quota: Object) -> QuotaView:
 
 
 class Department:
-    """Stored quotas, of which only the user `head` may divide any."""
+    """Stored quotas, of which only the user `head` may divide any, and only `auditor` may read their usage."""
 
     def __init__(self, *stored: Object) -> None:
         self._stored = stored
@@ -48,15 +52,36 @@ class Department:
     async def quotas(self, keys: Collection[str]) -> list[QuotaView]:
         return [view for view in map(view_of, self._stored) if view.key in keys]
 
+    def share(self, quota: QuotaView) -> Share:
+        return Share(quota)
+
+    async def if_not_ready(self, quota: QuotaView) -> Object | None:
+        return next((stored for stored in self._stored if view_of(stored).key == quota.key), None)
+
+    async def selected_by(self, _quota: Object) -> dict[str, Object]:
+        return {"ann": {}, "bob": {}, "eve": {}}
+
     async def may(self, user: UserInfo, verb: str, *_target: str) -> bool:
-        return (user.name, verb) == ("head", "divide")
+        return (user.name, verb) in {("head", "divide"), ("auditor", "get")}
 
     async def write(self, quota: Object, user: str = "head") -> list[str]:
         view = view_of(quota)
         old = next((each for each in self._stored if view_of(each).key == view.key), None)
         common = (QUOTA, view.namespace, view.name, UserInfo(user), quota)
         attributes = CreateAttributes(*common) if old is None else UpdateAttributes(*common, old)
-        await ChildQuotas(self, self).validate(attributes)
+        return await self._warnings(attributes)
+
+    async def grant(self, quota: str, terms: Object, user: str) -> list[str]:
+        old = a_request(namespace="ann")
+        old["status"] = {"phase": "Pending"}
+        old["spec"]["quotaRef"] = {"namespace": "research", "name": quota}
+        new = old | {"status": {"phase": "Granted", "granted": terms}}
+        return await self._warnings(
+            UpdateAttributes(QUOTA_REQUEST, "ann", "request", UserInfo(user), new, old, "approval")
+        )
+
+    async def _warnings(self, attributes: Attributes) -> list[str]:
+        await ChildQuotas(self, cast("MeteredClusters", self), self).validate(attributes)
         return attributes.warnings
 
 
@@ -98,3 +123,26 @@ async def test_a_full_parent_takes_no_further_child_and_its_children_can_be_chan
     with pytest.raises(StatusError, match="platform/research has 100 children"):
         await department.write(a_part("more", 1))
     assert await department.write(a_part("team-0", 2)) == []
+
+
+async def test_a_child_of_scope_project_counts_for_each_namespace_before_it_is_ready() -> None:
+    students = a_part("students", 10)
+    students["spec"]["scope"] = "project"
+    parent = a_part("research", 29)
+
+    (as_written,) = await Department(parent).write(students)
+    (as_sibling,) = await Department(parent, students).write(a_part("vision", 1))
+
+    assert "gpu=30," in as_written
+    assert "gpu=31," in as_sibling
+
+
+async def test_a_grant_warns_only_of_what_it_raises_and_only_those_who_may_see_the_parent() -> None:
+    department = Department(a_part("research", 64, hours=10), a_part("vision", 60, hours=20))
+    too_many = {"metrics": {"gpu": "5"}}
+
+    for user in ("head", "auditor"):
+        (warning,) = await department.grant("vision", too_many, user)
+        assert "gpu=65," in warning
+    assert await department.grant("vision", too_many, "team-lead") == []
+    assert await department.grant("vision", {"metrics": {"gpu": "4"}}, "head") == []

@@ -1,0 +1,74 @@
+"""Warns when a request lifts restrictions that the requester may not have in mind: those of child quotas, or a budget.
+
+Deployment tools delete objects in any order, so none of these requests is refused. A dry run gets the same warnings.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from admission.attributes import Attributes, CreateAttributes, is_terminating
+from admission.plugins.lookups import QuotaTree
+from admission.quota.views import QuotaView, budget_of
+from admission.quota.write_rules.protection import describe_users
+from apis.garden.v1beta1.quota import QUOTA, Scope
+from apis.meta.resource import Resource
+from apis.meta.values import Object
+
+_MAX_NAMED_METRICS: Final = 10
+
+
+class QuotaRemovalWarnings:
+    """Says what happens when a quota with children or a budget is deleted, or when a budget is removed from a quota."""
+
+    def __init__(self, tree: QuotaTree) -> None:
+        self._tree = tree
+
+    def handles(self, resource: Resource, operation: str) -> bool:
+        return resource is QUOTA and operation != CreateAttributes.operation
+
+    async def validate(self, attributes: Attributes) -> None:
+        old = attributes.old
+        if old is None or is_terminating(old):
+            return
+        name = f"{attributes.namespace}/{attributes.name}"
+        is_deleted = attributes.obj is None
+        if is_deleted and old["spec"]["scope"] == Scope.SHARED:
+            children = await self._tree.children(attributes.namespace, attributes.name)
+            if children:
+                attributes.warnings.append(_children_warning(name, children))
+        if metrics := _removed_budgets(old, attributes.obj):
+            attributes.warnings.append(_budget_warning(name, metrics, is_deleted=is_deleted))
+
+
+def _removed_budgets(old: Object, new: Object | None) -> list[str]:
+    """Returns the metrics that have a budget in `old` but not in `new`, as their author spelled them."""
+    before = budget_of(old)
+    after = None if new is None else budget_of(new)
+    if before is None:
+        return []
+    kept = {limit.metric for limit in after.limits} if after else set()
+    return [limit.shown for limit in before.limits if limit.metric not in kept]
+
+
+def _children_warning(name: str, children: Sequence[QuotaView]) -> str:
+    names = sorted(f"{child.namespace}/{child.name}" for child in children)
+    return (
+        f"quota {name} is the parent of {describe_users(len(names), 'quota', names)}. Child quotas are not "
+        "deleted with their parent, but their limits and budgets stop applying until a quota with "
+        "the parent's name exists again"
+    )
+
+
+def _budget_warning(name: str, metrics: Sequence[str], *, is_deleted: bool) -> str:
+    listed = ", ".join(metrics[:_MAX_NAMED_METRICS])
+    if len(metrics) > _MAX_NAMED_METRICS:
+        listed += f" and {len(metrics) - _MAX_NAMED_METRICS} more"
+    if is_deleted:
+        return (
+            f"deleting quota {name} also deletes its budget for {listed}. Past spending stays on the "
+            "bill, but a new quota starts with an unspent budget, even if it has the same name"
+        )
+    return (
+        f"the budget for {listed} is removed from quota {name}, which then no longer limits that "
+        "spending. If you add the budget again, what was spent in its period still counts"
+    )

@@ -1,0 +1,99 @@
+"""Adds up the shares that a divided quota has given to its children, and compares them with its own limits and budget.
+
+This is the only place where these sums are computed. The warnings about quotas and grants, and the UsageReport that the
+plugin and the web UI display, all use it. Admission decisions don't: children may add up to more than their parent,
+whose own limit then refuses first (`division.py`).
+
+A quota's share is the most that it allows its namespaces to use together:
+
+* A quota with scope `project` counts once for each namespace that it selects.
+* Grants count, for the parent as well as for its children. A grant on a quota with scope `project` only counts while
+  the quota selects the grant's namespace.
+* Budgets are only added up if they have the same period.
+* A child without a limit on a metric adds nothing to that metric's sum.
+"""
+
+from collections import Counter
+from collections.abc import Sequence, Set
+from dataclasses import dataclass, field
+
+from admission.quota.grants import granted_budget, granted_limits
+from admission.quota.usage import QuotaLimit
+from admission.quota.views import QuotaView
+from apis.garden.v1beta1.budget import Period
+from apis.meta.storage.record import Grants
+
+
+@dataclass(frozen=True, slots=True)
+class Share:
+    """A quota, with everything else that determines how much it allows.
+
+    `namespaces` are the namespaces that it selects; they only matter for scope `project`. `grants` are keyed by the
+    `namespace/name` of their QuotaRequests.
+    """
+
+    quota: QuotaView
+    namespaces: Set[str] = frozenset()
+    grants: Grants = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class DivisionSum:
+    """One limit or budget of a quota, compared with those of its children. All amounts are in nanos.
+
+    `declared` is the amount in the quota's spec, and `period` is None for a limit. `total` is the quota's share,
+    which includes `granted`. `given` is the sum of its children's shares.
+    """
+
+    declared: QuotaLimit
+    period: Period | None
+    total: int
+    granted: int
+    given: int
+
+    @property
+    def key(self) -> tuple[str, Period | None]:
+        """The canonical metric and the period. Only amounts with equal keys are added up."""
+        return self.declared.metric, self.period
+
+    @property
+    def overcommitted(self) -> int:
+        """The amount by which the children's shares exceed the quota's own, or 0."""
+        return max(0, self.given - self.total)
+
+
+def division_sums(parent: Share, children: Sequence[Share]) -> list[DivisionSum]:
+    """Returns a sum for each limit of a quota, followed by one for each metric of its budget."""
+    given = Counter[tuple[str, Period | None]]()
+    for child in children:
+        given.update({amount.key: amount.total for amount in division_sums(child, ())})
+    quota = parent.quota
+    copies = 1 if quota.scope.has_total else len(parent.namespaces)
+    sums = []
+    for declared, raised, period in _with_grants(quota, _effective_grants(parent)):
+        granted = raised.nanos - declared.nanos
+        total = declared.nanos * copies + granted
+        sums.append(DivisionSum(declared, period, total, granted, given[declared.metric, period]))
+    return sums
+
+
+def _effective_grants(share: Share) -> Grants:
+    if share.quota.scope.has_total:
+        return share.grants
+    return {
+        request: grant
+        for request, grant in share.grants.items()
+        if request.partition("/")[0] in share.namespaces
+    }
+
+
+def _with_grants(
+    quota: QuotaView, grants: Grants
+) -> list[tuple[QuotaLimit, QuotaLimit, Period | None]]:
+    """Returns each limit and budget as it is declared, the same with the grants added, and its period."""
+    limits = zip(quota.limits, granted_limits(quota.limits, grants), strict=True)
+    found: list[tuple[QuotaLimit, QuotaLimit, Period | None]] = [(*pair, None) for pair in limits]
+    if quota.budget is not None and (raised := granted_budget(quota.budget, grants)) is not None:
+        budgets = zip(quota.budget.limits, raised.limits, strict=True)
+        found += [(*pair, quota.budget.period) for pair in budgets]
+    return found
