@@ -3,8 +3,8 @@
 A quota refuses only what it is asked about. For pods and the other objects of a cluster, a Meter has to ask. So each
 metric that the quota limits is traced to the Meters that can charge it, and every one of them has to exist, be ready,
 refuse, and cover the quota's namespaces. A metric that no Meter is known to charge is no fault, because programs may
-claim any name. The exceptions are `cpu` and `memory`, which in a ResourceQuota mean the requests of pods, and
-`cost` where pods are metered without prices.
+claim any name. The exceptions are names that are clearly meant for the objects of a cluster, such as `cpu`,
+`nvidia.com/gpu` and `secrets` (see `correction_of`).
 
 The stored condition, the AppliedQuota and the warnings of a write all come from `judge`. They differ only in the
 namespaces that they pass, and a verdict names no others. Its readers may have no right to read Meters, so it quotes
@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics, meter_for
 from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.common import some_names
+from apis.garden.v1beta1.common import NO_LIMITS, some_names
 from apis.garden.v1beta1.meter import DENY, IGNORE, NODES, OBSERVE, PODS
 from apis.garden.v1beta1.meter_status import (
     EMERGENCY_ANNOTATION,
@@ -44,6 +44,8 @@ PATIENCE: Final = timedelta(minutes=2)
 
 _NEVER_METERED: Final = "kube-system"
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
+_DEVICE_VENDORS: Final = ("nvidia.com/", "amd.com/", "gpu.intel.com/")
+_OBJECT_COUNTS: Final = ("configmaps", "replicationcontrollers", "resourcequotas", "secrets")
 _MAX_NAMED: Final = 10
 """The most faults in a message, and the most namespaces in a command."""
 
@@ -101,6 +103,8 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     `namespaces` are the Namespaces to judge, by name, or None if they are not known at present.
     """
     charging = {metric: metering.charging(metric) for metric in limited_metrics(quota["spec"])}
+    if not charging:
+        return Verdict("False", NO_LIMITS, "the quota has no limit or budget, so it only counts")
     meters = sorted({meter for each in charging.values() for meter in each}, key=lambda it: it.name)
     uncharged = [metric for metric, each in charging.items() if not each]
     found = list(_of_uncharged(uncharged, metering))
@@ -121,7 +125,25 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
         users = "Shoots and QuotaClaims" if metering.has_profiles else "QuotaClaims"
         said.append(f"only {users} are known to count against {some_names(uncharged)}")
     reason = found[0].reason if found else "Metered" if meters else "NoMeterNeeded"
-    return Verdict("True", reason, "; ".join(said) or "the quota limits no metric")
+    return Verdict("True", reason, "; ".join(said))
+
+
+def correction_of(metric: str, metering: Metering) -> str:
+    """Returns what to do about a metric that no Meter charges, or an empty string if claims or Shoots may use it."""
+    resource = metric.removeprefix("limits.")
+    if metric in _OBJECT_COUNTS:
+        return f"to limit their number, use count/{metric} and create the Meter {metric}"
+    if resource.startswith(_DEVICE_VENDORS) or (resource != metric and "/" in resource):
+        return f"to limit pods, use requests.{resource}"
+    if metering.has_profiles:
+        return ""
+    if metric in ("cpu", "memory"):
+        return f"to limit pods, use requests.{metric}"
+    if metric == "gpu":
+        return "to limit pods, use a name such as requests.nvidia.com/gpu"
+    if metric == COST and PODS in metering.meters:
+        return "give the Meter pods prices with `kubectl edit meter pods`"
+    return "create the Meter pods, and give it prices" if metric == COST else ""
 
 
 def _of_uncharged(metrics: Sequence[str], metering: Metering) -> Iterator[Verdict]:
@@ -130,14 +152,8 @@ def _of_uncharged(metrics: Sequence[str], metering: Metering) -> Iterator[Verdic
     for metric in metrics:
         if name := meter_for(metric):
             missing.setdefault(name, []).append(metric)
-        elif metric in ("cpu", "memory") and not metering.has_profiles:
-            message = f"nothing charges {metric}: to limit pods, use requests.{metric}"
-            yield Verdict("False", "NothingCharges", message)
-        elif metric == COST and PODS in metering.meters and not metering.has_profiles:
-            message = (
-                f"nothing charges {COST}: give the Meter pods prices with `kubectl edit meter pods`"
-            )
-            yield Verdict("False", "NothingCharges", message)
+        elif correction := correction_of(metric, metering):
+            yield Verdict("False", "NothingCharges", f"nothing charges {metric}: {correction}")
     for name, needing in missing.items():
         message = f"no Meter charges {some_names(needing)}: create the Meter {name}"
         yield Verdict(

@@ -10,10 +10,11 @@ from itertools import islice
 from typing import Final
 
 from admission.attributes import Attributes, CreateAttributes
-from admission.enforcement import Metering, judge
+from admission.enforcement import Metering, correction_of, judge
 from admission.meter_pricing.charged_metrics import meter_for
 from admission.plugins.lookups import MeteredClusters
 from apis.garden.v1beta1.budget import limited_metrics
+from apis.garden.v1beta1.common import NO_LIMITS
 from apis.garden.v1beta1.meter import METER, NODES, PODS, count_metric
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quota import QUOTA, selector_of
@@ -70,7 +71,7 @@ class EnforcementWarnings:
         return [
             *(
                 [f"the quota is not enforced: {verdict.message}"]
-                if verdict.status == "False"
+                if verdict.status == "False" and verdict.reason != NO_LIMITS
                 else ()
             ),
             *(f"spec.metrics: {each}" for each in advice),
@@ -100,25 +101,21 @@ def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:
     named = set(map(count_metric, meters)).union(*(it.metrics.named for it in meters.values()))
     may_be_for_pods = PODS in meters or not metering.has_profiles
     for metric in metrics:
-        if metering.charging(metric):
+        if metering.charging(metric) or correction_of(metric, metering):
             continue
-        if may_be_for_pods and (instead := _for_pods(metric, metrics, metering)):
+        if may_be_for_pods and (instead := _for_pods(metric, metrics)):
             yield f"no Meter charges {metric}: to limit pods, {instead}"
         elif similar := get_close_matches(metric, named - set(metrics), 1, _SIMILARITY):
             yield f"no Meter charges {metric}: did you mean {similar[0]}?"
 
 
-def _for_pods(metric: str, metrics: Sequence[str], metering: Metering) -> str:
-    """Returns what to do about a metric that seems to be meant for pods, or an empty string."""
-    resource = metric.removeprefix("limits.")
-    if meter_for(metric) or f"requests.{resource}" in metrics:
+def _for_pods(metric: str, metrics: Sequence[str]) -> str:
+    """Returns what to do about a metric that Shoots or claims can use but that may be meant for pods, or an empty string."""
+    if meter_for(metric) or f"requests.{metric}" in metrics:
         return ""
     if metric == COST:
-        is_in_verdict = PODS in metering.meters and not metering.has_profiles
-        return "" if is_in_verdict else "give the Meter pods prices"
-    if metric == "gpu" and not any(meter_for(each) == PODS and "/" in each for each in metrics):
+        return "give the Meter pods prices"
+    if metric == "gpu" and not any(meter_for(name) == PODS and "/" in name for name in metrics):
         return "use a name such as requests.nvidia.com/gpu"
-    # Without a CloudProfile, the verdict has said the same about cpu and memory.
-    is_compute = metric in ("cpu", "memory") and metering.has_profiles
-    is_extended = resource.endswith("/gpu") or ("/" in resource and resource != metric)
-    return f"use requests.{resource}" if is_compute or is_extended else ""
+    is_pod_resource = metric in ("cpu", "memory") or metric.endswith("/gpu")
+    return f"use requests.{metric}" if is_pod_resource else ""

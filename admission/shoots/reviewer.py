@@ -1,10 +1,11 @@
-"""Judges writes of shoots without carrying them out, for QuotaReviews."""
+"""Judges writes of shoots and claims without carrying them out, for QuotaReviews."""
 
 from contextlib import suppress
 
 from admission.interface import ObjectWrite
 from admission.quota.balances import Balances, QuotaAccount
 from admission.quota.budget_status import budget_status
+from admission.quota.charged_kind import ChargedKind
 from admission.quota.dependencies import Dependencies
 from admission.quota.spending_ledgers import idle_spending_keys
 from admission.quota.usage import left_of, shown
@@ -53,9 +54,9 @@ class ShootReviewer:
         self._dependencies = dependencies
         self._max_object_bytes = max_object_bytes
 
-    async def review(self, write: ObjectWrite) -> Reviewed:
+    async def review(self, write: ObjectWrite, kind: ChargedKind = SHOOT_KIND) -> Reviewed:
         """Judges a write. Raises like `QuotaAdmission.admit`, but returns refusals."""
-        change = ChargedChange(write, SHOOT_KIND, self._views)
+        change = ChargedChange(write, kind, self._views)
         check_size(write, change.size_bytes, self._max_object_bytes)
         path, namespaces = change.path, self._dependencies.namespaces
         for attempt in range(ATTEMPTS):
@@ -98,7 +99,7 @@ class ShootReviewer:
             if not keys.missing and keys.keys <= needed:
                 return revision, snapshots
             needed |= keys.keys | keys.missing
-        raise errors.timeout("the quotas of the shoot kept changing", 1)
+        raise errors.timeout("the quotas kept changing", 1)
 
 
 def quota_figures(judgement: Judgement) -> list[Object]:

@@ -6,7 +6,7 @@ from datetime import UTC, date, datetime, time
 from typing import Final
 
 from apis.garden.v1beta1.amounts import PlainUnit, metric_title, readable
-from apis.garden.v1beta1.common import enforced_condition, quota_of
+from apis.garden.v1beta1.common import NO_LIMITS, enforced_condition, quota_of
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotarequest import terms_text
 from apis.garden.v1beta1.secretbindings import quotas_of
@@ -26,6 +26,8 @@ _SPANS: Final = (("years", 365 * 86400), ("days", 86400), ("hours", 3600), ("min
 def why_not_enforced(quota: Object) -> str:
     """Returns a clause such as "is not enforced: ..." for a Quota or AppliedQuota, or "" if there is no doubt."""
     condition = enforced_condition(quota)
+    if condition and condition.get("reason") == NO_LIMITS:
+        return ""
     if condition is None or condition["status"] == "True":
         return ""
     verb = "is not" if condition["status"] == "False" else "may not be"

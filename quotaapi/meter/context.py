@@ -1,14 +1,17 @@
 """Holds what the work for all Meters shares, like the ControllerContext of kube-controller-manager."""
 
+import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.quota import MAX_DEPTH, parent_of
+from apis.meta.clock import utc_now
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import at, dict_at, text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.events import EventRecorder
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
 from quotaapi.kube.listing import list_all
@@ -85,6 +88,7 @@ class MeterContext:
         self.cluster, self.server, self.settings = cluster, server, settings
         self.limited: frozenset[str] = frozenset()
         self.is_emergency = False
+        self.events = EventRecorder(cluster, utc_now, monotonic=time.monotonic)
         self._limits_changed = limits_changed
         namespace, name = settings.shoot or ("", "")
         self.review_batcher = Batcher(server, CLAIMS.path(namespace))

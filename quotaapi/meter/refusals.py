@@ -1,17 +1,26 @@
 """Words the meter's refusals for the author of an object, who knows nothing of its claim."""
 
 from collections.abc import Iterable, Sequence
+from datetime import timedelta
+from typing import Final
 
+from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT
 from apis.garden.v1beta1.refusal_causes import ExceededLimit, Shortage, shortages_of
+from apis.meta.clock import utc_now
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
+from quotaapi.kube.events import ClusterEvent, reference_to
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claims import ClaimRefused
 from quotaapi.meter.inventory import Inventory
+from quotaapi.meter.pricing.built_in import is_gated
 from quotaapi.meter.slow_start import Workload
+
+_MAX_EVENT_MESSAGE: Final = 1024
+_EVENT_LIFETIME: Final = timedelta(minutes=10)
 
 
 def forbidden(
@@ -26,6 +35,29 @@ def forbidden(
 def unavailable(why: object) -> StatusError:
     """Returns a 503. It has no Retry-After, or client-go would silently try ten times."""
     return StatusError(503, "ServiceUnavailable", f"the quotas cannot be checked, try again: {why}")
+
+
+def gate_event(meter: str, request: Object, response: Object) -> ClusterEvent | None:
+    """Returns the Event for a refused request if it would have removed a pod's last scheduling gate, or else None.
+
+    Only the controller that owns the gate gets the refusal. Without an Event, the pod's author would not see why
+    the pod waits.
+    """
+    old = request.get("oldObject")
+    if meter != PODS or request.get("dryRun") or not old:
+        return None
+    if not is_gated(old) or is_gated(request["object"]):
+        return None
+    now = utc_now()
+    message = f"The last scheduling gate cannot be removed: {response['status']['message']}"
+    return ClusterEvent(
+        reference_to(old),
+        "ExceededQuota",
+        message[:_MAX_EVENT_MESSAGE],
+        happened=now,
+        until=now + _EVENT_LIFETIME,
+        warning=True,
+    )
 
 
 def too_many_pending(inventory: Inventory, key: Key) -> StatusError:

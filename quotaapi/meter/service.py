@@ -148,6 +148,7 @@ class MeterService:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._context.review_batcher.run())
             tasks.create_task(self._context.controller_batcher.run())
+            tasks.create_task(self._context.events.run())
             informers = (self._meters, *self._context.informers)
             for informer in informers:
                 tasks.create_task(informer.run())

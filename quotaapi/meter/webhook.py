@@ -83,6 +83,8 @@ class Webhook:
             except StatusError as error:
                 response, result = _after_refusal(inventory, error)
         _REVIEWS.labels(name, result).inc()
+        if result == "refused" and (event := refusals.gate_event(name, request, response)):
+            self._context.events.offer(event)
         if response["allowed"] and wants_quote(request):
             response.setdefault("warnings", []).extend(await _quote(inventory, request["object"]))
         return response

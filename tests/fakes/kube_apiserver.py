@@ -40,6 +40,7 @@ class Served(NamedTuple):
 
 
 RESOURCES = {
+    "events": Served("v1", "Event"),
     "namespaces": Served("v1", "Namespace", namespaced=False),
     "nodes": Served("v1", "Node", namespaced=False),
     "persistentvolumeclaims": Served("v1", "PersistentVolumeClaim"),

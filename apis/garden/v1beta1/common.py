@@ -129,6 +129,9 @@ QUOTA_COLUMN = Column(
 ENFORCED = "Enforced"
 """The condition that says whether what exceeds a quota with a selector is refused. Only the server sets it."""
 
+NO_LIMITS = "NoLimits"
+"""The reason of `Enforced: False` for a quota that only counts. That is intended, so nobody is warned about it."""
+
 
 def enforced_condition(obj: Object | None) -> Object | None:
     """Returns the condition `Enforced` of a Quota or AppliedQuota, or None if it has none."""

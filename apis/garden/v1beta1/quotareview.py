@@ -1,11 +1,17 @@
-"""QuotaReview: asks whether a Shoot would be admitted, and how it would affect its quotas. Nothing is stored."""
+"""QuotaReview: asks whether amounts or a Shoot would be admitted, and how they would affect the quotas. Nothing is stored."""
+
+from collections.abc import Iterator
 
 from apis.garden.v1beta1.budget import budget_status
-from apis.garden.v1beta1.common import MAX_METRICS
+from apis.garden.v1beta1.common import MAX_METRICS, metric_name_errors, metric_quantities
 from apis.garden.v1beta1.quota import SCOPES
+from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.group import GARDEN_V1BETA1
+from apis.meta import field_errors
 from apis.meta.columns import text_cell
+from apis.meta.field_errors import FieldError
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.common_fields import namespace_name, object_name
 from apis.meta.schema.schema import Schema
@@ -20,8 +26,35 @@ from apis.meta.schema.structural import (
     Struct,
 )
 from apis.meta.storage.record import Header
-from apis.meta.unstructured import at, list_at, text_at
+from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
+
+_SPEC = Struct(
+    doc="The question. Set either `metrics` or `shoot`.",
+    fields={
+        "metrics": metric_quantities(
+            "Amounts that would be added to the usage of the namespace, such as the resource requests of "
+            "new pods. They are checked against all limits and budgets, like a new QuotaClaim."
+        ),
+        "secretBindingRef": Struct(
+            doc="With `metrics`: a binding in the namespace whose quotas are checked too.",
+            fields={
+                "kind": String(
+                    doc="The kind of the binding.",
+                    enum=tuple(BINDING_PLURALS),
+                    default=DEFAULT_BINDING_KIND,
+                ),
+                "name": object_name("The name of the binding."),
+            },
+            required=("kind", "name"),
+        ),
+        "shoot": Struct(
+            doc="A Shoot as it would be created or, if its name exists, updated. See "
+            "`kubectl explain shoot`.",
+            preserve_unknown=True,
+        ),
+    },
+)
 
 _METRIC = Struct(
     doc="The amounts of one metric.",
@@ -37,7 +70,7 @@ _METRIC = Struct(
 )
 
 _QUOTA = Struct(
-    doc="A quota of the Shoot's binding.",
+    doc="A quota that selects the namespace, or a quota of the binding.",
     fields={
         "namespace": namespace_name("The namespace of the quota."),
         "name": object_name("The name of the quota."),
@@ -78,12 +111,12 @@ _CAUSE = Struct(
 _STATUS = Struct(
     doc="The answer. It is the server's own.",
     fields={
-        "allowed": Boolean(doc="Whether the Shoot would be created or updated."),
-        "reason": String(doc="The message of the refusal. Absent if the Shoot is allowed."),
+        "allowed": Boolean(doc="Whether the amounts or the Shoot would be admitted."),
+        "reason": String(doc="The message of the refusal. Absent if `allowed` is true."),
         "causes": ListOf(doc="The causes of the refusal.", items=_CAUSE),
         "quotas": ListOf(
-            doc="The quotas that the Shoot is charged to. Absent if it cannot be charged, for example because "
-            "it is invalid.",
+            doc="The quotas that would be charged. Absent if nothing can be charged, for example because "
+            "the Shoot is invalid.",
             items=_QUOTA,
         ),
         "workers": ListOf(
@@ -101,6 +134,17 @@ _STATUS = Struct(
         ),
     },
 )
+
+
+def _rules(review: Object, _old: Object | None) -> Iterator[FieldError]:
+    spec = dict_at(review, "spec")
+    if "shoot" in spec:
+        for field in sorted(spec.keys() & {"metrics", "secretBindingRef"}):
+            yield field_errors.forbidden(f"spec.{field}", "may not be set together with spec.shoot")
+    elif "metrics" not in spec:
+        yield field_errors.required("spec.metrics", "set either spec.metrics or spec.shoot")
+    elif len(metrics := dict_at(spec, "metrics")) <= MAX_METRICS:
+        yield from metric_name_errors("spec.metrics", metrics)
 
 
 def _reason(obj: Object, _header: Header) -> object:
@@ -123,20 +167,10 @@ QUOTA_REVIEW = Resource(
     singular="quotareview",
     schema=Schema(
         Struct(
-            doc="Asks whether a Shoot would be admitted, without creating it. The answer is in `status`. "
+            doc="Asks whether additional amounts or a Shoot would fit, without creating anything. The answer is in `status`. "
             "Nothing is stored, so QuotaReviews can only be created.",
             fields={
-                "spec": Struct(
-                    doc="The question.",
-                    fields={
-                        "shoot": Struct(
-                            doc="A Shoot as it would be created or, if its name exists, updated. See "
-                            "`kubectl explain shoot`.",
-                            preserve_unknown=True,
-                        )
-                    },
-                    required=("shoot",),
-                ),
+                "spec": _SPEC,
                 "status": _STATUS,
             },
             required=("spec",),
@@ -147,12 +181,13 @@ QUOTA_REVIEW = Resource(
             "Allowed",
             _allowed,
             type="boolean",
-            description="Whether the Shoot would be created or updated.",
+            description="Whether the amounts or the Shoot would be admitted.",
         ),
         Column("Largest", _largest, description="The largest autoScalerMax of each worker group."),
         Column("Expires", text_cell("status", "expires"), description="When it would be deleted."),
         Column("Reason", _reason, description="The message of the refusal."),
     ),
+    rules=lambda new, old: list(_rules(new, old)),
     verbs=("create",),
     writers="edit",
 )

@@ -31,6 +31,10 @@ rules:
 - apiGroups: [""]
   resources: ["namespaces"]
   verbs: ["get", "list", "watch"]
+# To tell the author of a gated pod why it waits.
+- apiGroups: [""]
+  resources: ["events"]
+  verbs: ["create"]
 # For the path of the replicas in a resource with the subresource scale.
 - apiGroups: ["apiextensions.k8s.io"]
   resources: ["customresourcedefinitions"]

@@ -13,6 +13,7 @@ from quotaapi.apiserver.registry import create, interpret, object_validation
 from quotaapi.apiserver.registry.create import NewObject
 from quotaapi.apiserver.registry.request_options import WriteOptions, Written
 from quotaapi.apiserver.registry.store_options import StoreOptions
+from quotaapi.quotaserver.computed.amounts_review import review_amounts
 from quotaapi.quotaserver.computed.computed_rest import ComputedRest
 from quotaapi.quotaserver.computed.shoot_review import Bounds, Question, ShootReview
 
@@ -26,6 +27,7 @@ class QuotaReviewRest(ComputedRest):
     def __init__(self, shoots: StoreOptions, reviewer: ShootReviewer, bounds: Bounds) -> None:
         super().__init__(QUOTA_REVIEW)
         self._store = replace(shoots, resource=QUOTA_REVIEW)
+        self._reviewer = reviewer
         self._review = ShootReview(shoots, reviewer, bounds)
 
     async def create(
@@ -36,10 +38,13 @@ class QuotaReviewRest(ComputedRest):
         with offload.count_waiting(size if size >= LARGE_BYTES else 0):
             new = await offload.run_if_large(size, self._decode, user, namespace, body, options)
             obj = new.attributes.obj
-            write = replace(options, dry_run=True)
-            question = Question(user, namespace, obj["spec"]["shoot"], size, write)
             try:
-                obj["status"] = await self._review.answer(question)
+                if "shoot" in obj["spec"]:
+                    write = replace(options, dry_run=True)
+                    question = Question(user, namespace, obj["spec"]["shoot"], size, write)
+                    obj["status"] = await self._review.answer(question)
+                else:
+                    obj["status"] = await review_amounts(self._reviewer, new.attributes)
             except interpret.LOWER_ERRORS as error:
                 raise interpret.write_error(error, QUOTA_REVIEW, "create", "") from error
             warnings = [*new.attributes.warnings, *obj["status"].get("warnings", ())]

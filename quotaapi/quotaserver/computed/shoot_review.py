@@ -94,7 +94,7 @@ class ShootReview:
             revision, stored = await store.transactor.read((key,))
             if stored[key].mod_revision != (record.mod_revision if record else 0):
                 return None
-            return _status(invalid, revision)
+            return review_status(invalid, revision)
         refusal = await self._refusal(attributes)
         write = ObjectWrite(attributes, store.key(question.namespace, attributes.name), None)
         if isinstance(attributes, UpdateAttributes) and record is not None:
@@ -103,7 +103,7 @@ class ShootReview:
             reviewed = await self._reviewer.review(write)
         except TransactionConflict:
             return None
-        status = _status(refusal or reviewed.refusal, reviewed.revision)
+        status = review_status(refusal or reviewed.refusal, reviewed.revision)
         if expires := attributes.obj["metadata"].get("annotations", {}).get(EXPIRATION):
             status["expires"] = expires
         if reviewed.judgement is not None:
@@ -184,7 +184,7 @@ class ShootReview:
         return None
 
 
-def _status(refusal: StatusError | None, revision: int) -> Object:
+def review_status(refusal: StatusError | None, revision: int) -> Object:
     """Returns the review's verdict. Raises the refusal if it is really a failure of the server or its storage."""
     version = str(list_version(revision))
     if refusal is None:

@@ -132,3 +132,15 @@ class TestBilling:
         assert Counter(answer.status for answer in answers) == {200: 2, 403: 10}
         assert all("exceeded quota" in it.message for it in answers if it.status == 403)
         assert await metered.used(team) == {"requests.cpu": "2"}
+        refused = {
+            name for name, answer in zip(names, answers, strict=True) if answer.status == 403
+        }
+
+        async def refused_pods_have_events() -> bool:
+            events = await metered.kube.request("GET", f"/api/v1/namespaces/{team}/events")
+            reported = [
+                event for event in events.body["items"] if event["reason"] == "ExceededQuota"
+            ]
+            return {event["involvedObject"]["name"] for event in reported} == refused
+
+        await until(refused_pods_have_events)

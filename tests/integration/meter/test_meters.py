@@ -221,7 +221,7 @@ async def test_requests_that_a_meter_charges_through_pod_resources_get_no_warnin
         ("count/jobs.batch", "create the Meter jobs.batch"),
         ("requests.storage", "create the Meter persistentvolumeclaims"),
         ("services.loadbalancers", "create the Meter services"),
-        (f"pods limits.cpu gpu requests.nvidia.com/gpu ray.io/gpu count/pods {LICENSES}", ""),
+        (f"pods limits.cpu requests.nvidia.com/gpu ray.io/gpu count/pods {LICENSES}", ""),
     ],
 )
 async def test_a_metric_that_is_probably_not_the_intended_one_gets_a_warning(

@@ -1,6 +1,8 @@
-"""The verdict that needs a lost watch. tests/integration/quotas/test_enforced.py has the others."""
+"""Verdicts that need no server. tests/integration/quotas/test_enforced.py has the others."""
 
 from datetime import UTC, datetime
+
+import pytest
 
 from admission.enforcement import Metering, MeterState, judge
 from apis.garden.v1beta1.meter_status import derive_ready
@@ -18,3 +20,24 @@ def test_a_quota_is_not_said_to_be_enforced_while_the_namespaces_are_unknown() -
 
     assert judge(quota, None, metering)[:2] == ("Unknown", "NamespacesUnknown")
     assert judge(quota, {"shop": a_core("Namespace", "shop")}, metering)[:2] == ("True", "Metered")
+
+
+@pytest.mark.parametrize(
+    ("metrics", "status", "reason"),
+    [
+        *(
+            ([metric], "False", "NothingCharges")
+            for metric in ("gpu", "nvidia.com/gpu", "limits.nvidia.com/gpu", "cost")
+        ),
+        (["secrets"], "False", "NothingCharges"),
+        (["configmaps"], "False", "NothingCharges"),
+        ([], "False", "NoLimits"),
+        (["example.com/licenses"], "True", "NoMeterNeeded"),
+    ],
+)
+def test_a_quota_that_limits_nothing_is_not_enforced(metrics, status, reason) -> None:
+    quota = a_quota(scope="shared", selects={})
+    quota["spec"]["metrics"] = dict.fromkeys(metrics, "1")
+    metering = Metering({}, has_profiles=False, now=datetime.now(UTC))
+
+    assert judge(quota, {}, metering)[:2] == (status, reason)

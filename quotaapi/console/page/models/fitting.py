@@ -107,11 +107,6 @@ def allowed_types(types: Iterable[Object], allowance: Allowance) -> list[Object]
     ]
 
 
-def needs_of_amounts(amounts: Mapping[str, int], quotas: Iterable[Object]) -> list[Need]:
-    """Returns the needs of nanos, given by canonical metric, in the AppliedQuotas."""
-    return [Need(each, amounts.get(each.metric, 0)) for each in applied_limits(quotas)]
-
-
 def deciding(needs: Iterable[Need]) -> list[Need]:
     """Returns one need for each metric that changes: that in the quota with the least room. Shortages come first."""
     found: dict[str, Need] = {}

@@ -5,7 +5,7 @@ from decimal import Decimal
 from typing import Final
 
 from apis.garden.v1beta1.amounts import metric_noun
-from apis.garden.v1beta1.common import enforced_condition
+from apis.garden.v1beta1.common import NO_LIMITS, enforced_condition
 from apis.garden.v1beta1.quota import parent_of
 from apis.garden.v1beta1.secretbindings import secret_of
 from apis.meta.unstructured import own_namespace, text_at
@@ -54,6 +54,8 @@ def _exported(title: str, *path: str) -> TableColumn[Object]:
 def enforcement(quota: Object) -> Cell:
     """Returns the badge for the condition `Enforced`. It is empty for a quota without a selector."""
     condition = enforced_condition(quota)
+    if condition and condition.get("reason") == NO_LIMITS:
+        return Cell("Only counts")
     return _ENFORCEMENT[condition["status"]] if condition else Cell()
 
 

@@ -1,12 +1,14 @@
-"""The "Would it fit?" pages: one for a cluster, which the API reviews, and one for plain amounts."""
+"""The "Would it fit?" pages: one for a cluster and one for plain amounts. The server answers both, with a QuotaReview."""
 
 import asyncio
 from collections.abc import Sequence
 from typing import Final
 
 from admission.meter_pricing.charged_metrics import meter_for
+from admission.quota.usage import Usage, encode
 from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
+from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND
 from apis.garden.v1beta1.workers import OWN_VOLUMES, provider_of, workers_of
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import NANOS
@@ -49,7 +51,7 @@ async def cluster(visit: Visit) -> Screen:
 
 async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dict[str, object]:
     """Reviews the cluster, and returns the variables that show the result."""
-    review = await _review(visit, shoot)
+    review = await _review(visit, {"shoot": shoot})
     applied = await if_allowed(visit.items("appliedquotas", visit.namespace)) or []
     needs = fitting.needs_of_review(review, applied)
     allowance = fitting.allowance_of_review(review, applied)
@@ -70,24 +72,27 @@ async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dic
 
 
 async def plain_amounts(visit: Visit) -> Screen:
-    """Compares amounts with the AppliedQuotas, because members may not write a claim, even as a dry run."""
+    await visit.require("create", "quotareviews", visit.namespace)
     applied = await visit.items("appliedquotas", visit.namespace)
     bindings = await if_allowed(reader.listed_bindings(visit, visit.namespace)) or ()
     names = sorted(set[str]().union(*map(bindings_of, applied)))
     binding = visit.form.setdefault("binding", next(iter(names), ""))
-    allowance, needs, spent = allowance_of(applied, binding, bindings), None, []
+    allowance = allowance_of(applied, binding, bindings)
+    review: Object = {}
+    needs: list[fitting.Need] = []
     if visit.posted:
         with visit.attempt():
             if binding not in ("", *names):
                 raise ConsoleError.at(
                     "binding", "This binding has changed or is gone. Choose again"
                 )
-            # Whatever is charged is a claim, or has one.
-            wanted = {CLAIM_COUNT: NANOS} | amounts(visit.form)
-            needs = fitting.needs_of_amounts(wanted, allowance.quotas)
-            # Members may not read the prices, so whatever a pod requests is taken to cost money.
-            grown = {COST for it in wanted if wanted[it] and meter_for(it) == PODS}
-            spent = [it for it in allowance.spent if wanted.get(it.metric) or it.metric in grown]
+            wanted = amounts(visit.form)
+            review = await _review(visit, _question(wanted, binding, bindings))
+            needs = [
+                need
+                for need in fitting.needs_of_review(review, applied)
+                if need.missing or need.of.metric != COST or COST in wanted
+            ]
     return Screen(
         "fit_amounts",
         metrics=sorted(
@@ -95,10 +100,23 @@ async def plain_amounts(visit: Visit) -> Screen:
         ),
         bindings=names,
         allowance=allowance,
-        checked=needs is not None,
-        may_review=bool(bindings) and await visit.may("create", "quotareviews", visit.namespace),
-        **await _verdict(visit, needs or [], spent),
+        review=review,
+        objections=[*fitting.too_fast(review), *objections(review)],
+        has_bindings=bool(bindings),
+        **await _verdict(visit, needs, fitting.refusing_budgets(review, allowance)),
     )
+
+
+def _question(wanted: Usage, binding: str, bindings: Sequence[Object]) -> Object:
+    """Returns the spec of the QuotaReview for the amounts in the form."""
+    implied = {CLAIM_COUNT: NANOS}  # Every charged object is a claim, or has one.
+    if any(nanos and meter_for(metric) == PODS for metric, nanos in wanted.items()):
+        implied[COST] = 1  # Users can't read the prices, so pods are assumed to cost something.
+    spec: Object = {"metrics": encode(implied | wanted)}
+    if binding:
+        kinds = (found["kind"] for found in bindings if found["metadata"]["name"] == binding)
+        spec["secretBindingRef"] = {"kind": next(kinds, DEFAULT_BINDING_KIND), "name": binding}
+    return spec
 
 
 async def _verdict(
@@ -114,8 +132,8 @@ async def _verdict(
     }
 
 
-async def _review(visit: Visit, shoot: Object) -> Object:
-    question = new_object("QuotaReview", spec={"shoot": shoot})
+async def _review(visit: Visit, spec: Object) -> Object:
+    question = new_object("QuotaReview", spec=spec)
     answer = await visit.call("POST", path_of("quotareviews", visit.namespace), question)
     status: Object = answer.body["status"]
     return status
@@ -148,7 +166,7 @@ async def _other_types(
         admitted = []
         for machine in fitting.candidates(needs, usable, types[own], machines)[:_MAX_TYPES]:
             worker["machineType"] = machine["name"]
-            if (await _review(visit, shoot))["allowed"]:
+            if (await _review(visit, {"shoot": shoot}))["allowed"]:
                 admitted.append(machine)
         worker["machineType"] = own
         if admitted:

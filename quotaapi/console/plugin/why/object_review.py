@@ -1,35 +1,34 @@
 """Finds out whether an object of the cluster fits, by writing it as a dry run, which the meter judges.
 
 A workload costs what its pods cost, and a dry run creates none. So one pod, and one of each volume
-claim, is a dry run of its own. That shows what admission adds, such as defaults and sidecars. All
-replicas together are then compared with what the namespace's quotas have left. The meter tells what each
-dry run is charged. Where it does not, the comparison assumes that pods and volume claims are metered,
-and lacks what prices and expressions charge. The verdict says so if a quota limits such a metric.
+claim, is a dry run of its own. That shows what admission adds, such as defaults and sidecars, and the meter
+tells what each dry run is charged. The server then reviews the sum over all replicas, in a QuotaReview.
+
+If the meter does not tell a charge, the sum has only the built-in metrics, and lacks what prices and expressions
+charge. The verdict says so if a quota has a limit or a budget for such a metric.
 """
 
 from collections import Counter
-from collections.abc import Iterator
-from dataclasses import asdict, dataclass, field
-from typing import Final
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from admission.meter_pricing.quote import FIELD_MANAGER, parse_quote
-from admission.quota.refusal import exceeded
-from admission.quota.usage import Usage, encode, limits_of
+from admission.quota.usage import Usage, encode
 from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.meter import PODS
-from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.refusal_causes import ExceededLimit, refusal_message, shortages_of
-from apis.meta.types.quantity import nanos_of
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
+from apis.garden.v1beta1.refusal_causes import ExceededLimit, shortages_of
+from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import ConsoleError, path_of
+from quotaapi.console.calls import ConsoleError, if_readable, new_object, path_of
 from quotaapi.console.display import unenforced
-from quotaapi.console.names import canonical
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.why.explanation import EXCEEDED_QUOTA
-from quotaapi.console.plugin.why.workloads import Template, templates_of
+from quotaapi.console.plugin.why.workloads import Template, is_gated, templates_of
 from quotaapi.kube.errors import Refused
 
 _BUILT_IN: Final = ("requests.", "limits.", "count/")
@@ -88,6 +87,14 @@ async def review_object(session: Session, obj: Object) -> Object:
     return verdict.status()
 
 
+class _Price(NamedTuple):
+    """What one object is charged: as the plugin computes it, and as the meter has quoted it, if it has."""
+
+    built_in: Usage
+    quoted: Usage | None
+    is_gated: bool = False
+
+
 class _Review:
     def __init__(self, session: Session, verdict: ObjectVerdict) -> None:
         self._session = session
@@ -99,10 +106,12 @@ class _Review:
         path = f"{collection}/{quote(name, safe='')}"
         stored = await self._session.read_if_possible(path) if name else None
         if stored is None:
-            admitted, _ = await self._dry_run("POST", collection, obj, 1, query=_DRY_RUN)
+            admitted, charge = await self._dry_run("POST", collection, obj, query=_DRY_RUN)
         else:
-            admitted, _ = await self._dry_run("PATCH", path, obj, 1, **_APPLY)
+            admitted, charge = await self._dry_run("PATCH", path, obj, **_APPLY)
         templates = templates_of(admitted)
+        if not (templates and obj["kind"] == "Pod"):
+            self._show_charge(obj, 1, charge)
         quotas = await self._session.read_if_possible(
             path_of("appliedquotas", self._session.namespace)
         )
@@ -112,9 +121,10 @@ class _Review:
         if quotas and not applied:
             self._verdict.notes.append(f"No quota applies in {self._session.namespace}.")
         if templates:
-            # Each run of a CronJob needs all of its pods anew.
-            before = {} if stored is None or obj["kind"] == "CronJob" else templates_of(stored)
-            await self._judge_replicas(admitted, templates, before, quotas)
+            # Each run of a CronJob needs all of its pods anew, and a gated pod is not charged yet.
+            is_new = stored is None or obj["kind"] in ("CronJob", "Pod")
+            before = {} if is_new else templates_of(stored or {})
+            await self._judge_replicas(admitted, templates, before, applied)
 
     async def _collection_of(self, obj: Object) -> str:
         """Returns the path of the object's collection."""
@@ -137,97 +147,100 @@ class _Review:
         return f"namespaces/{quote(self._session.namespace, safe='')}"
 
     async def _dry_run(
-        self, method: str, path: str, obj: Object, count: int, **options: object
+        self, method: str, path: str, obj: Object, **options: object
     ) -> tuple[Object, Usage | None]:
-        """Returns the admitted object, which stands for `count` of them, and its charge if the meter tells it."""
+        """Returns the admitted object, and its charge if the meter tells it."""
         response = await self._session.call(method, path, obj, **options)
         charge = next(filter(None, map(parse_quote, response.warnings)), None)
         self._verdict.warnings += (it for it in response.warnings if not parse_quote(it))
+        return response.body, charge
+
+    def _show_charge(self, obj: Object, count: int, charge: Usage | None) -> None:
         if charge:
             entry = {"kind": obj["kind"], "count": count, "metrics": encode(charge)}
             self._verdict.charged.append(entry)
-        return response.body, charge
 
     async def _judge_replicas(
         self,
         workload: Object,
         templates: dict[str, Template],
         before: dict[str, Template],
-        quotas: Object | None,
+        applied: Sequence[Object],
     ) -> None:
         self._verdict.notes += _what_is_judged(workload, templates[""], before.get(""))
-        growth: dict[str, Counter[str]] = {}
-        is_complete = True
+        growth = Counter[str]()
         for key, template in templates.items():
             try:
-                more, is_priced = await self._growth(template, before.get(key))
+                more, is_complete = await self._growth(template, before.get(key))
             except ValueError as error:  # The schema of a custom resource may allow any text.
                 raise ConsoleError(f"its template for {template.plural}: {error}") from error
-            growth.setdefault(template.plural, Counter()).update(more)
-            is_complete &= is_priced or not _grows_unseen(template, before.get(key))
-        for plural, more in growth.items():
-            if quotas is None:
-                self._verdict.notes.append(
-                    f"Its {plural} were judged one at a time: the quotas cannot be read here."
-                )
-            else:
-                self._compare(plural, dict(more), quotas["items"])
-        if quotas and not is_complete:
-            self._verdict.unchecked = _priced_by_meters(quotas["items"])
+            growth.update(more)
+            if not is_complete:
+                self._verdict.unchecked = _priced_by_meters(applied)
+        if increase := +growth:
+            await self._review_sum(increase)
 
     async def _growth(self, new: Template, old: Template | None) -> tuple[Counter[str], bool]:
-        """Returns by how much the objects of a template will cost more, and whether the meter has priced all of that."""
-        charge = None
-        replaced = 0 if old is None else min(old.count, new.count)
-        growth = Counter({metric: n * replaced for metric, n in new.cost().items()})
-        if old is not None:
-            growth.subtract({metric: n * old.count for metric, n in old.cost().items()})
-        if added := new.count - replaced:
-            path = f"/api/v1/{self._namespace}/{new.plural}"
-            try:
-                admitted, charge = await self._dry_run(
-                    "POST", path, new.obj, new.count, query=_DRY_RUN
-                )
-            except Refused as error:
-                self._verdict.notes.append(f"Even the first of its new {new.plural} is refused.")
-                why = f"the first of its new {new.plural}: {error.message}"
-                raise ConsoleError(why, error.status, error.causes) from error
-            each = charge or new.cost(admitted)
-            growth.update({metric: n * added for metric, n in each.items()})
-        return growth, charge is not None and (old is None or old.obj == new.obj)
+        """Returns how much more the objects of a template will be charged, and whether that includes every metric."""
+        old_count = old.count if old else 0
+        is_changed = old is not None and old.obj != new.obj
+        if not new.count or (new.count <= old_count and not is_changed):
+            return Counter(), True
+        added = max(new.count - old_count, 0)
+        after = await self._price(new, must_fit=added > 0)
+        self._show_charge(new.obj, new.count, after.quoted)
+        before = await self._price(old, must_fit=False) if old and is_changed else after
+        is_quoted = after.quoted is not None and before.quoted is not None
+        growth = Counter({CLAIM_COUNT: added * NANOS})
+        for price, count in ((after, new.count), (before, -old_count)):
+            amounts = price.quoted if is_quoted and price.quoted else price.built_in
+            growth.update({metric: nanos * count for metric, nanos in amounts.items()})
+        is_single = added == 1 and not is_changed and not after.is_gated
+        return growth, is_quoted or is_single
 
-    def _compare(self, plural: str, growth: Usage, quotas: list[Object]) -> None:
-        for limits in _exceeded_quotas(growth, quotas):
-            text = f"its {plural} together: {refusal_message(limits)}"
-            self._verdict.reason = "; ".join(filter(None, (self._verdict.reason, text)))
-            self._verdict.causes += [asdict(limit.cause()) for limit in limits]
+    async def _price(self, template: Template, *, must_fit: bool) -> _Price:
+        """Creates one object of a template in a dry run, and returns its price.
+
+        Raises ConsoleError if it is refused. Unless `must_fit` is set, the object only replaces another one, so a
+        limit that has no room for both is not a refusal. A spent budget is, because it refuses replacements too.
+        """
+        path = f"/api/v1/{self._namespace}/{template.plural}"
+        try:
+            admitted, charge = await self._dry_run("POST", path, template.obj, query=_DRY_RUN)
+        except Refused as error:
+            has_budget = any(
+                not isinstance(cause, ExceededLimit) for cause in shortages_of(error.causes)
+            )
+            if not (must_fit or has_budget):
+                return _Price(template.cost(), None)
+            self._verdict.notes.append(f"Even the first of its new {template.plural} is refused.")
+            why = f"the first of its new {template.plural}: {error.message}"
+            raise ConsoleError(why, error.status, error.causes) from error
+        if is_gated(admitted):  # A webhook has added a gate, as Kueue's does.
+            return _Price(template.cost(admitted), None, is_gated=True)
+        return _Price(template.cost(admitted), charge)
+
+    async def _review_sum(self, increase: Usage) -> None:
+        """Asks the server whether the increase over all replicas fits."""
+        question = new_object("QuotaReview", spec={"metrics": encode(increase)})
+        path = path_of("quotareviews", self._session.namespace)
+        response = await if_readable(self._session.call("POST", path, question))
+        if response is None:
+            self._verdict.notes.append("The quota server cannot be asked here.")
+            self._verdict.unchecked = ["the usage"]
+        elif not (status := response.body["status"])["allowed"]:
+            self._verdict.reason = f"its replicas together: {status['reason']}"
+            self._verdict.causes = status.get("causes", [])
 
 
-def _exceeded_quotas(growth: Usage, applied: list[Object]) -> Iterator[list[ExceededLimit]]:
-    """Yields those quotas that select the namespace and have no room for `growth`."""
-    for quota in applied:
-        status = quota["status"]
-        limits = () if status.get("bindings") else limits_of(status.get("hard", {}))
-        used = {limit.metric: nanos_of(status["used"][limit.shown]) for limit in limits}
-        if metrics := exceeded(quota_of(quota), limits, used, growth):
-            yield metrics
-
-
-def _grows_unseen(new: Template, old: Template | None) -> bool:
-    """Reports whether a template needs more than the one new object that a dry run has judged."""
-    if old is None:
-        return new.count > 1
-    return new.count > old.count + 1 or (new.count > 0 and new.obj != old.obj)
-
-
-def _priced_by_meters(applied: list[Object]) -> list[str]:
-    """Returns the limited metrics that only a Meter's prices or expressions can charge: `cost`, and names with a domain."""
+def _priced_by_meters(applied: Sequence[Object]) -> list[str]:
+    """Returns the metrics of limits and budgets that only a Meter's prices or expressions can charge: `cost`, and names with a domain."""
     return sorted(
         {
             metric
             for quota in applied
             if not quota["status"].get("bindings")
-            for metric in map(canonical, quota["status"].get("hard", ()))
+            for metric in limited_metrics(quota["spec"])
             if metric == COST
             or ("/" in metric and not metric.startswith(_BUILT_IN) and _BY_CLASS not in metric)
         }
@@ -236,6 +249,9 @@ def _priced_by_meters(applied: list[Object]) -> list[str]:
 
 def _what_is_judged(workload: Object, pods: Template, before: Template | None) -> Iterator[str]:
     kind, counted = workload["kind"], f"{pods.count} {'pod' if pods.count == 1 else PODS}"
+    if kind == "Pod":
+        yield "Judged: the pod as it will be when its scheduling gates are removed."
+        return
     instead = "" if before is None else f" in place of its present {before.count}"
     yield f"Judged: the {kind} and {counted}{instead}."
     if kind == "DaemonSet" and before is None:

@@ -29,7 +29,12 @@ class Template:
 
 
 def templates_of(workload: Object) -> dict[str, Template]:
-    """Returns the templates of a valid object by a key that lasts across its updates; none if it is no workload."""
+    """Returns the templates of a valid object by a key that lasts across its updates; none if it is no workload.
+
+    A pod with a scheduling gate is its own template. It is charged in full only when the gate is removed.
+    """
+    if workload.get("kind") == "Pod" and is_gated(workload):
+        return {"": Template(PODS, _instance("Pod", workload["metadata"]["name"], workload), 1)}
     spec = dict_at(workload, "spec", "jobTemplate", "spec") or dict_at(workload, "spec")
     if not list_at(spec, "template", "spec", "containers"):
         return {}
@@ -44,6 +49,10 @@ def templates_of(workload: Object) -> dict[str, Template]:
         key: Template(VOLUME_CLAIMS, _instance("PersistentVolumeClaim", key, each), count)
         for key, each in claims.items()
     }
+
+
+def is_gated(pod: Object) -> bool:
+    return bool(list_at(pod, "spec", "schedulingGates"))
 
 
 def _named_claims(spec: object) -> Iterator[Object]:
@@ -61,9 +70,11 @@ def _pod_count(workload: Object, spec: Mapping[str, object]) -> int:
 def _instance(kind: str, prefix: str, template: Object) -> Object:
     given = dict_at(template, "metadata")
     metadata = {key: given[key] for key in ("labels", "annotations") if key in given}
+    spec = dict(dict_at(template, "spec"))
+    spec.pop("schedulingGates", None)
     return {
         "apiVersion": "v1",
         "kind": kind,
         "metadata": {"generateName": f"{prefix}-", **metadata},
-        "spec": template.get("spec") or {},
+        "spec": spec,
     }

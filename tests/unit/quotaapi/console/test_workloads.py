@@ -1,21 +1,33 @@
 """The number of pods that a workload needs at a time, and what `why` says about their sum."""
 
+from collections.abc import AsyncIterator, Mapping
+from datetime import UTC, datetime, timedelta
+from typing import Any
 from unittest.mock import Mock
 
 import pytest
 
 from admission.meter_pricing.quote import quote
-from apis.meta.types.quantity import nanos_of
+from admission.quota.usage import encode
+from apis.meta.encoding.codec import Decoded, decode_json
+from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
+from quotaapi.apiserver.registry.request_options import WriteOptions
+from quotaapi.apiserver.registry.rest import Rest
+from quotaapi.console.calls import new_object
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.view import View
-from quotaapi.console.plugin.why.explanation import print_review
 from quotaapi.console.plugin.why.object_review import review_object
-from quotaapi.console.plugin.why.workloads import templates_of
+from quotaapi.console.plugin.why.workloads import Template, templates_of
 from quotaapi.kube.errors import error_of
 from quotaapi.kube.kube_api import KubeResponse
+from tests.builders import a_claim, a_core, a_quota
+from tests.fakes.clock import Clock
+from tests.fakes.registry_rig import USER
+from tests.fakes.stored_registry import a_stored_registry
 from tests.unit.quotaapi.console.applied import applied
 
+START = datetime(2026, 1, 1, tzinfo=UTC)
+GATED = {"schedulingGates": [{"name": "example.com/queue"}]}
 TEMPLATE = {"template": {"spec": {"containers": [{"name": "main"}]}}}
 
 
@@ -39,37 +51,134 @@ def test_each_kind_of_workload_has_its_number_of_pods(workload: Object, counts: 
     assert [each.count for each in templates.values()] == counts
 
 
+class Cluster:
+    """Plays a cluster for the plugin. The real registry answers its questions about quotas.
+
+    A dry run of a pod is admitted. With `cpu_price`, a meter judges it first, and tells its charge.
+    """
+
+    def __init__(self, served: Mapping[str, Rest], clock: Clock) -> None:
+        self._served = served
+        self.clock = clock
+        self.stored: Object | None = None
+        self.cpu_price = 0
+        self.adds_gate = False
+
+    async def create(self, plural: str, obj: Object) -> Object:
+        written = await self._served[plural].create(USER, "shop", Decoded(obj), WriteOptions())
+        return dict(decode_json(written.json()).value)
+
+    async def limit(self, **spec: object) -> None:
+        quota = a_quota(namespace="shop", scope="shared", selects={})
+        quota["spec"] |= {"metrics": {}, **spec}
+        await self.create("quotas", quota)
+        self._applied = applied("team", (), scope="shared", days=None)
+        self._applied["spec"] |= quota["spec"]
+
+    async def request(self, method: str, path: str, body: Any, **_options) -> KubeResponse:
+        if path.endswith("/quotareviews"):
+            return KubeResponse(201, await self.create("quotareviews", body))
+        if path.endswith("/pods"):
+            return await self._create_pod(body)
+        if method != "GET":
+            return KubeResponse(200, body)
+        if path.endswith("/appliedquotas"):
+            return KubeResponse(200, {"items": [self._applied]})
+        if path.endswith("/v1"):
+            kinds = {"Deployment": "deployments", "Pod": "pods"}.items()
+            resources = [{"kind": kind, "name": name, "namespaced": True} for kind, name in kinds]
+            return KubeResponse(200, {"resources": resources})
+        if self.stored is None:
+            raise error_of(KubeResponse(404, {}))
+        return KubeResponse(200, self.stored)
+
+    async def _create_pod(self, pod: Object) -> KubeResponse:
+        if self.adds_gate:
+            pod = pod | {"spec": pod["spec"] | GATED}
+        if "schedulingGates" in pod["spec"]:
+            return KubeResponse(201, pod, warnings=(quote({"count/pods": NANOS}),))
+        if not self.cpu_price:
+            return KubeResponse(201, pod)
+        charge = Template("pods", pod, 1).cost()
+        charge["cost"] = charge["requests.cpu"] * self.cpu_price
+        question = new_object("QuotaReview", spec={"metrics": encode(charge)})
+        status = (await self.create("quotareviews", question))["status"]
+        if not status["allowed"]:
+            raise error_of(KubeResponse(403, {"details": {"causes": status["causes"]}}))
+        return KubeResponse(201, pod, warnings=(quote(charge),))
+
+    async def verdict(self, obj: Object) -> str:
+        status = await review_object(Session(Mock(request=self.request), "shop"), obj)
+        return "unknown" if status.get("unchecked") else "fits" if status["allowed"] else "refused"
+
+
+@pytest.fixture
+async def cluster() -> AsyncIterator[Cluster]:
+    clock = Clock()
+    async with a_stored_registry(clock=lambda: START + timedelta(seconds=clock.now)) as registry:
+        registry.namespaces.put("shop", {})
+        yield Cluster(registry.served, clock)
+
+
+def pod_spec(cpus: int) -> Object:
+    return {"containers": [{"name": "main", "resources": {"requests": {"cpu": str(cpus)}}}]}
+
+
+def deployment(replicas: int, cpus: int = 1, **pod_fields: object) -> Object:
+    spec = {"replicas": replicas, "template": {"spec": pod_spec(cpus) | pod_fields}}
+    return a_core("Deployment", "web", spec=spec) | {"apiVersion": "apps/v1"}
+
+
 @pytest.mark.parametrize(
-    ("limited", "replicas", "cost", "verdict"),
+    ("limited", "replicas", "cpu_price", "verdict"),
     [
-        ("cost", 5, "", "It may not fit: cost cannot be summed over its replicas."),
-        ("cost", 1, "", "It fits."),
-        ("requests.nvidia.com/gpu", 5, "", "It fits."),
-        ("cost", 4, "500m", "It fits."),
-        ("cost", 5, "500m", "It does not fit."),
+        ("cost", 5, 0, "unknown"),
+        ("cost", 1, 0, "fits"),
+        ("requests.nvidia.com/gpu", 5, 0, "fits"),
+        ("cost", 4, 1, "fits"),
+        ("cost", 5, 1, "refused"),
     ],
 )
 async def test_a_sum_that_lacks_a_limited_metric_is_not_said_to_fit(
-    capsys, limited: str, replicas: int, cost: str, verdict: str
+    cluster: Cluster, limited: str, replicas: int, cpu_price: int, verdict: str
 ) -> None:
-    async def request(method: str, path: str, body: object, **_options) -> KubeResponse:
-        if method == "POST":
-            is_priced = cost and path.endswith("/pods")
-            quotes = (quote({"cost": nanos_of(cost)}),) if is_priced else ()
-            return KubeResponse(201, body, warnings=quotes)
-        if path.endswith("/appliedquotas"):
-            quota = applied("team", (), scope="shared", days=None, **{limited: "0/2"})
-            return KubeResponse(200, {"items": [quota]})
-        if path == "/apis/apps/v1":
-            resource = {"kind": "Deployment", "name": "deployments", "namespaced": True}
-            return KubeResponse(200, {"resources": [resource]})
-        raise error_of(KubeResponse(403, {}))
+    await cluster.limit(metrics={limited: "4"})
+    cluster.cpu_price = cpu_price
 
-    web = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}}
-    session = Session(Mock(request=request), "shop")
+    assert await cluster.verdict(deployment(replicas)) == verdict
 
-    print_review(
-        View(), await review_object(session, web | {"spec": {"replicas": replicas, **TEMPLATE}})
-    )
 
-    assert capsys.readouterr().out.splitlines()[0] == verdict
+@pytest.mark.parametrize("adds_gate", [False, True])
+async def test_a_gated_pod_is_judged_without_its_gate(cluster: Cluster, adds_gate: bool) -> None:
+    await cluster.limit(metrics={"requests.cpu": "4"})
+    cluster.adds_gate = adds_gate
+
+    assert await cluster.verdict(a_core("Pod", "web", spec=pod_spec(4) | GATED)) == "fits"
+    assert await cluster.verdict(a_core("Pod", "web", spec=pod_spec(64) | GATED)) == "refused"
+    assert await cluster.verdict(deployment(5, **GATED)) == "refused"
+
+
+@pytest.mark.parametrize(("metric", "cpu_price"), [("requests.cpu", 0), ("cost", 1)])
+async def test_pods_that_grow_do_not_fit_under_a_spent_budget(
+    cluster: Cluster, metric: str, cpu_price: int
+) -> None:
+    await cluster.limit(budget={"period": "Once", "metrics": {metric: "10"}})
+    cluster.cpu_price = cpu_price
+    cluster.stored = deployment(3)
+    claim = a_claim(namespace="shop", metrics={metric: "3"})
+    claim["spec"].pop("secretBindingRef", None)
+    await cluster.create("quotaclaims", claim)
+    assert await cluster.verdict(deployment(3, cpus=8)) == "fits"
+
+    cluster.clock.now += 4 * 3600
+
+    assert await cluster.verdict(deployment(3, cpus=8)) == "refused"
+    assert await cluster.verdict(deployment(3)) == "fits"
+
+
+async def test_pods_that_shrink_fit_although_the_quota_is_full(cluster: Cluster) -> None:
+    await cluster.limit(metrics={"requests.cpu": "0"})
+    cluster.cpu_price = 1
+    cluster.stored = deployment(3, cpus=2)
+
+    assert await cluster.verdict(deployment(3, cpus=1)) == "fits"

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
+import yaml
 
 from apis.garden.v1beta1.register import BY_KIND
 from apis.garden.v1beta1.workers import MAX_MACHINES
@@ -14,6 +15,7 @@ from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions, Written
 from quotaapi.apiserver.registry.rest import Rest
 from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
+from tests.documented import example
 from tests.fakes.memory_backend import MemoryBackend
 from tests.fakes.registry_rig import USER
 from tests.fakes.stored_registry import a_registry
@@ -184,3 +186,27 @@ async def test_of_a_thousand_groups_some_are_examined(reviews: Reviews) -> None:
     assert status["allowed"] is True
     assert 0 < len(status["workers"]) < 10
     assert {each["largestAutoScalerMax"] for each in status["workers"]} == {8}
+
+
+async def test_amounts_are_judged_like_a_new_claim(reviews: Reviews) -> None:
+    async def answer(spec: Object) -> Object:
+        question = Decoded(an_object("QuotaReview", name="", namespace=NAMESPACE, spec=spec))
+        rest = reviews.served["quotareviews"]
+        written = await rest.create(USER, NAMESPACE, question, WriteOptions())
+        return dict(decode_json(written.json()).value["status"])
+
+    bound = {"secretBindingRef": a_shoot()["spec"]["cloud"]["secretBindingRef"]}
+    before = reviews.backend.commits
+
+    fitting = await answer({"metrics": {"cpu": "16"}, **bound})
+    too_large = await answer({"metrics": {"cpus": "17"}, **bound})
+
+    assert (fitting["allowed"], too_large["allowed"]) == (True, False)
+    assert fitting["quotas"][0]["metrics"]["cpu"]["after"] == "20"
+    assert [cause["reason"] for cause in too_large["causes"]] == ["QuotaExceeded"]
+    assert (await answer(yaml.safe_load(example("docs/quotas.md", "review"))["spec"]))["allowed"]
+    assert reviews.backend.commits == before
+    for invalid in ({}, {"metrics": {"gpuz": "1"}}, {"metrics": {"cpu": "1"}, "shoot": a_shoot()}):
+        with pytest.raises(StatusError) as caught:
+            await answer(invalid)
+        assert caught.value.code == 422

@@ -1,0 +1,38 @@
+"""Answers a QuotaReview with `spec.metrics`, with the code that would judge a new claim for those amounts.
+
+The plugin and the web UI ask this instead of comparing amounts with limits themselves, so that they cannot overlook a
+rule, such as a spent budget. Admission plugins are not run, because the amounts stand for objects of any kind.
+"""
+
+from admission.attributes import Attributes, CreateAttributes
+from admission.claims import ClaimKind
+from admission.interface import ObjectWrite
+from admission.quota.charged_kind import Cost, Read
+from admission.shoots.reviewer import ShootReviewer, quota_figures
+from apis.garden.storage_keys import object_key
+from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, charged_of
+from apis.meta.storage.record import Header
+from apis.meta.values import Object
+from quotaapi.quotaserver.computed.shoot_review import review_status
+
+_UNUSED_NAME = "~review"
+"""No claim can have this name, so the review is always that of a create."""
+
+
+class _AmountsKind(ClaimKind):
+    """Charges exactly the given amounts. They may stand for any number of claims, so none is added."""
+
+    def cost(self, _attributes: Attributes, claim: Object, _stored: Header, _read: Read) -> Cost:
+        return Cost(Header(charge=charged_of(claim)), {}, exempt=False)
+
+
+async def review_amounts(reviewer: ShootReviewer, review: CreateAttributes) -> Object:
+    """Returns the status of a valid QuotaReview. Raises StatusError and the transactor's errors if it cannot be judged."""
+    key = object_key(QUOTA_CLAIM.plural, review.namespace, _UNUSED_NAME)
+    reviewed = await reviewer.review(ObjectWrite(review, key, None), _AmountsKind())
+    status = review_status(reviewed.refusal, reviewed.revision)
+    if reviewed.judgement is not None:
+        status["quotas"] = quota_figures(reviewed.judgement)
+        if status["allowed"] and (warnings := reviewed.judgement.warnings()):
+            status["warnings"] = warnings
+    return status
