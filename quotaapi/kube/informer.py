@@ -10,6 +10,7 @@ import logging
 import time
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import aclosing
+from http import HTTPStatus
 from typing import TYPE_CHECKING, Final, Generic, TypeVar
 
 from apis.meta.backoff import Backoff
@@ -74,6 +75,7 @@ class Informer(Generic[T]):
 
     `synced` is set by the first list, and `tried` by each list or failure. `error` is the failure since the last list.
     `is_watching` is false from the end of a watch that needs a new list until that list has been read.
+    `has_expired` is true meanwhile if the server has ended the watch with a 410, as it does after a restore of etcd.
     """
 
     def __init__(
@@ -103,6 +105,7 @@ class Informer(Generic[T]):
         self.synced, self.tried = asyncio.Event(), asyncio.Event()
         self.error: Exception | None = None
         self.is_watching = False
+        self.has_expired = False
 
     @property
     def fault(self) -> str:
@@ -155,6 +158,7 @@ class Informer(Generic[T]):
             self._client, self.path, self._selection, lambda it: (self._key(it), self._convert(it))
         )
         self._optional, self.error = False, None
+        self.has_expired = False
         self.replace({key: value for key, value in items if key is not None})
         self.tried.set()
         self._listed()
@@ -186,6 +190,7 @@ class Informer(Generic[T]):
                 self._retry.succeeded()
                 kind, obj = event.get("type"), event["object"]
                 if kind == "ERROR":
+                    self.has_expired = obj.get("code") == HTTPStatus.GONE
                     return ""
                 version = text_at(obj, "metadata", "resourceVersion") or version
                 if kind != "BOOKMARK":

@@ -161,7 +161,7 @@ class Webhook:
             behind = self._meter_with_backlog(key.namespace, amounts)
             # A server that was away may be back with a restored store. If it has only moved, as in an
             # upgrade, the informer needs the time for two more attempts.
-            is_cut_off = claims.synced.is_set() and claims.error is not None
+            is_cut_off = claims.has_expired or (claims.synced.is_set() and claims.error is not None)
             is_late = time.monotonic() > began + PATIENCE_SECONDS * (2 if is_cut_off else 1)
             if is_late or (not behind and inventory.knows_backlog(key)):
                 break
@@ -169,7 +169,7 @@ class Webhook:
         if behind:
             raise refusals.backlog(inventory, key, behind)
         if is_cut_off:
-            raise refusals.unavailable(claims.fault)
+            raise refusals.unavailable(claims.fault or "the meter is listing its claims again")
 
     def _meter_with_backlog(self, namespace: str, amounts: Usage) -> str:
         """Returns a Meter whose backlog may belong on a quota of the namespace, or an empty string."""

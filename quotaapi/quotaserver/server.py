@@ -44,6 +44,7 @@ from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from quotaapi.quotaserver.quota_metrics import quota_metrics
 from quotaapi.quotaserver.resource_quotas import RESOURCE_QUOTAS, ClusterResourceQuotas
+from quotaapi.quotaserver.restore_guard import GuardedClaimKind
 from quotaapi.quotaserver.subresources.approval import approval
 from quotaapi.quotaserver.subresources.usage import own_usage, quota_usage
 
@@ -140,10 +141,11 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
 def _evaluator(
     config: QuotaConfig, server: Server, dependencies: Dependencies, views: ViewCache
 ) -> QuotaEvaluator:
+    claims = GuardedClaimKind(server.storage.stack.reflector.has_reloaded)
     return QuotaEvaluator(
         server.storage.stack.transactor,
         dependencies,
-        CHARGED_KINDS,
+        {**CHARGED_KINDS, claims.resource.plural: claims},
         workers=config.quota_workers,
         timeout_seconds=config.admission_timeout_seconds,
         max_object_bytes=config.etcd_max_request_bytes,

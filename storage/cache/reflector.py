@@ -22,6 +22,7 @@ If the event stream is interrupted:
 
 import asyncio
 import logging
+import math
 from collections.abc import AsyncGenerator, Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
@@ -100,6 +101,7 @@ class Reflector:
         self._watchdog: asyncio.Timeout | None = None
         self._waiting: dict[asyncio.Future[bool], int] = {}
         self._must_load = True
+        self._reloaded_at = -math.inf
         self.state = ReflectorState.PENDING
         self.loads = 0
         """The number of times that the cache was loaded, including the first time."""
@@ -111,6 +113,11 @@ class Reflector:
     @property
     def synced(self) -> bool:
         return self.state is ReflectorState.READY
+
+    def has_reloaded(self, seconds: float) -> bool:
+        """Reports whether the cache is being replaced, or was replaced within the last `seconds`, as after a restore."""
+        is_reloading = self.loads > 0 and self._must_load
+        return is_reloading or asyncio.get_running_loop().time() < self._reloaded_at + seconds
 
     async def run(self) -> None:
         """Loads the cache and follows etcd's events until cancelled."""
@@ -194,6 +201,8 @@ class Reflector:
         self._fanout.expire_all()
         self._on_reloaded()
         self._cache.replace(revision, snapshot)
+        if self.loads:
+            self._reloaded_at = asyncio.get_running_loop().time()
         self.loads += 1
         self._must_load = False
         self._advanced()

@@ -1,5 +1,9 @@
 """Backup, restore and uninstallation, with the commands of the guides."""
 
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -11,6 +15,28 @@ from tests.node.node import TIMEOUT, Node, until
 
 pytestmark = [pytest.mark.node, pytest.mark.timeout(1800)]
 
+PAUSE_SECONDS = 0.2
+
+
+@contextmanager
+def nothing_is_admitted(team: Team) -> Iterator[None]:
+    """Keeps trying to create a pod while the block runs. Every attempt must fail."""
+    stop = threading.Event()
+
+    def create_pods() -> int:
+        while not stop.wait(PAUSE_SECONDS):
+            if team.create_pod("intruder", pod_spec()).returncode == 0:
+                return 1
+        return 0
+
+    with ThreadPoolExecutor(1) as threads:
+        admitted = threads.submit(create_pods)
+        try:
+            yield
+        finally:
+            stop.set()
+    assert admitted.result() == 0
+
 
 def test_a_backup_is_restored_and_later_pods_are_charged_again(
     node: Node, team: Team, tmp_path: Path
@@ -20,12 +46,14 @@ def test_a_backup_is_restored_and_later_pods_are_charged_again(
     assert team.create_pod("before", pod_spec()).returncode == 0
     for step in ("schedule-backups", "backup-now", "fetch-backup"):
         node.shell(example("docs/operations.md", step), cwd=tmp_path)
-    team.limit({"pods": "100"})
+    team.limit({"pods": "2", "requests.cpu": "100"})
     assert team.create_pod("after", pod_spec()).returncode == 0
 
-    node.shell(example("docs/operations.md", "restore-chart"), cwd=tmp_path)
+    # The restored quota looks as if it had room for one more pod, until the meters have noticed.
+    with nothing_is_admitted(team):
+        node.shell(example("docs/operations.md", "restore-chart"), cwd=tmp_path)
+        until(team.charged_objects, {"before", "after"})
 
-    until(team.charged_objects, {"before", "after"})
     wait_until_whole(node)
     assert node.get(team.namespace, "squota", team.name)["spec"]["metrics"] == {"pods": "2"}
     until(lambda: "used: pods=2, limited: pods=2" in team.create_pod("third", pod_spec()).stderr)

@@ -314,5 +314,39 @@ async def test_after_a_restore_of_the_server_a_full_quota_admits_nothing(
     assert await metered.used(team) == {"pods": "3"}
 
 
+async def test_a_server_that_outlives_a_restore_admits_nothing_to_a_full_quota(
+    metered: MeteredCluster, server: ServerProcess, module_etcd: EtcdProcess
+) -> None:
+    team = await metered.namespace({"pods": "3"})
+    meter = await metered.start_meter()
+    await metered.enforce()
+    backup = await asyncio.to_thread(Backup, module_etcd)
+    await until(lambda: is_admitted(metered, team))
+    for name in "abc":
+        assert (await metered.create_pod(name, team)).status == 201
+    reservation = (await metered.api.items("QuotaClaim", team))[0]
+    reservation["metadata"] = {
+        "name": "next",
+        "namespace": team,
+        "finalizers": reservation["metadata"]["finalizers"],
+    }
+
+    async def has_reloaded() -> bool:
+        quota = await metered.api.get("Quota", team, "quota")
+        return quota.status == 200 and quota.body["status"]["used"] == {"pods": "0"}
+
+    # The paused meter stands for one whose watch, at another replica, has not expired yet.
+    meter.pause()
+    await asyncio.to_thread(backup.restore)
+    await until(has_reloaded)
+    early = await metered.api.create(reservation)
+    meter.resume()
+
+    assert (early.status, "meters need" in early.message) == (503, True)
+    await metered.until_used(team, {"pods": "3"})
+    server.kill9()  # Later tests should not have to wait until it accepts reservations again.
+    await asyncio.to_thread(server.start)
+
+
 async def is_admitted(metered: MeteredCluster, namespace: str) -> bool:
     return (await metered.create_pod("trial", namespace, dry_run=True)).status == 201

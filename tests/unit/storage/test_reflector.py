@@ -48,6 +48,7 @@ async def test_a_stream_that_breaks_is_resumed_without_loss() -> None:
             await backend.commit(creating(KEY))
             assert versions(await take(watch, 3)) == [2000, 3000, 4000]
         assert stack.reflector.loads == 1
+        assert not stack.reflector.has_reloaded(3600)
 
 
 async def test_a_server_that_was_restarted_resumes_the_watches_of_the_one_before() -> None:
@@ -170,6 +171,8 @@ async def test_a_restored_etcd_is_detected_and_no_stale_value_is_served() -> Non
                 await watch.next(5)
         assert await stack.reflector.wait_until_synced(5)
         assert stack.cache.revision == 2
+        assert stack.reflector.has_reloaded(3600)
+        assert not stack.reflector.has_reloaded(0)
         lost = shoot_key("lost")
         assert await stack.transactor.newest([lost]) == {lost: Snapshot(lost, None)}
 

@@ -43,6 +43,25 @@ async def test_a_watch_that_ends_early_is_followed_by_a_list() -> None:
     assert sorted(changes) == ["new", "new", "old"]
 
 
+async def test_an_expired_watch_is_remembered_until_the_next_list() -> None:
+    class Expiring(Restored):
+        async def watch(self, *what: object, **how: object) -> AsyncGenerator[Object, None]:
+            async for _ in super().watch(*what, **how):
+                yield {"type": "ERROR", "object": {"code": 410}}
+
+    client: Any = Expiring()
+    informer = Informer(client, "/api/v1/nodes", bool)
+    while_pausing: list[bool] = []
+
+    async def pause(_seconds: float) -> None:
+        while_pausing.append(informer.has_expired)
+
+    run_during_test(informer.run(pause))
+
+    await until(lambda: Key("", "old") in informer.values)
+    assert (while_pausing, informer.has_expired) == ([True], False)
+
+
 async def test_an_odd_response_is_reported_and_ends_nothing() -> None:
     client = AsyncMock()
     client.request.return_value = KubeResponse(200, {"items": [7]})

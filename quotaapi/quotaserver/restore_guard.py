@@ -1,0 +1,55 @@
+"""Keeps meters from reserving quota just after etcd was restored, while full quotas look empty.
+
+A restore loses the claims of the pods that were created after the backup, but the pods keep running. A meter refuses
+new pods until it has charged those again (`quotaapi.meter.backlog`), but it learns of the restore only when its watch
+expires. That happens a few seconds later, because the replica that serves the watch must first notice the restore
+itself, and it may not be the replica that receives the meter's writes.
+
+So after it has reloaded its cache, a replica refuses reservations for long enough that every watch has expired. It
+still accepts `status.observed`, with which the meters charge what exists. A replica cannot commit a decision on the
+restored ledgers without noticing the restore, so no reservation comes before this check.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from admission.attributes import Attributes
+from admission.claims import ClaimKind
+from admission.quota.balances import QuotaAccount
+from admission.quota.charged_kind import Cost
+from admission.quota.usage import decode
+from apis.garden.v1beta1.claim_owners import is_metered
+from apis.garden.v1beta1.quotaclaim import charged_of
+from apis.meta import errors
+from apis.meta.values import Object
+
+GUARD_SECONDS: Final = 15.0
+"""A replica tries to reach etcd every two seconds. The rest allows for attempts that have to time out first."""
+
+
+class GuardedClaimKind(ClaimKind):
+    """Charges claims as usual, but answers a meter's reservation with a 503 while `has_reloaded(GUARD_SECONDS)`."""
+
+    def __init__(self, has_reloaded: Callable[[float], bool]) -> None:
+        self._has_reloaded = has_reloaded
+
+    def objections(
+        self, attributes: Attributes, claim: Object, cost: Cost, accounts: Sequence[QuotaAccount]
+    ) -> Sequence[str]:
+        if (
+            self._has_reloaded(GUARD_SECONDS)
+            and not cost.exempt
+            and _reserves(claim, attributes.old)
+        ):
+            raise errors.service_unavailable(
+                "etcd may have been restored from a backup, and the meters need a few seconds "
+                "to charge the existing objects again"
+            )
+        return super().objections(attributes, claim, cost, accounts)
+
+
+def _reserves(claim: Object, old: Object | None) -> bool:
+    """Reports whether a write raises the charge of a meter's claim."""
+    before = decode(charged_of(old)) if old else {}
+    after = decode(charged_of(claim))
+    return is_metered(claim) and any(after[metric] > before.get(metric, 0) for metric in after)
