@@ -155,7 +155,7 @@ async def test_a_gated_pod_is_judged_without_its_gate(cluster: Cluster, adds_gat
 
     assert await cluster.verdict(a_core("Pod", "web", spec=pod_spec(4) | GATED)) == "fits"
     assert await cluster.verdict(a_core("Pod", "web", spec=pod_spec(64) | GATED)) == "refused"
-    assert await cluster.verdict(deployment(5, **GATED)) == "refused"
+    assert await cluster.verdict(deployment(5, 1, **GATED)) == "refused"
 
 
 @pytest.mark.parametrize(("metric", "cpu_price"), [("requests.cpu", 0), ("cost", 1)])
