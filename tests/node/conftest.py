@@ -39,12 +39,19 @@ def bare_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
 
 
 @pytest.fixture
-def node(bare_node: Node) -> Node:
-    """The node, with a working installation whose Meters enforce quotas on pods, volume claims and services."""
+def installed(bare_node: Node) -> Node:
+    """The node, with an installation that may still be recovering from an earlier test."""
     if bare_node.attempt("helm", "status", "quotaapi", OURS).returncode:
         install(bare_node)
-    wait_until_whole(bare_node)
+        wait_until_whole(bare_node)
     return bare_node
+
+
+@pytest.fixture
+def node(installed: Node) -> Node:
+    """The node, with a working installation whose Meters enforce quotas on pods, volume claims and services."""
+    wait_until_whole(installed)
+    return installed
 
 
 @pytest.fixture

@@ -1,6 +1,7 @@
-"""Backup, restore and uninstallation, with the commands of the guides."""
+"""Backup, restore, the emergency switch and uninstallation, with the commands of the guides."""
 
 import threading
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -15,6 +16,7 @@ from tests.node.node import TIMEOUT, Node, until
 
 pytestmark = [pytest.mark.node, pytest.mark.timeout(1800)]
 
+ETCD = "statefulset/quotaapi-etcd"
 PAUSE_SECONDS = 0.2
 
 
@@ -62,8 +64,44 @@ def test_a_backup_is_restored_and_later_pods_are_charged_again(
     node.kubectl("wait", OURS, "job/verify", "--for=condition=Complete", TIMEOUT)
 
 
-def test_uninstalling_leaves_a_cluster_that_works(node: Node, team: Team) -> None:
-    """It comes last, because a later test would have to install again."""
+def test_the_emergency_switch_admits_pods_while_etcd_is_down(node: Node, team: Team) -> None:
+    team.limit({"pods": "1"})
+    assert team.create_pod("before", pod_spec()).returncode == 0
+
+    node.kubectl("scale", OURS, ETCD, "--replicas=0")
+    try:
+        members = "--selector=app.kubernetes.io/name=quotaapi-etcd"
+        node.kubectl("wait", OURS, "pods", members, "--for=delete", TIMEOUT)
+        assert "cannot be checked" in team.create_pod("refused", pod_spec()).stderr
+
+        began = time.monotonic()
+        node.shell(example("docs/operations.md", "emergency-on"))
+        until(lambda: team.create_pod("during", pod_spec()).returncode, 0)
+        print(f"a pod was admitted after {time.monotonic() - began:.1f} s")  # noqa: T201
+    finally:
+        node.kubectl("scale", OURS, ETCD, "--replicas=3")
+    try:
+        until(team.used, {"pods": "2"})
+        assert "webhooks" not in node.get("validatingwebhookconfiguration", "quotaapi-meter")
+    finally:
+        node.shell(example("docs/operations.md", "emergency-off"))
+
+    def dry_run() -> str:
+        run = ("kubectl", "run", "after", team.namespace, "--image=none", "--dry-run=server")
+        return node.attempt(*run).stderr
+
+    until(lambda: "used: pods=2, limited: pods=1" in dry_run())
+    assert team.charged_objects() == {"before", "during"}
+
+
+def test_uninstalling_leaves_a_cluster_that_works(installed: Node) -> None:
+    """It comes last, because a later test would have to install again.
+
+    It need not wait until the Meters are Ready again after the emergency switch, which takes 45 seconds.
+    """
+    node = installed
+    team = Team(node, "last-team")
+    team.create()
     team.limit({"pods": "1"})
     assert team.create_pod("first", pod_spec()).returncode == 0
 
