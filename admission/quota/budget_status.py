@@ -17,14 +17,14 @@ def budget_uses(budget: QuotaBudget | None, spending: Spending) -> Sequence[Budg
     """Returns how much of each metric's budget is spent, as of the time of `spending`."""
     if budget is None:
         return ()
-    spent, uses = spending.spent(budget.period), []
+    uses = []
     for limit in budget.limits:
         runs_out = spending.reaches_at(budget.period, limit.metric, limit.nanos * HOUR)
         use = BudgetUse(
             name=limit.shown,
             is_size=limit.format == "BinarySI",
             hard=limit.nanos,
-            spent=spent.get(limit.metric, 0) // HOUR,
+            spent=spending.spent(budget.period, limit.metric) // HOUR,
             rate=spending.rate.get(limit.metric, 0),
             runs_out=None if runs_out is None else moment_of(runs_out),
         )
@@ -42,6 +42,7 @@ def budget_status(budget: QuotaBudget, spending: Spending, warn_at: int) -> Obje
     renews = spending.renews_at(budget.period)
     return {
         "asOf": format_rfc3339(moment_of(spending.at)),
+        "period": budget.period.value,
         **({} if renews is None else {"renewsAt": format_rfc3339(moment_of(renews))}),
         "metrics": {use.name: use.status(warn_at) for use in budget_uses(budget, spending)},
     }
@@ -75,5 +76,9 @@ def expiring_metrics(quota: QuotaView, ledger: Header, now_millis: int) -> set[s
         return set()
     if (spending := spending_of(ledger)) is None or spending.at > now_millis + MAX_CLOCK_LAG:
         return set()
-    spent = spending.advanced(now_millis).for_quota(quota.uid).spent(budget.period)
-    return {x.metric for x in budget.limits if spent.get(x.metric, 0) >= x.nanos * HOUR}
+    current = spending.advanced(now_millis).for_quota(quota.uid)
+    return {
+        limit.metric
+        for limit in budget.limits
+        if current.spent(budget.period, limit.metric) >= limit.nanos * HOUR
+    }

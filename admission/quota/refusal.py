@@ -54,7 +54,7 @@ def spent_budgets(
 
     How long the growth will last is unknown, so a budget admits any as long as something is left of it.
     """
-    totals, renewal = spending.spent(budget.period), spending.renews_at(budget.period)
+    renewal = spending.renews_at(budget.period)
     renews_at = None if renewal is None else moment_of(renewal)
     return [
         ExhaustedBudget(
@@ -62,7 +62,7 @@ def spent_budgets(
         )
         for each in budget.limits
         if asked.get(each.metric, 0) > 0
-        and (spent := totals.get(each.metric, 0) // HOUR) >= each.nanos
+        and (spent := spending.spent(budget.period, each.metric) // HOUR) >= each.nanos
     ]
 
 

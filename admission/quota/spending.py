@@ -18,18 +18,19 @@ adjustment, so only code that lists a charge has to leave them out. `admission.c
 **There is no timer.** `used` changes only when its ledger is written, so spending grows in a straight line between two
 writes. The ledger stores one point on that line: a time, and the amount spent until then. Every write first advances
 the point at the old rate, in its own transaction, and every reader advances a copy to its own time. As a result,
-spending is as exact as `used`, and a budget renews at the start of the month without any write.
+spending is as exact as `used`, and a budget renews at the start of its period without any write.
 
-**All numbers are integers.** Times are Unix milliseconds, and amounts are nanos of a metric times milliseconds. Days
-and months are in UTC. Whole seconds would be too coarse, because a client could drop its charge for a moment around
+**All numbers are integers.** Times are Unix milliseconds, and amounts are nanos of a metric times milliseconds. Periods
+are in UTC. Whole seconds would be too coarse, because a client could drop its charge for a moment around
 each full second and spend nothing.
 
-**Two sums** are kept for every metric, whether or not there is a budget: one for the month, and one for the quota's
-whole life. A budget only chooses which of them it is compared with. So a budget that is added in the middle of a
-month counts that month's earlier spending, and changing the period loses nothing.
+**Every period is kept** for every metric, whether or not there is a budget. So a budget that is added later counts the
+earlier spending of its period, and changing the period loses nothing. A sum for each period would make every write six
+times as much work. Instead, a ledger has one running `total` for the quota's whole life, and remembers what that total
+was `before` each current period began. Those values only change at the first write of a day.
 
-**Corrections are a separate, signed term** beside each sum. The sums themselves only ever grow by rate times time,
-which `quotaapi verify` can check at every revision.
+**Corrections are a separate, signed term** for each period. The total itself only ever grows by rate times time, which
+`quotaapi verify` can check at every revision.
 
 **A ledger's time never goes back.** A write uses the later of its replica's clock and the ledger's time, so no time is
 counted twice. A replica whose clock is far ahead looks like one that was down for a long time: the ledgers that it
@@ -48,10 +49,9 @@ from functools import lru_cache
 from typing import Final
 
 from admission.quota.usage import Usage, decode, rate_of
-from apis.garden.v1beta1.budget import Period
 from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
+from apis.garden.v1beta1.period import Period
 from apis.meta.storage.record import Header
-from apis.meta.types.times import month_around
 from apis.meta.values import Object, valueclass
 
 SECOND: Final = 1000
@@ -74,6 +74,11 @@ _LAST_SECOND: Final = 253_402_300_799 * SECOND
 Spent = Mapping[str, int]
 """Canonical metric -> nanos times milliseconds. A missing metric is zero. `// HOUR` gives the nanos of a budget."""
 
+ByPeriod = Mapping[str, str]
+"""Canonical metric -> one amount for each `Period`, separated by spaces. Most writes pass these on without decoding them."""
+
+_COLUMN: Final = {period: number for number, period in enumerate(Period)}
+
 
 def millis_of(moment: datetime) -> int:
     return (moment - _EPOCH) // timedelta(milliseconds=1)
@@ -87,36 +92,52 @@ def day_of(millis: int) -> date:
     return moment_of(millis).date()
 
 
-@lru_cache(maxsize=64)
-def _month_bounds(days_since_epoch: int) -> tuple[int, int]:
-    """Returns the times at which a day's month and the next month start."""
-    first, following = month_around(day_of(days_since_epoch * DAY))
-    return (first - _EPOCH.date()).days * DAY, (following - _EPOCH.date()).days * DAY
+@lru_cache(maxsize=256)
+def _bounds(period: Period, days_since_epoch: int) -> tuple[int, int] | None:
+    """Returns the times at which a day's period starts and renews, or None if the period never renews."""
+    bounds = period.bounds(moment_of(days_since_epoch * DAY))
+    return None if bounds is None else (millis_of(bounds[0]), millis_of(bounds[1]))
 
 
-@valueclass
-class Corrected:
-    """The signed sums of the Corrections that apply to the current month, and to the quota's whole life."""
+def _amounts(columns: ByPeriod, metric: str) -> dict[Period, int]:
+    text = columns.get(metric)
+    if text is None:
+        return dict.fromkeys(Period, 0)
+    return dict(zip(Period, map(int, text.split()), strict=True))
 
-    month: Spent = field(default_factory=dict)
-    total: Spent = field(default_factory=dict)
+
+def _amount(columns: ByPeriod, metric: str, period: Period) -> int:
+    text = columns.get(metric)
+    return 0 if text is None else int(text.split()[_COLUMN[period]])
+
+
+def _changed(columns: ByPeriod, changes: Mapping[str, Mapping[Period, int]]) -> ByPeriod:
+    """Returns the columns with some amounts replaced, and without the metrics whose amounts are all zero."""
+    result = dict(columns)
+    for metric, replaced in changes.items():
+        amounts = (_amounts(columns, metric) | dict(replaced)).values()
+        if any(amounts):
+            result[metric] = " ".join(map(str, amounts))
+        else:
+            result.pop(metric, None)
+    return result
 
 
 @valueclass
 class Spending:
     """The amounts that a ledger has spent on the quota with `uid`, from the time `since` until the time `at`.
 
-    From `at` on it spends `rate`, which follows from its `used`. `month` is the sum of the month that contains `at`.
-    Times are Unix milliseconds.
+    From `at` on it spends `rate`, which follows from its `used`. `before` has the value of `total` at the start of each
+    period that contains `at`, and `corrected` has the Corrections of days in those periods. Times are Unix milliseconds.
     """
 
     uid: str
     since: int
     at: int
     used: Usage = field(default_factory=dict)
-    month: Spent = field(default_factory=dict)
     total: Spent = field(default_factory=dict)
-    corrected: Corrected | None = None
+    before: ByPeriod = field(default_factory=dict)
+    corrected: ByPeriod = field(default_factory=dict)
 
     @property
     def rate(self) -> Usage:
@@ -127,41 +148,49 @@ class Spending:
         if now_millis <= self.at:
             return self
         rate = self.rate
-        corrected = self.corrected
-        month_start = _month_bounds(now_millis // DAY)[0]
-        if month_start > self.at:
-            month = accrued({}, rate, now_millis - month_start)
-            corrected = None if corrected is None else Corrected({}, corrected.total)
-        else:
-            month = accrued(self.month, rate, now_millis - self.at)
         total = accrued(self.total, rate, now_millis - self.at)
-        return Spending(self.uid, self.since, now_millis, self.used, month, total, corrected)
+        before = self.before
+        corrected = self.corrected
+        if now_millis // DAY != self.at // DAY:
+            starts = self._renewals_until(now_millis)
+            opening = {
+                metric: {
+                    period: amount - rate.get(metric, 0) * (now_millis - start)
+                    for period, start in starts.items()
+                }
+                for metric, amount in total.items()
+            }
+            before = _changed(before, opening)
+            corrected = _changed(corrected, dict.fromkeys(corrected, dict.fromkeys(starts, 0)))
+        return Spending(self.uid, self.since, now_millis, self.used, total, before, corrected)
 
-    def spent(self, period: Period) -> Spent:
-        """Returns the amounts that count against a budget at the time `at`, including corrections."""
-        net = self._net(period)
-        if self.corrected is None:
-            return net
+    def _renewals_until(self, now_millis: int) -> dict[Period, int]:
+        """Returns the periods that renew after `at`, each with its last start until `now_millis`."""
+        bounds = {period: _bounds(period, now_millis // DAY) for period in Period}
+        return {
+            period: times[0] for period, times in bounds.items() if times and times[0] > self.at
+        }
+
+    def spent(self, period: Period, metric: str) -> int:
+        """Returns the amount that counts against a budget at the time `at`, including corrections."""
         # A correction covers a whole day, of which this quota may have counted only a part.
-        return {metric: amount for metric, amount in net.items() if amount > 0}
+        return max(self._net(period, metric), 0)
 
-    def _net(self, period: Period) -> Spent:
-        is_month = period is Period.MONTH
-        sums = self.month if is_month else self.total
-        if self.corrected is None:
-            return sums
-        return added(sums, self.corrected.month if is_month else self.corrected.total)
+    def _net(self, period: Period, metric: str) -> int:
+        measured = self.total.get(metric, 0) - _amount(self.before, metric, period)
+        return measured + _amount(self.corrected, metric, period)
 
     def renews_at(self, period: Period) -> int | None:
         """Returns the start of the next period, or None if there is none."""
-        return _month_bounds(self.at // DAY)[1] if period is Period.MONTH else None
+        bounds = _bounds(period, self.at // DAY)
+        return None if bounds is None else bounds[1]
 
     def reaches_at(self, period: Period, metric: str, amount: int) -> int | None:
         """Returns the first time at which `amount` of a metric is spent, at the current rate.
 
         That is `at` if it is spent already, and None if it does not happen in this period.
         """
-        left = amount - self._net(period).get(metric, 0)
+        left = amount - self._net(period, metric)
         rate = self.rate.get(metric, 0)
         if left <= 0:
             return self.at
@@ -172,37 +201,43 @@ class Spending:
 
     def with_used(self, used: Usage) -> "Spending":
         """Returns the spending after a write at the time `at` has changed `used`."""
-        return Spending(self.uid, self.since, self.at, used, self.month, self.total, self.corrected)
+        return Spending(
+            self.uid, self.since, self.at, used, self.total, self.before, self.corrected
+        )
 
     def with_correction(self, day: date, amounts: Spent) -> "Spending":
-        """Returns the spending after a correction of `day`. The month changes only if it contains that day."""
-        corrected = self.corrected or Corrected()
-        month = corrected.month
-        if day.replace(day=1) == day_of(self.at).replace(day=1):
-            month = added(month, amounts)
-        return replace(self, corrected=Corrected(month, added(corrected.total, amounts)))
+        """Returns the spending after a correction of `day`. It changes only the current periods that contain that day."""
+        today = day_of(self.at)
+        periods = [period for period in Period if period.around(day) == period.around(today)]
+        changes = {
+            metric: {period: _amount(self.corrected, metric, period) + amount for period in periods}
+            for metric, amount in amounts.items()
+        }
+        return replace(self, corrected=_changed(self.corrected, changes))
 
     def for_quota(self, uid: str) -> "Spending":
         """Returns the spending on the quota with `uid`. It is zero if the sums belong to an earlier quota of that name."""
         return self if uid == self.uid else Spending(uid, self.at, self.at, self.used)
 
     def trimmed(self, is_named: Callable[[str], bool]) -> "Spending":
-        """Returns the spending with a bounded number of names in each sum; see `without_excess_names`."""
-        if max(len(self.month), len(self.total)) <= _FEW_NAMES:
+        """Returns the spending with a bounded number of names; see `without_excess_names`."""
+        total = without_excess_names(self.total, self.used, is_named)
+        if total is self.total:
             return self
-        rate = self.rate
-        month = without_excess_names(self.month, rate, is_named)
-        return replace(self, month=month, total=without_excess_names(self.total, rate, is_named))
+        before = {metric: text for metric, text in self.before.items() if metric in total}
+        return replace(self, total=total, before=before)
 
     def encode(self) -> Object:
         """Returns the value of `Header.spending`. Amounts are text, because they exceed 64 bits.
 
         Names that have spent nothing yet are included, so that the record hardly grows by itself.
         """
-        sums = _encode_sums(self.month, self.total, self.rate)
-        stored: Object = {"uid": self.uid, "since": self.since, "at": self.at, "sums": sums}
-        if self.corrected is not None and (self.corrected.month or self.corrected.total):
-            stored["corrected"] = _encode_sums(self.corrected.month, self.corrected.total, {})
+        total = {metric: str(self.total.get(metric, 0)) for metric in {**self.total, **self.rate}}
+        stored: Object = {"uid": self.uid, "since": self.since, "at": self.at, "total": total}
+        if self.before:
+            stored["before"] = self.before
+        if self.corrected:
+            stored["corrected"] = self.corrected
         return stored
 
 
@@ -210,29 +245,15 @@ def spending_of(header: Header) -> Spending | None:
     """Returns the spending of a stored ledger, or None if the record keeps none."""
     if (stored := header.spending) is None:
         return None
-    month, total = _decode_sums(stored["sums"])
-    corrected = Corrected(*_decode_sums(stored["corrected"])) if "corrected" in stored else None
-    used = decode(header.charge)
-    return Spending(stored["uid"], stored["since"], stored["at"], used, month, total, corrected)
-
-
-def _encode_sums(month: Spent, total: Spent, rate: Usage) -> dict[str, str]:
-    return {
-        metric: f"{month.get(metric, 0)} {total.get(metric, 0)}"
-        for metric in {**total, **month, **rate}
-    }
-
-
-def _decode_sums(stored: Mapping[str, str]) -> tuple[Spent, Spent]:
-    month = {}
-    total = {}
-    for metric, text in stored.items():
-        of_month, of_total = text.split()
-        if of_month != "0":
-            month[metric] = int(of_month)
-        if of_total != "0":
-            total[metric] = int(of_total)
-    return month, total
+    return Spending(
+        stored["uid"],
+        stored["since"],
+        stored["at"],
+        decode(header.charge),
+        {metric: int(text) for metric, text in stored["total"].items() if text != "0"},
+        stored.get("before", {}),
+        stored.get("corrected", {}),
+    )
 
 
 def accrued(spent: Spent, rate: Usage, millis: int) -> Spent:
@@ -251,15 +272,16 @@ def added(first: Spent, second: Spent) -> Spent:
     return {metric: amount for metric, amount in sums.items() if amount}
 
 
-def without_excess_names(spent: Spent, rate: Usage, is_named: Callable[[str], bool]) -> Spent:
+def without_excess_names(spent: Spent, used: Usage, is_named: Callable[[str], bool]) -> Spent:
     """Returns the sums with at most `MAX_IDLE_NAMES` idle names.
 
     Clients choose metric names freely, and could keep using new ones until etcd refuses the record. A name is idle
-    unless it is in `rate`, is fixed, or `is_named`. The oldest idle names are kept, so a flood of new names erases
+    unless `used` spends it, it is fixed, or it `is_named`. The oldest idle names are kept, so a flood of new names erases
     nothing that was there before.
     """
     if len(spent) <= _FEW_NAMES or count_names(spent) <= MAX_IDLE_NAMES:
         return spent
+    rate = rate_of(used)
     kept = {}
     remaining = MAX_IDLE_NAMES
     for metric, amount in spent.items():

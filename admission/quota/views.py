@@ -5,7 +5,8 @@ from dataclasses import dataclass
 
 from admission.quota.usage import QuotaLimit, limits_of
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.budget import Period, WhenSpent
+from apis.garden.v1beta1.budget import WhenSpent
+from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
 from apis.garden.v1beta1.refusal_causes import Recourse
 from apis.garden.v1beta1.secretbindings import allows_missing, secret_of

@@ -12,12 +12,13 @@ from typing import Final, Literal
 from admission.quota.applied_quotas import applied_spec
 from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit
 from apis.garden.v1beta1.appliedquota import currency_of, with_currency
-from apis.garden.v1beta1.budget import Period, WhenSpent, budget_metrics
+from apis.garden.v1beta1.budget import WhenSpent, budget_metrics, period_of
 from apis.garden.v1beta1.budget_use import BudgetUse, uses_at
 from apis.garden.v1beta1.metric_names import COST, format_of_limit
+from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.meta.types.quantity import Quantity, nanos_of
-from apis.meta.types.times import next_month, parse_rfc3339
+from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.display import day_text
@@ -121,9 +122,12 @@ class AppliedBudget(_Restriction):
         return self.use.percent
 
     @property
+    def period(self) -> Period:
+        return period_of(self.quota, "spec")
+
+    @property
     def renews(self) -> datetime | None:
-        once = text_at(self.quota, "spec", "budget", "period") == Period.ONCE
-        return None if once else next_month(self.now)
+        return self.period.renewal(self.now)
 
     @property
     def level(self) -> Severity:

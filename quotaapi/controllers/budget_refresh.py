@@ -1,6 +1,6 @@
 """Writes a Quota or QuotaUsage when time alone has changed the state of its budget.
 
-That happens when a metric reaches `warnAtPercent` or runs out, and when the month ends. These moments follow from the
+That happens when a metric reaches `warnAtPercent` or runs out, and when its period ends. These moments follow from the
 stored ledger, so a new leader also finds those that have passed without one. Each costs one write, which changes the
 condition NearLimit and so causes its event. In between, nothing is written.
 """

@@ -11,6 +11,7 @@ from admission.plugins.omitted_quotas import is_total, omissions
 from admission.quota.charge_targets import usage_name
 from admission.quota.views import BindingView, binding_view, quota_view
 from apis.garden.storage_keys import resource_prefix, split_object_key
+from apis.garden.v1beta1.budget import period_of
 from apis.garden.v1beta1.budget_use import uses_at
 from apis.garden.v1beta1.common import NO_LIMITS, enforced_condition
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, ready_condition, selector_of
@@ -47,6 +48,11 @@ _BUDGET_RUNS_OUT = metrics.sampled(
     "quotaapi_quota_budget_runs_out_timestamp_seconds",
     "When a budget runs out at the present rate. Omitted if it lasts until it renews, or is spent already.",
     _LABELS,
+)
+_BUDGET_PERIOD = metrics.sampled(
+    "quotaapi_quota_budget_period_seconds",
+    "The length of the current period of a quota's budget. Omitted if the budget never renews.",
+    ("quota_namespace", "quota"),
 )
 _WARN_RATIO = metrics.sampled(
     "quotaapi_quota_warn_ratio",
@@ -134,12 +140,15 @@ def _families(
     statuses: dict[tuple[str, str, str], Object] = {}
     ratios, ready, enforced, per_project = {}, {}, {}, []
     infos = {}
+    periods = {}
     for record in quotas:
         obj = record.object()
         quota = obj["metadata"]["namespace"], obj["metadata"]["name"]
         contact = obj["spec"].get("contact", "")
         infos[*quota, contact if contact.isprintable() else ""] = 1
         ratios[quota] = obj["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT) / 100
+        if "budget" in obj["spec"] and (bounds := period_of(obj, "spec").bounds(now)):
+            periods[quota] = (bounds[1] - bounds[0]).total_seconds()
         if selector_of(obj) is not None:
             ready[quota] = int((ready_condition(obj) or {}).get("status") == "True")
             condition = enforced_condition(obj) or {}
@@ -163,6 +172,7 @@ def _families(
             }
         )
     yield from _budgets(statuses, now)
+    yield _BUDGET_PERIOD.by(periods)
     yield _INFO.by(infos)
     yield _WARN_RATIO.by(ratios)
     yield _READY.by(ready)

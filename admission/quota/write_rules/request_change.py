@@ -19,14 +19,13 @@ from admission.quota.views import QuotaView
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.protection import GRANTS
 from apis.garden.storage_keys import object_key, retired_spending_key, split_object_key
-from apis.garden.v1beta1.budget import Period
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quotarequest import unlimited_errors
 from apis.meta import field_errors
 from apis.meta.storage.record import InconsistentRecord
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.quantity import NANOS
-from apis.meta.types.times import format_rfc3339, next_month, parse_rfc3339
+from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 
@@ -91,14 +90,15 @@ class RequestChange(ObjectChange):
             yield from unlimited_errors(self._obj["status"].get("granted") or {}, record.object())
 
     def _recurring(self, quota: QuotaView, now: datetime) -> Iterator[str]:
-        """Warns the sponsor of a grant that raises the budget of later months too."""
-        if quota.budget is None or quota.budget.period is not Period.MONTH:
+        """Warns the approver of a grant that raises the budget of later periods too."""
+        if quota.budget is None or (renewal := quota.budget.period.renewal(now)) is None:
             return
-        until, renewal = text_at(self._obj, "status", "granted", "until"), next_month(now)
+        until = text_at(self._obj, "status", "granted", "until")
+        noun = quota.budget.period.noun
         if "budget" in (self._after or {}) and not (until and parse_rfc3339(until) <= renewal):
             yield (
-                f"the budget is raised in every month until {until or 'the grant is taken back'}; "
-                f"for this month only, grant it until {format_rfc3339(renewal)}"
+                f"the budget is raised in every {noun} until {until or 'the grant is taken back'}; "
+                f"for this {noun} only, grant it until {format_rfc3339(renewal)}"
             )
 
     def _ledger(self, balances: Balances, quota: QuotaView) -> SpendingLedger:

@@ -18,18 +18,12 @@ from apis.garden.v1beta1.common import (
     metric_name_errors,
 )
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, format_of
+from apis.garden.v1beta1.period import Period
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.structural import Format, MapOf, QuantityText, String, Struct
 from apis.meta.types.quantity import coerce
 from apis.meta.unstructured import at, dict_at
-
-
-class Period(StrEnum):
-    """The values of `spec.budget.period`."""
-
-    MONTH = "Month"
-    ONCE = "Once"
 
 
 class WhenSpent(StrEnum):
@@ -64,7 +58,9 @@ BUDGET: Final = Struct(
     fields={
         "metrics": budget_amounts("What may be spent in one period, by metric."),
         "period": String(
-            doc="`Month`: the budget renews with each calendar month in UTC. `Once`: it never renews.",
+            doc="When the budget renews: at the start of each calendar `Day`, `Week` (on Monday), `Month`, `Quarter` or "
+            "`Year`, in UTC. With `Once`, it never renews. If you change the period, the budget counts everything "
+            "that has been spent in the new period so far.",
             enum=tuple(period.value for period in Period),
             default=Period.MONTH.value,
         ),
@@ -119,6 +115,9 @@ def budget_status(doc: str) -> Struct:
                 doc="The time at which the amounts hold. From then on, `spent` grows by `rate` per hour.",
                 format=Format.DATE_TIME,
             ),
+            "period": String(
+                doc="The budget's period.", enum=tuple(period.value for period in Period)
+            ),
             "renewsAt": String(
                 doc="The time at which `spent` starts again at 0. Absent if the period is `Once`.",
                 format=Format.DATE_TIME,
@@ -135,6 +134,11 @@ def budget_status(doc: str) -> Struct:
 def budget_metrics(obj: object, *path: str) -> Mapping[str, Any]:
     """Returns the amounts of the budget in the struct at `path`; empty if it has none."""
     return dict_at(obj, *path, "budget", "metrics")
+
+
+def period_of(obj: object, *path: str) -> Period:
+    """Returns the period of the budget in the struct at `path`, which is a spec or a status."""
+    return Period(at(obj, *path, "budget", "period") or Period.MONTH)
 
 
 def limited_metrics(spec: object) -> list[str]:

@@ -5,16 +5,17 @@ Sizes are in GiB. What is spent is rounded down, so a budget never looks spent b
 """
 
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.period import Period
 from apis.meta.resource import Column
 from apis.meta.types.quantity import nanos_of
-from apis.meta.types.times import format_rfc3339, next_month, parse_rfc3339
+from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, valueclass
 
@@ -92,33 +93,36 @@ class BudgetUse:
 
 
 def uses_at(budget: Mapping[str, Any], now: datetime, currency: str = "") -> Sequence[BudgetUse]:
-    """Carries a stored `status.budget` forward to `now`, also into a later month.
+    """Carries a stored `status.budget` forward to `now`, also into a later period.
 
     It starts from rounded amounts, so the result is for display only.
     """
     if not budget:
         return ()
-    since, renews = parse_rfc3339(budget["asOf"]), budget.get("renewsAt")
+    since = parse_rfc3339(budget["asOf"])
     now = max(now, since)
-    renewed = renews is not None and parse_rfc3339(renews) <= now
-    if renewed:
-        since = now.astimezone(UTC).replace(day=1, hour=0, minute=0, second=0, microsecond=0)
-    seconds, uses = (now - since) // timedelta(seconds=1), []
+    bounds = Period(budget["period"]).bounds(now)
+    new_period = bounds if bounds is not None and bounds[0] > since else None
+    if new_period is not None:
+        since = new_period[0]
+    seconds = (now - since) // timedelta(seconds=1)
+    uses = []
     for name, entry in sorted(budget["metrics"].items()):
-        hard, rate = nanos_of(entry["hard"]), nanos_of(entry["rate"])
-        spent = (0 if renewed else nanos_of(entry["spent"])) + rate * seconds // 3600
+        hard = nanos_of(entry["hard"])
+        rate = nanos_of(entry["rate"])
+        spent = (0 if new_period else nanos_of(entry["spent"])) + rate * seconds // 3600
         is_size = any(entry[amount].endswith("i") for amount in ("hard", "spent", "rate"))
         runs_out = parse_rfc3339(entry["runsOutAt"]) if "runsOutAt" in entry else None
-        if renewed:
-            runs_out = _runs_out(since, hard, rate)
+        if new_period is not None:
+            runs_out = _runs_out(*new_period, hard, rate)
         uses.append(BudgetUse(name, is_size, hard, spent, rate, runs_out, currency))
     return uses
 
 
-def _runs_out(month: datetime, hard: int, rate: int) -> datetime | None:
-    """Returns when a budget that renews at the start of a `month` is spent, if that is in the same month."""
-    if rate and (seconds := -(-hard * 3600 // rate)) < (next_month(month) - month).total_seconds():
-        return month + timedelta(seconds=seconds)
+def _runs_out(start: datetime, renewal: datetime, hard: int, rate: int) -> datetime | None:
+    """Returns when a budget that is full at `start` is spent, if that happens before its `renewal`."""
+    if rate and (seconds := -(-hard * 3600 // rate)) < (renewal - start).total_seconds():
+        return start + timedelta(seconds=seconds)
     return None
 
 

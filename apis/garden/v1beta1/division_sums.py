@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from apis.garden.v1beta1.budget import Period
+from apis.garden.v1beta1.period import Period
 from apis.meta.schema.structural import ListOf, QuantityText, String, Struct
 
 

@@ -52,7 +52,7 @@ def _amounts(verb: str) -> dict[str, SchemaNode]:
             "limits can be raised."
         ),
         "budget": additional_budget(
-            f"What is {verb} on top of the quota's own budget. A monthly budget is raised in every month "
+            f"What is {verb} on top of the quota's own budget. A budget that renews is raised in every period "
             "until the grant ends. What was spent meanwhile stays spent."
         ),
         "additionalLifetimeDays": Integer(

@@ -48,11 +48,14 @@ groups:
         Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, project {{ . }}{{ end }}:
         {{ $value | humanizePercentage }} of the budget for {{ $labels.metric }} is spent.
   - alert: QuotaBudgetRunsOutSoon
-    # At the present rate, within three days, and before it renews.
+    # At the current rate, before the budget renews, and within three days or a tenth of its period, whichever is shorter.
     expr: |
       (
         max by (quota_namespace, quota, project, metric) (quotaapi_quota_budget_runs_out_timestamp_seconds) - time()
           < 3 * 24 * 3600
+        unless
+        max by (quota_namespace, quota, project, metric) (quotaapi_quota_budget_runs_out_timestamp_seconds) - time()
+          >= on (quota_namespace, quota) group_left () max by (quota_namespace, quota) (quotaapi_quota_budget_period_seconds) / 10
       ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
     for: 10m
     labels:

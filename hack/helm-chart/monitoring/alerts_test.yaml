@@ -90,6 +90,26 @@ tests:
     alertname: QuotaBudgetSpent
     exp_alerts: []
 
+- name: a daily budget runs out soon only within a tenth of a day
+  interval: 1m
+  input_series:
+  - series: 'quotaapi_quota_info{instance="a", quota_namespace="platform", quota="vision"}'
+    values: '1x120'
+  - series: 'quotaapi_quota_budget_period_seconds{instance="a", quota_namespace="platform", quota="vision"}'
+    values: '86400x120'
+  - series: 'quotaapi_quota_budget_runs_out_timestamp_seconds{instance="a", quota_namespace="platform", quota="vision", metric="cost"}'
+    values: '14400x120'
+  alert_rule_test:
+  - eval_time: 60m
+    alertname: QuotaBudgetRunsOutSoon
+    exp_alerts: []
+  - eval_time: 120m
+    alertname: QuotaBudgetRunsOutSoon
+    exp_alerts:
+    - exp_labels: {severity: warning, quota_namespace: platform, quota: vision, metric: cost}
+      exp_annotations:
+        summary: 'Quota platform/vision: the budget for cost runs out in 2h 0m 0s.'
+
 - name: claims use up a quota of scope shared
   interval: 1m
   input_series:

@@ -19,11 +19,12 @@ from quotaapi.cli.verify.stored_books import StoredCorrection
 from quotaapi.cli.verify.stored_objects import sums_of
 from quotaapi.cli.verify.stored_spending import (
     HOUR,
-    PeriodSums,
+    PERIODS,
     StoredSpending,
     carried_to,
     date_of,
     read_spending,
+    shared_periods,
 )
 
 BudgetCorrections = Mapping[str, Sequence[StoredCorrection]]
@@ -93,21 +94,19 @@ def _check_write(
         findings.add(key, "time of spending", f"at least {before.at}", after.at)
         return
     expected = _corrected(carried_to(before, after.at), corrections)
-    findings.compare_spent(key, "spent in the month", expected.spent.month, after.spent.month)
-    findings.compare_spent(key, "spent in total", expected.spent.total, after.spent.total)
-    month, total = after.corrected.month, after.corrected.total
-    findings.compare_spent(key, "corrected in the month", expected.corrected.month, month)
-    findings.compare_spent(key, "corrected in total", expected.corrected.total, total)
+    for period in PERIODS:
+        findings.compare_spent(key, f"spent {period}", expected.spent[period], after.spent[period])
+        corrected = after.corrected[period]
+        findings.compare_spent(key, f"corrected {period}", expected.corrected[period], corrected)
 
 
 def _corrected(spending: StoredSpending, corrections: Sequence[StoredCorrection]) -> StoredSpending:
     """Returns the running sums with Corrections added to their signed term."""
-    sums = PeriodSums(Counter(spending.corrected.month), Counter(spending.corrected.total))
+    sums = {period: Counter(amounts) for period, amounts in spending.corrected.items()}
     for correction in corrections:
         amounts = {metric: hours * HOUR for metric, hours in correction.spent.items()}
-        sums.total.update(amounts)
-        if correction.date.replace(day=1) == date_of(spending.at).replace(day=1):
-            sums.month.update(amounts)
+        for period in shared_periods(correction.date, date_of(spending.at)):
+            sums[period].update(amounts)
     return replace(spending, corrected=sums)
 
 

@@ -20,12 +20,33 @@ DAY: Final = 24 * HOUR
 _EPOCH: Final = date(1970, 1, 1).toordinal()
 
 
-@dataclass(frozen=True, slots=True)
-class PeriodSums:
-    """An amount for the current month and for the whole life of a quota, in nanos times milliseconds."""
+PERIODS: Final = (
+    "in the day",
+    "in the week",
+    "in the month",
+    "in the quarter",
+    "in the year",
+    "in total",
+)
+"""The periods of budgets, in the order of the stored columns."""
 
-    month: Sums = field(default_factory=Counter)
-    total: Sums = field(default_factory=Counter)
+PeriodSums = Mapping[str, Sums]
+"""The amounts of each of the current `PERIODS`, in nanos times milliseconds."""
+
+
+def no_sums() -> PeriodSums:
+    return {period: Counter() for period in PERIODS}
+
+
+def shared_periods(first: date, second: date) -> list[str]:
+    """Returns those of the `PERIODS` in which two days fall together."""
+
+    def numbers(day: date) -> tuple[object, ...]:
+        quarter = day.year, (day.month - 1) // 3
+        return day, day.isocalendar()[:2], (day.year, day.month), quarter, day.year, None
+
+    pairs = zip(PERIODS, numbers(first), numbers(second), strict=True)
+    return [period for period, one, other in pairs if one == other]
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,45 +60,50 @@ class StoredSpending:
     since: int
     at: int
     charge: Sums = field(default_factory=Counter)
-    spent: PeriodSums = PeriodSums()
-    corrected: PeriodSums = PeriodSums()
+    spent: PeriodSums = field(default_factory=no_sums)
+    corrected: PeriodSums = field(default_factory=no_sums)
 
 
 def read_spending(record: Record | None) -> StoredSpending | None:
     """Returns the running sums in the header of a record, or None if it has none."""
     if record is None or (stored := record.header.spending) is None:
         return None
+    spent = no_sums()
+    before = _read_periods(stored.get("before", {}))
+    for period, sums in spent.items():
+        sums.update({metric: int(text) for metric, text in stored["total"].items() if text != "0"})
+        sums.subtract(before[period])
     return StoredSpending(
         uid=stored["uid"],
         since=stored["since"],
         at=stored["at"],
         charge=sums_of(record.header.charge),
-        spent=_read_periods(stored["sums"]),
+        spent=spent,
         corrected=_read_periods(stored.get("corrected", {})),
     )
 
 
 def _read_periods(stored: Mapping[str, str]) -> PeriodSums:
-    sums = PeriodSums()
+    sums = no_sums()
     for metric, text in stored.items():
-        month, total = map(int, text.split())
-        if month:
-            sums.month[metric] = month
-        if total:
-            sums.total[metric] = total
+        for period, amount in zip(PERIODS, map(int, text.split()), strict=True):
+            if amount:
+                sums[period][metric] = amount
     return sums
 
 
 def carried_to(before: StoredSpending, until: int) -> StoredSpending:
     """Returns the running sums that a ledger must have at the time `until`, if nothing is corrected."""
-    spent = PeriodSums(Counter(before.spent.month), Counter(before.spent.total))
-    corrected = before.corrected
+    spent = {period: Counter(sums) for period, sums in before.spent.items()}
+    corrected = dict(before.corrected)
     for end, amounts in daily_steps(rate_of(before.charge), before.at, until):
-        spent.month.update(amounts)
-        spent.total.update(amounts)
-        if end % DAY == 0 and date_of(end).day == 1:
-            spent.month.clear()
-            corrected = PeriodSums(total=corrected.total)
+        continuing = shared_periods(date_of(end - 1), date_of(end))
+        for period in PERIODS:
+            if period in continuing:
+                spent[period].update(amounts)
+            else:
+                spent[period] = Counter()
+                corrected[period] = Counter()
     return replace(before, at=until, spent=spent, corrected=corrected)
 
 

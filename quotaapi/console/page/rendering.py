@@ -15,6 +15,7 @@ from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.common import enforced_condition, some_names
 from apis.garden.v1beta1.meter_status import ready_condition
 from apis.garden.v1beta1.metric_names import COST, canonical_metric
+from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.secretbindings import secret_of
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.types.times import parse_rfc3339
@@ -167,4 +168,4 @@ _TEMPLATES.filters.update(
 _TEMPLATES.tests.update(
     metric=lambda name: canonical_metric(name) is not None, requestable=is_requestable
 )
-_TEMPLATES.globals.update(MAX_MACHINES=MAX_MACHINES)
+_TEMPLATES.globals.update(MAX_MACHINES=MAX_MACHINES, budget_periods=tuple(Period))

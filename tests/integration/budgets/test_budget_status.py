@@ -2,10 +2,12 @@
 
 from collections.abc import AsyncIterator, Iterator
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 import pytest_asyncio
 
+from apis.garden.v1beta1.period import Period
 from apis.meta.types.times import format_rfc3339, next_month
 from tests.builders import a_binding, a_priced_profile, a_quota, a_request, a_shoot, an_object
 from tests.harness.api import Answer, Api, Object
@@ -96,6 +98,7 @@ async def test_computed_kinds_tables_and_metrics_are_as_of_now_without_a_write(
     assert status["percent"] == 10
     assert status["budget"] == {
         "asOf": format_rfc3339(clock.now),
+        "period": "Month",
         "renewsAt": format_rfc3339(next_month(start)),
         "metrics": {"cost": cost | {"runsOutAt": runs_out}, "memory": memory},
     }
@@ -164,3 +167,33 @@ async def test_a_grant_raises_the_budget_of_every_month_until_it_ends(
     await decide(api, decision="Deny")
     assert (await stored())["metrics"]["cpu"]["overdrawn"] == "10"
     assert (await api.create(a_shoot("third", 1))).status == 403
+
+
+async def test_a_new_period_counts_what_was_spent_in_it_and_renews_while_no_server_runs(
+    own_etcd_url: str, tmp_path: Path
+) -> None:
+    clock = SetClock(tmp_path / "now", datetime(2031, 12, 28, tzinfo=UTC))  # a Sunday
+    with clock.server(tmp_path / "first", own_etcd_url) as server:
+        async with server.client() as session:
+            await prepare(Api(session), cpu=10_000)
+    clock.set(datetime(2032, 1, 2, 6, tzinfo=UTC))
+
+    found = {}
+    with clock.server(tmp_path / "second", own_etcd_url) as server:
+        async with server.client() as session:
+            api = Api(session)
+            for period in Period:
+                change = {"spec": {"budget": {"period": period}}}
+                await api.patch("Quota", "garden-trial", "quota", change)
+                budget = (await applied(api))["budget"]
+                found[period] = budget["metrics"]["cpu"]["spent"], budget.get("renewsAt", "")[:10]
+
+    assert found == {
+        Period.DAY: ("12", "2032-01-03"),
+        Period.WEEK: ("204", "2032-01-05"),
+        Period.MONTH: ("60", "2032-02-01"),
+        Period.QUARTER: ("60", "2032-04-01"),
+        Period.YEAR: ("60", "2033-01-01"),
+        Period.ONCE: ("252", ""),
+    }
+    assert_exact(own_etcd_url)

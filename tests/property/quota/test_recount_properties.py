@@ -10,7 +10,7 @@ from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.balances import Balances
 from admission.quota.recount import Recount
 from admission.quota.view_cache import ViewCache
-from admission.quota.write_rules.repair_change import LedgerRepair, LedgerDiscrepancy
+from admission.quota.write_rules.repair_change import LedgerDiscrepancy, LedgerRepair
 from apis.meta.storage.record import Header, Record
 from apis.meta.storage.transaction import Put
 from quotaapi.cli.verify.verifier import Verifier

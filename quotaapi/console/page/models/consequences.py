@@ -5,8 +5,9 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
-from apis.garden.v1beta1.budget import Period, WhenSpent
+from apis.garden.v1beta1.budget import WhenSpent
 from apis.garden.v1beta1.metric_names import format_of
+from apis.garden.v1beta1.period import Period
 from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.unstructured import dict_at, own_namespace, text_at
 from apis.meta.values import Object
@@ -76,7 +77,7 @@ def budget_consequences(
     if after.get("whenSpent") == WhenSpent.EXPIRE != before.get("whenSpent"):
         yield "Once the budget is spent, the clusters that spend it will be deleted."
     if before and after.get("period") == Period.ONCE != before["period"]:
-        yield "The budget will never renew, and what was spent in earlier months counts too."
+        yield "The budget will never renew, and the spending of earlier periods counts too."
     if usages is not None and not usages:
         return
     for metric, amount in new.items():

@@ -13,11 +13,12 @@ from typing import Final
 from admission.quota.history import KEPT_DAYS
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.bill import BY_QUOTA
-from apis.garden.v1beta1.budget import Period, budget_metrics
+from apis.garden.v1beta1.budget import budget_metrics
+from apis.garden.v1beta1.budget import period_of as budget_period
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST, canonical_metric
 from apis.garden.v1beta1.quota import Scope
 from apis.meta.types.quantity import nanos_of
-from apis.meta.unstructured import dict_at, text_at
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import bindings_of
 from quotaapi.console.bill_values import Bill
@@ -35,7 +36,7 @@ from quotaapi.console.page.models.history import (
 )
 from quotaapi.console.page.readers import consumers
 from quotaapi.console.page.visit import Visit, download
-from quotaapi.console.periods import HOURS_PER_MONTH, DayRange, period_of, presets
+from quotaapi.console.periods import DayRange, period_of, presets
 
 MAX_PROJECT_DAYS: Final = 40_000
 """The most projects times days that a chart reads, which takes the server about two seconds."""
@@ -176,10 +177,12 @@ def _metrics(visit: Visit, specs: Sequence[Object], recent: History) -> tuple[li
 def _levels(
     metric: str, spec: Object, limits: Mapping[str, str], budgets: Mapping[str, str], whose: str
 ) -> list[ChartLine]:
-    """Returns the present limit, and the usage at which a monthly budget lasts for an average month."""
+    """Returns the present limit, and the usage at which the budget lasts for an average period."""
     lines = [(f"Limit{whose}", limits, 1)]
-    if text_at(spec, "budget", "period") == Period.MONTH:
-        lines.append((f"Monthly budget{whose}, spread evenly", budgets, HOURS_PER_MONTH))
+    period = budget_period(spec)
+    if period.average_hours is not None:
+        label = f"Budget for {period.phrase}{whose}, spread evenly"
+        lines.append((label, budgets, period.average_hours))
     return [
         ChartLine(label, nanos_of(amount) // hours)
         for label, amounts, hours in lines

@@ -9,7 +9,7 @@ from admission.quota.history import KEPT_DAYS
 from admission.quota.selection import MAX_QUOTAS
 from admission.quota.spending import HOUR, millis_of, spending_of
 from apis.garden.storage_keys import idle_spending_key, object_key
-from apis.garden.v1beta1.budget import Period
+from apis.garden.v1beta1.period import Period
 from apis.meta.errors import StatusError
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
@@ -48,7 +48,7 @@ def spent(simulator: QuotaSimulator, period: Period, name: str = "red") -> int:
         record = simulator.records[idle_spending_key(usage_key(NAMESPACE, "garden-trial", name))]
     spending = spending_of(record.header)
     assert spending is not None
-    return spending.advanced(millis_of(simulator.now)).spent(period).get("cost", 0) // HOUR // NANOS
+    return spending.advanced(millis_of(simulator.now)).spent(period, "cost") // HOUR // NANOS
 
 
 def refused_fields(simulator: QuotaSimulator, correction: Object) -> list[str]:

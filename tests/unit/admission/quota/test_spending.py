@@ -1,7 +1,7 @@
 """Spending as a value, and how ledgers keep it."""
 
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 
 import pytest
 from hypothesis import given
@@ -13,7 +13,7 @@ from admission.quota.spending import DAY, HOUR, MAX_IDLE_NAMES, Spending, millis
 from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.repair_change import LedgerRepair
 from apis.garden.storage_keys import idle_spending_key
-from apis.garden.v1beta1.budget import Period
+from apis.garden.v1beta1.period import Period
 from apis.meta.errors import StatusError
 from apis.meta.storage.record import Header
 from apis.meta.types.quantity import NANOS
@@ -31,10 +31,45 @@ def running(rate: int = NANOS) -> Spending:
     return Spending("uid", NOON, NOON, {"cpu": rate})
 
 
-def test_the_month_starts_again_without_a_write() -> None:
-    later = running().advanced(NOON + 4 * DAY)
+def spent_hours(spending: Spending) -> dict[str, int]:
+    return {period.value: spending.spent(period, "cpu") // CPU_HOUR for period in Period}
 
-    assert (later.month, later.total) == ({"cpu": 36 * CPU_HOUR}, {"cpu": 96 * CPU_HOUR})
+
+def test_each_period_renews_without_a_write_also_in_a_week_that_spans_new_year() -> None:
+    friday = millis_of(datetime(2027, 12, 24, tzinfo=UTC))
+    saturday_noon = millis_of(datetime(2028, 1, 1, 12, tzinfo=UTC))
+
+    later = Spending("uid", friday, friday, {"cpu": NANOS}).advanced(saturday_noon)
+
+    assert spent_hours(later) == {
+        "Day": 12,
+        "Week": 5 * 24 + 12,
+        "Month": 12,
+        "Quarter": 12,
+        "Year": 12,
+        "Once": 8 * 24 + 12,
+    }
+
+
+@given(st.sampled_from(Period), st.integers(0, 400 * DAY))
+def test_a_period_renews_in_the_millisecond_that_is_predicted(period: Period, offset: int) -> None:
+    spending = running().advanced(NOON + offset)
+    if (renewal := spending.renews_at(period)) is None:
+        assert period is Period.ONCE
+        return
+
+    just_before = spending.spent(period, "cpu") + NANOS * (renewal - 1 - spending.at)
+    assert spending.advanced(renewal - 1).spent(period, "cpu") == just_before
+    assert spending.advanced(renewal).spent(period, "cpu") == 0
+
+
+def test_a_correction_counts_in_the_periods_that_contain_its_day_until_they_renew() -> None:
+    tuesday = Spending("uid", NOON, NOON).advanced(NOON + 2 * DAY)  # 29 February
+
+    corrected = tuesday.with_correction(date(2028, 2, 28), {"cpu": CPU_HOUR})
+
+    assert [*spent_hours(corrected).values()] == [0, 1, 1, 1, 1, 1]
+    assert [*spent_hours(corrected.advanced(NOON + 3 * DAY)).values()] == [0, 1, 0, 1, 1, 1]
 
 
 @given(st.lists(st.integers(-DAY, 70 * DAY), max_size=8), st.integers(1, 10**25))
@@ -53,13 +88,10 @@ def test_writes_in_between_change_nothing_whatever_their_clocks(
 def test_an_amount_is_reached_in_the_millisecond_that_is_predicted(rate: int, amount: int) -> None:
     spending = running(rate)
     if (at := spending.reaches_at(Period.MONTH, "cpu", amount)) is None:
-        assert spending.advanced(NOON + 60 * HOUR - 1).month["cpu"] < amount
+        assert spending.advanced(NOON + 60 * HOUR - 1).spent(Period.MONTH, "cpu") < amount
     else:
-        assert (
-            spending.advanced(at - 1).month.get("cpu", 0)
-            < amount
-            <= spending.advanced(at).month["cpu"]
-        )
+        assert spending.advanced(at - 1).spent(Period.MONTH, "cpu") < amount
+        assert spending.advanced(at).spent(Period.MONTH, "cpu") >= amount
 
 
 def budgeted(
@@ -170,7 +202,7 @@ def test_a_flood_of_names_is_bounded_and_erases_neither_older_nor_limited_ones(
         simulator.now += timedelta(minutes=1)
 
     for key in (QUOTA, USAGE):
-        names = (simulator.records[key].header.spending or {})["sums"]
+        names = (simulator.records[key].header.spending or {})["total"]
         assert {"example.com/old", "example.com/limited", "memory"} <= set(names)
         assert len(names) < MAX_IDLE_NAMES + 10
 
@@ -189,7 +221,7 @@ def test_long_names_that_are_no_longer_used_take_no_more_room_than_short_ones(
         assert verifier.apply(simulator.revision, changes) == []
 
     for key in (QUOTA, USAGE):
-        kept = (simulator.records[key].header.spending or {})["sums"]
+        kept = (simulator.records[key].header.spending or {})["total"]
         assert sum(map(len, kept)) <= MAX_IDLE_NAMES * 128
 
 

@@ -78,7 +78,9 @@ def test_columns_are_stacked_on_the_scale_of_the_limit() -> None:
 def test_a_forecast_says_when_a_budget_ends_and_renews(period, spent, runs_out, forecast) -> None:
     entry: Object = {"hard": "500", "spent": spent, "rate": "1"}
     entry |= {"runsOutAt": runs_out} if runs_out else {}
-    status = {"budget": {"asOf": "2026-12-20T06:00:00Z", "metrics": {"gpu": entry}}}
+    status = {
+        "budget": {"asOf": "2026-12-20T06:00:00Z", "period": "Month", "metrics": {"gpu": entry}}
+    }
 
     (budget,) = applied_budgets([{"spec": {"budget": {"period": period}}, "status": status}], NOW)
 

@@ -94,7 +94,11 @@ def test_each_binding_has_its_own_answer_and_one_that_is_being_deleted_has_nothi
 def test_nothing_is_said_to_be_left_of_a_metric_whose_budget_is_spent() -> None:
     quota = applied("share", gpu="1/4")
     spent = {"gpu": {"hard": "50", "spent": "60", "rate": "1"}}
-    quota["status"]["budget"] = {"asOf": "2026-11-02T00:00:00Z", "metrics": spent}
+    quota["status"]["budget"] = {
+        "asOf": "2026-11-02T00:00:00Z",
+        "period": "Month",
+        "metrics": spent,
+    }
 
     assert shown(lambda view: print_left(view, [quota]))[1:] == [
         "gpu 1 of 4 budget spent",

@@ -58,7 +58,9 @@ def test_budgets_are_a_table_of_their_own_in_a_pipe() -> None:
     }
     quota = {
         "spec": {"quotaRef": {"namespace": "lab", "name": "trial"}},
-        "status": {"budget": {"asOf": "2026-11-02T00:00:00Z", "metrics": metrics}},
+        "status": {
+            "budget": {"asOf": "2026-11-02T00:00:00Z", "period": "Month", "metrics": metrics}
+        },
     }
     printed = io.StringIO()
 

@@ -184,20 +184,25 @@ def test_what_the_engine_writes_is_accepted() -> None:
 RUNNING_SUMS = [
     (
         "write",
-        header(USAGE, "spending", "sums", "cpu", value=one_more(0)),
+        header(USAGE, "spending", "before", "cpu", value=one_more(2)),
         "cpu spent in the month",
     ),
-    ("write", header(TOTAL, "spending", "sums", "cpu", value=one_more(1)), "cpu spent in total"),
+    ("write", header(TOTAL, "spending", "total", "cpu", value=one_more()), "cpu spent in total"),
+    (
+        "write",
+        header(TOTAL, "spending", "before", "cpu", value=one_more(1)),
+        "cpu spent in the week",
+    ),
     ("write", header(USAGE, "spending", value=None), "spending"),
     ("write", header(USAGE, "spending", "uid", value="another"), "spending"),
     ("write", header(TOTAL, "spending", "at", value=0), "time of spending"),
     ("stop", removed(IDLE), "spending"),
     ("retire", removed(RETIRED), "spending"),
     ("retire", unchanged(IDLE), "spending"),
-    ("retire", header(RETIRED, "spending", "sums", "cpu", value=one_more(1)), "cpu spent in total"),
+    ("retire", header(RETIRED, "spending", "total", "cpu", value=one_more()), "cpu spent in total"),
     ("remove", removed(RETIRED), "spending"),
     ("return", unchanged(RETIRED), "spending"),
-    ("return", header(USAGE, "spending", "sums", value={}), "cpu spent in total"),
+    ("return", header(USAGE, "spending", "total", value={}), "cpu spent in total"),
 ]
 BOOKS = [
     ("write", header(LEDGER, "books", "today", "cpu", value=one_more()), "cpu spent today"),
@@ -226,9 +231,9 @@ HISTORY = [
 CORRECTIONS = [
     ("correct", unchanged(TOTAL), "cpu corrected in total"),
     ("correct", unchanged(USAGE), "cpu corrected in total"),
-    ("correct", header(TOTAL, "spending", "corrected", "cpu", value=one_more(0)), "cpu corrected in the month"),
-    ("correct", header(OTHER_TOTAL, "spending", "corrected", value={"cpu": "0 -1"}), "cpu corrected in total"),
-    ("correct today", header(USAGE, "spending", "corrected", "cpu", value=one_more(0)), "cpu corrected in the month"),
+    ("correct", header(TOTAL, "spending", "corrected", "cpu", value=one_more(2)), "cpu corrected in the month"),
+    ("correct", header(OTHER_TOTAL, "spending", "corrected", value={"cpu": "0 0 0 0 0 -1"}), "cpu corrected in total"),
+    ("correct today", header(USAGE, "spending", "corrected", "cpu", value=one_more(2)), "cpu corrected in the month"),
     ("stop", header(TOTAL, "spending", "corrected", value={}), "cpu corrected in total"),
     ("correct", removed(CORRECTED), "cpu corrected"),
     ("correct", removed(CORRECTION), "cpu corrected"),

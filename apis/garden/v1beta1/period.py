@@ -1,0 +1,77 @@
+"""The periods of a budget. This is the only place that knows when a period starts and when it renews.
+
+All periods follow the calendar in UTC. The `match` statements here have no default, so the type checker reports every
+place that has to handle a new period. `quotaapi verify` has its own calendar on purpose.
+"""
+
+from datetime import UTC, date, datetime, time, timedelta
+from enum import StrEnum
+
+from apis.meta.types.times import month_around
+
+
+class Period(StrEnum):
+    """The values of `spec.budget.period`. Ledgers store one column for each, in this order."""
+
+    DAY = "Day"
+    WEEK = "Week"
+    MONTH = "Month"
+    QUARTER = "Quarter"
+    YEAR = "Year"
+    ONCE = "Once"
+
+    def around(self, day: date) -> tuple[date, date] | None:
+        """Returns the first day of the period that contains `day`, and that of the next. Returns None for `Once`."""
+        match self:
+            case Period.DAY:
+                return day, day + timedelta(1)
+            case Period.WEEK:
+                monday = day - timedelta(day.weekday())
+                return monday, monday + timedelta(7)
+            case Period.MONTH:
+                return month_around(day)
+            case Period.QUARTER:
+                first = date(day.year, day.month - (day.month - 1) % 3, 1)
+                return first, month_around(first.replace(month=first.month + 2))[1]
+            case Period.YEAR:
+                return date(day.year, 1, 1), date(day.year + 1, 1, 1)
+            case Period.ONCE:
+                return None
+
+    def bounds(self, moment: datetime) -> tuple[datetime, datetime] | None:
+        """Returns the times at which the period that contains `moment` starts and renews. Returns None for `Once`."""
+        if (days := self.around(moment.astimezone(UTC).date())) is None:
+            return None
+        return datetime.combine(days[0], time(), UTC), datetime.combine(days[1], time(), UTC)
+
+    def renewal(self, moment: datetime) -> datetime | None:
+        """Returns the first time after `moment` at which a budget renews, or None if it never does."""
+        bounds = self.bounds(moment)
+        return None if bounds is None else bounds[1]
+
+    @property
+    def average_hours(self) -> int | None:
+        """The usual length of one period, for spreading a budget evenly. It is None for `Once`."""
+        match self:
+            case Period.DAY:
+                return 24
+            case Period.WEEK:
+                return 168
+            case Period.MONTH:
+                return 730
+            case Period.QUARTER:
+                return 2190
+            case Period.YEAR:
+                return 8760
+            case Period.ONCE:
+                return None
+
+    @property
+    def noun(self) -> str:
+        """The word for one period, as in "every week". It is empty for `Once`."""
+        return "" if self is Period.ONCE else self.value.lower()
+
+    @property
+    def phrase(self) -> str:
+        """The words that follow the amount of a budget: "a week", or "in all"."""
+        return f"a {self.noun}" if self.noun else "in all"
