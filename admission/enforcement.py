@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics, meter_for
 from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.common import NO_LIMITS, some_names
+from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS, Action, action_of, some_names
 from apis.garden.v1beta1.meter import DENY, IGNORE, NODES, OBSERVE, PODS
 from apis.garden.v1beta1.meter_status import (
     EMERGENCY_ANNOTATION,
@@ -114,6 +114,8 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     if _NEVER_METERED in (namespaces or ()) and any(meter.uses_selector for meter in meters):
         message = f"{_NEVER_METERED} is never metered: take it out of the quota with `{_exclusion(quota)}`"
         found.append(Verdict("False", "NamespacesNotMetered", message))
+    # This comes last, so that the reason names any fault that would remain after switching to Deny.
+    found += _of_action(quota)
     for status in ("False", "Unknown"):
         if worst := [each for each in found if each.status == status][:_MAX_NAMED]:
             return worst[0]._replace(message="; ".join(each.message for each in worst))
@@ -144,6 +146,14 @@ def correction_of(metric: str, metering: Metering) -> str:
     if metric == COST and PODS in metering.meters:
         return "give the Meter pods prices with `kubectl edit meter pods`"
     return "create the Meter pods, and give it prices" if metric == COST else ""
+
+
+def _of_action(quota: Object) -> Iterator[Verdict]:
+    if action_of(quota) is Action.WARN:
+        message = (
+            "the quota only warns: to refuse requests that exceed it, set its spec.action to Deny"
+        )
+        yield Verdict("False", QUOTA_ONLY_WARNS, message)
 
 
 def _of_uncharged(metrics: Sequence[str], metering: Metering) -> Iterator[Verdict]:

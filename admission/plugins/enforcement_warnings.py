@@ -14,7 +14,7 @@ from admission.enforcement import Metering, correction_of, judge
 from admission.meter_pricing.charged_metrics import meter_for
 from admission.plugins.lookups import MeteredClusters
 from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.common import NO_LIMITS
+from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS, action_of
 from apis.garden.v1beta1.meter import METER, NODES, PODS, count_metric
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quota import QUOTA, selector_of
@@ -71,7 +71,7 @@ class EnforcementWarnings:
         return [
             *(
                 [f"the quota is not enforced: {verdict.message}"]
-                if verdict.status == "False" and verdict.reason != NO_LIMITS
+                if verdict.status == "False" and verdict.reason not in (NO_LIMITS, QUOTA_ONLY_WARNS)
                 else ()
             ),
             *(f"spec.metrics: {each}" for each in advice),
@@ -92,7 +92,7 @@ def _needs_selector(metrics: Sequence[str], metering: Metering) -> bool:
 
 
 def _reach(quota: Object) -> object:
-    return selector_of(quota), limited_metrics(quota["spec"])
+    return selector_of(quota), limited_metrics(quota["spec"]), action_of(quota)
 
 
 def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:

@@ -30,6 +30,7 @@ _FROM_SPEC = (
     "scope",
     "metrics",
     "budget",
+    "action",
     "clusterLifetimeDays",
     "machineTypes",
     "warnAtPercent",

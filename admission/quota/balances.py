@@ -27,7 +27,8 @@ from admission.quota.view_cache import ViewCache
 from admission.quota.views import BindingView, QuotaBudget, QuotaLifetime, QuotaView
 from apis.garden.storage_keys import idle_spending_key, namespace_ledger_key, retired_spending_key
 from apis.garden.v1beta1.budget_use import BudgetUse
-from apis.garden.v1beta1.refusal_causes import Shortage
+from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.refusal_causes import Shortage, refusal_message
 from apis.meta.storage.record import Header, InconsistentRecord, Record
 from apis.meta.storage.transaction import Delete, Put, Snapshot, Transaction, Write
 from apis.meta.values import valueclass
@@ -92,10 +93,17 @@ class QuotaAccount:
         return self.spending.with_used(used | {m: used.get(m, 0) + n for m, n in added.items()})
 
     def refuse(self, asked: Usage, prolonged: Usage | None = None) -> list[Shortage]:
-        """Returns the limits and budgets that refuse the growth `asked`.
+        """Returns the limits and budgets that refuse the increase `asked`. There are none if the quota only warns.
 
         Budgets also refuse to keep the charge `prolonged` for longer.
         """
+        return self._shortages(asked, prolonged) if self.quota.action is Action.DENY else []
+
+    def tolerate(self, asked: Usage, prolonged: Usage | None = None) -> list[Shortage]:
+        """Returns the limits and budgets that would refuse the request if the quota's action were not `Warn`."""
+        return self._shortages(asked, prolonged) if self.quota.action is Action.WARN else []
+
+    def _shortages(self, asked: Usage, prolonged: Usage | None) -> list[Shortage]:
         quota, recourse = (self.quota.namespace, self.quota.name), self.quota.recourse
         found: list[Shortage] = [
             *exceeded(quota, self.limits, self.used, asked, recourse, self.currency)
@@ -106,8 +114,15 @@ class QuotaAccount:
             found += too_fast(quota, budget, asked, self.currency)
         return found
 
-    def warn(self, asked: Usage) -> str | None:
-        """Returns a warning if `asked` raises metrics to the quota's `warnAtPercent` of a limit or budget, or above."""
+    def warn(self, asked: Usage, tolerated: Iterable[Shortage] = ()) -> str | None:
+        """Returns the quota's warning about an admitted request, if it has one.
+
+        That is either about its own shortages among those that were `tolerated`, or about the metrics that `asked`
+        raises to the quota's `warnAtPercent` of a limit or budget.
+        """
+        name = self.quota.namespace, self.quota.name
+        if own := [shortage for shortage in tolerated if shortage.quota == name]:
+            return f"admitted only because the quota's action is Warn: {refusal_message(own)}"
         used, percent = self.used, self.quota.warn_at
         metrics: list[NearMetric | BudgetUse] = []
         if (budget := self.budget) is not None:

@@ -5,7 +5,8 @@ from dataclasses import dataclass
 
 from admission.quota.usage import QuotaLimit, limits_of
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.budget import WhenSpent
+from apis.garden.v1beta1.budget import WhenSpent, when_spent_of
+from apis.garden.v1beta1.common import Action, action_of
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
 from apis.garden.v1beta1.refusal_causes import Recourse
@@ -53,6 +54,7 @@ class QuotaView:
     budget: QuotaBudget | None
     machine_types: frozenset[str] | None
     lifetime: QuotaLifetime | None
+    action: Action
     warn_at: int
     terminating: bool
     recourse: Recourse
@@ -91,6 +93,7 @@ def quota_view(key: str, obj: Object) -> QuotaView:
         budget=budget_of(obj),
         machine_types=frozenset(types) if types is not None else None,
         lifetime=lifetime_of(obj),
+        action=action_of(obj),
         warn_at=spec.get("warnAtPercent", DEFAULT_WARN_AT_PERCENT),
         terminating="deletionTimestamp" in metadata,
         recourse=Recourse(Scope(spec["scope"]).is_requestable, spec.get("contact", "")),
@@ -104,7 +107,7 @@ def budget_of(quota: Object) -> QuotaBudget | None:
     return QuotaBudget(
         limits=limits_of(budget["metrics"]),
         period=Period(budget.get("period", Period.MONTH)),
-        when_spent=WhenSpent(budget.get("whenSpent", WhenSpent.REFUSE)),
+        when_spent=when_spent_of(quota),
     )
 
 

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.common import Action, action_of, quota_of
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.secretbindings import quotas_of
 from apis.meta.unstructured import dict_at
@@ -42,8 +42,9 @@ class Allowance:
 
     @property
     def spent(self) -> list[AppliedBudget]:
-        """The budgets that are spent. Their metrics cannot grow, whatever the limits have left."""
-        return [each for each in applied_budgets(self.quotas) if each.use.is_exhausted]
+        """The spent budgets that refuse requests. Their metrics cannot grow, whatever the limits have left."""
+        denying = [quota for quota in self.quotas if action_of(quota) is Action.DENY]
+        return [budget for budget in applied_budgets(denying) if budget.use.is_exhausted]
 
     @property
     def machine_types(self) -> list[str] | None:

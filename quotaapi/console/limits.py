@@ -12,7 +12,7 @@ from typing import Final, Literal
 from admission.quota.applied_quotas import applied_spec
 from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit
 from apis.garden.v1beta1.appliedquota import currency_of, with_currency
-from apis.garden.v1beta1.budget import WhenSpent, budget_metrics, period_of
+from apis.garden.v1beta1.budget import WhenSpent, budget_metrics, period_of, when_spent_of
 from apis.garden.v1beta1.budget_use import BudgetUse, uses_at
 from apis.garden.v1beta1.metric_names import COST, format_of_limit
 from apis.garden.v1beta1.period import Period
@@ -179,7 +179,7 @@ class AppliedBudget(_Restriction):
 
     @property
     def deletes_clusters(self) -> bool:
-        return text_at(self.quota, "spec", "budget", "whenSpent") == WhenSpent.EXPIRE
+        return when_spent_of(self.quota) is WhenSpent.EXPIRE
 
     def urgency(self) -> tuple[datetime, int, int]:
         """Returns the sort key that puts the first to run out first."""

@@ -13,7 +13,7 @@ from admission.quota.views import BindingView, binding_view, quota_view
 from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.budget import period_of
 from apis.garden.v1beta1.budget_use import uses_at
-from apis.garden.v1beta1.common import NO_LIMITS, enforced_condition
+from apis.garden.v1beta1.common import NO_LIMITS, Action, action_of, enforced_condition
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, ready_condition, selector_of
 from apis.garden.v1beta1.register import QUOTA, QUOTA_REQUEST, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
@@ -77,7 +77,7 @@ _READY = metrics.sampled(
 )
 _ENFORCED = metrics.sampled(
     "quotaapi_quota_enforced",
-    "1 if the condition `Enforced` of a quota is True, otherwise 0. Quotas without a selector, and those that only count, are omitted.",
+    "1 if the condition `Enforced` of a quota is True, otherwise 0. Quotas without a selector, without limits or with `action: Warn` are omitted.",
     ("quota_namespace", "quota"),
 )
 _OMITTING = metrics.sampled(
@@ -152,7 +152,7 @@ def _families(
         if selector_of(obj) is not None:
             ready[quota] = int((ready_condition(obj) or {}).get("status") == "True")
             condition = enforced_condition(obj) or {}
-            if condition.get("reason") != NO_LIMITS:
+            if condition.get("reason") != NO_LIMITS and action_of(obj) is Action.DENY:
                 enforced[quota] = int(condition.get("status") == "True")
         if obj["spec"].get("scope") == Scope.PROJECT:
             per_project.append(quota)

@@ -145,7 +145,10 @@ class BindingChange(ObjectChange):
         crowded = list(too_many_metrics(ledger.used, ledger.used, entering))
         if refused or crowded:
             raise refusal(self._attributes, refused, crowded)
-        self.warnings = [*self.warnings, *filter(None, (a.warn(ledger.used) for a in entering))]
+        self.warnings = [
+            *self.warnings,
+            *filter(None, (a.warn(ledger.used, a.tolerate(ledger.used)) for a in entering)),
+        ]
         if not enter:
             return
         for key in self._added:

@@ -18,6 +18,7 @@ from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.charge_path import ChargePath
 from admission.quota.write_rules.metric_bounds import too_many_metrics
 from apis.garden.storage_keys import split_object_key
+from apis.garden.v1beta1.refusal_causes import Shortage
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import errors, field_errors
 from apis.meta.errors import StatusError
@@ -36,6 +37,7 @@ class Judgement:
 
     `cost` is None if nothing was priced. `asked` is checked against the limits, and `added` is
     posted to the ledgers. `refusal` builds the error; it is None if the quotas allow the write.
+    `tolerated` are the shortages of quotas that only warn.
     """
 
     cost: Cost | None
@@ -43,9 +45,11 @@ class Judgement:
     asked: Usage
     added: Usage
     refusal: Callable[[], StatusError] | None = None
+    tolerated: Sequence[Shortage] = ()
 
     def warnings(self) -> list[str]:
-        return [text for account in self.accounts if (text := account.warn(self.asked))]
+        texts = (account.warn(self.asked, self.tolerated) for account in self.accounts)
+        return [text for text in texts if text]
 
 
 class ChargedChange(ObjectChange):
@@ -116,7 +120,11 @@ class ChargedChange(ObjectChange):
                 refuse = partial(refusal, self._attributes, refused, [*objections, *notes])
         elif prolonged and (refused := [r for a in accounts for r in a.refuse({}, prolonged)]):
             refuse = partial(refusal, self._attributes, refused)
-        return Judgement(cost, accounts, asked, added, refuse)
+        checked = {} if cost.exempt else asked
+        tolerated = [
+            found for account in accounts for found in account.tolerate(checked, prolonged)
+        ]
+        return Judgement(cost, accounts, asked, added, refuse, tolerated)
 
     def _needs_check(self, obj: Object) -> bool:
         return self._old is None or self._kind.needs_check(self._attributes, obj)

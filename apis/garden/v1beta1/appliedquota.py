@@ -3,6 +3,8 @@
 from apis.garden.v1beta1.budget import BUDGET, budget_status
 from apis.garden.v1beta1.budget_use import BUDGET_COLUMN
 from apis.garden.v1beta1.common import (
+    ACTION,
+    ACTION_COLUMN,
     ENFORCED_COLUMN,
     QUOTA_COLUMN,
     amounts_text,
@@ -48,6 +50,7 @@ _SPEC = Struct(
         "currency": String(
             doc="The currency of `cost`, such as `EUR`. It is the server's `--currency`, and absent without it."
         ),
+        "action": ACTION,
         "contact": String(doc="Whom to ask about this quota."),
         "warnAtPercent": Integer(
             doc="The usage, in percent of a limit, from which writes that raise it cause a warning.",
@@ -158,6 +161,7 @@ APPLIED_QUOTA = Resource(
         Column("Left", _left, description="What is left of the limits, by metric."),
         BUDGET_COLUMN,
         ENFORCED_COLUMN,
+        ACTION_COLUMN,
         Column(
             "Clusters",
             text_cell("status", "shoots"),

@@ -15,6 +15,8 @@ from apis.garden.v1beta1.common import (
     EXHAUSTED,
     MAX_METRICS,
     NEAR_LIMIT,
+    Action,
+    action_of,
     metric_name_errors,
 )
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, format_of
@@ -24,6 +26,7 @@ from apis.meta.field_errors import FieldError
 from apis.meta.schema.structural import Format, MapOf, QuantityText, String, Struct
 from apis.meta.types.quantity import coerce
 from apis.meta.unstructured import at, dict_at
+from apis.meta.values import Object
 
 
 class WhenSpent(StrEnum):
@@ -139,6 +142,13 @@ def budget_metrics(obj: object, *path: str) -> Mapping[str, Any]:
 def period_of(obj: object, *path: str) -> Period:
     """Returns the period of the budget in the struct at `path`, which is a spec or a status."""
     return Period(at(obj, *path, "budget", "period") or Period.MONTH)
+
+
+def when_spent_of(quota: Object) -> WhenSpent:
+    """Returns what happens once the budget of a Quota or an AppliedQuota is spent. `action: Warn` switches that off."""
+    if action_of(quota) is Action.WARN:
+        return WhenSpent.REFUSE
+    return WhenSpent(at(quota, "spec", "budget", "whenSpent") or WhenSpent.REFUSE)
 
 
 def limited_metrics(spec: object) -> list[str]:

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterator, Mapping
 from difflib import get_close_matches
+from enum import StrEnum
 from typing import Any
 
 from apis.garden.v1beta1.amounts import readable
@@ -14,6 +15,7 @@ from apis.meta.schema.common_fields import namespace_name, object_name
 from apis.meta.schema.structural import (
     MapOf,
     QuantityText,
+    String,
     Struct,
 )
 from apis.meta.unstructured import at, find_condition, text_at
@@ -129,6 +131,9 @@ QUOTA_COLUMN = Column(
 ENFORCED = "Enforced"
 """The condition that says whether what exceeds a quota with a selector is refused. Only the server sets it."""
 
+QUOTA_ONLY_WARNS = "QuotaOnlyWarns"
+"""The reason of `Enforced` for a quota with `action: Warn`."""
+
 NO_LIMITS = "NoLimits"
 """The reason of `Enforced: False` for a quota that only counts. That is intended, so nobody is warned about it."""
 
@@ -201,3 +206,31 @@ EXPIRING = "expiring"
 
 def protection_index(obj: Object) -> tuple[str, ...]:
     return (IN_USE,) if is_protected(obj) else ()
+
+
+class Action(StrEnum):
+    """The values of a quota's `spec.action`."""
+
+    DENY = "Deny"
+    WARN = "Warn"
+
+
+ACTION = String(
+    doc="What happens to a request that exceeds this quota's limits or its spent budget. `Deny`, the default, refuses it. "
+    "`Warn` admits it with a warning, and switches off the budget's `whenSpent`. Usage and spending are counted "
+    "either way, and all other quotas, including the parent, still apply.",
+    enum=tuple(action.value for action in Action),
+)
+
+
+def action_of(quota: Object) -> Action:
+    """Returns the action of a Quota or an AppliedQuota."""
+    return Action(text_at(quota, "spec", "action") or Action.DENY)
+
+
+ACTION_COLUMN = Column(
+    "Action",
+    lambda obj, _header: action_of(obj).value,
+    priority=1,
+    description="Whether a request that exceeds the quota is refused or only gets a warning.",
+)

@@ -14,6 +14,8 @@ from apis.garden.v1beta1.budget import (
 )
 from apis.garden.v1beta1.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
 from apis.garden.v1beta1.common import (
+    ACTION,
+    ACTION_COLUMN,
     ENFORCED,
     ENFORCED_COLUMN,
     IN_USE,
@@ -125,6 +127,7 @@ _SPEC = Struct(
             "the metric. Required unless the quota has a budget."
         ),
         "budget": BUDGET,
+        "action": ACTION,
         "clusterLifetimeDays": Integer(
             doc="The number of days after its creation at which a cluster is deleted. A new cluster "
             f"gets the annotation shoot.{GROUP}/expirationTimestamp accordingly. Project members may "
@@ -364,6 +367,7 @@ QUOTA = Resource(
         BUDGET_COLUMN,
         ENFORCED_COLUMN,
         STATUS,
+        ACTION_COLUMN,
         Column("Selector", _selector, priority=1, description="The selector of namespaces."),
         Column(
             "Parent",

@@ -32,7 +32,7 @@ groups:
     annotations:
       summary: >-
         Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, project {{ . }}{{ end }}:
-        {{ $labels.metric }} is used up. Whatever needs more of it is refused.
+        {{ $labels.metric }} is used up. Requests for more are refused, unless the quota only warns.
   - alert: QuotaBudgetNearlySpent
     expr: |
       (
@@ -75,7 +75,7 @@ groups:
     annotations:
       summary: >-
         Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, project {{ . }}{{ end }}:
-        {{ $value | humanizePercentage }} of the budget for {{ $labels.metric }} is spent. Growth is refused.
+        {{ $value | humanizePercentage }} of the budget for {{ $labels.metric }} is spent. Requests for more are refused, unless the quota only warns.
   - alert: QuotaRequestWaiting
     expr: |
       max by (quota_namespace, quota, project) (quotaapi_quota_pending_requests)

@@ -37,7 +37,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, quota_namespace: trial, quota: each, project: blue, metric: cpu}
       exp_annotations:
-        summary: 'Quota trial/each, project blue: cpu is used up. Whatever needs more of it is refused.'
+        summary: 'Quota trial/each, project blue: cpu is used up. Requests for more are refused, unless the quota only warns.'
 
 - name: a budget is spent, overdrawn and renewed
   interval: 1m
@@ -85,7 +85,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, quota_namespace: trial, quota: each, project: blue, metric: gpu}
       exp_annotations:
-        summary: 'Quota trial/each, project blue: 102% of the budget for gpu is spent. Growth is refused.'
+        summary: 'Quota trial/each, project blue: 102% of the budget for gpu is spent. Requests for more are refused, unless the quota only warns.'
   - eval_time: 65m
     alertname: QuotaBudgetSpent
     exp_alerts: []
@@ -125,7 +125,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, quota_namespace: platform, quota: blue, metric: example.com/licenses}
       exp_annotations:
-        summary: 'Quota platform/blue: example.com/licenses is used up. Whatever needs more of it is refused.'
+        summary: 'Quota platform/blue: example.com/licenses is used up. Requests for more are refused, unless the quota only warns.'
 
 - name: a request waits, and for a moment two replicas report different contacts
   interval: 1m

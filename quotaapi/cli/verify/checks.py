@@ -222,16 +222,16 @@ def check_growth(state: VerifiedState, affected: Affected, findings: Findings) -
     """Checks that no revision raises a usage above its limit, except by exempt changes (see `Affected`).
 
     If a revision has other growth too, that must have been within the limit: before an exempt change that
-    raises the usage, and after one that lowers it.
+    raises the usage, and after one that lowers it. Quotas with `action: Warn` are left out.
     """
     for key, before in affected.quotas.items():
         quota = state.quotas.get(key)
-        if quota is not None and quota.has_total:
+        if quota is not None and quota.has_total and not quota.only_warns:
             grown = _Grown(before, state.by_quota[key].charge, _exempt(affected, key))
             _check_grown(key, _limits_in(state, quota, key), grown, findings)
     for (key, namespace), before in affected.quotas_in_namespaces.items():
         quota = state.quotas.get(key)
-        if quota is not None and not quota.has_total:
+        if quota is not None and not (quota.has_total or quota.only_warns):
             after = state.by_quota_in_namespace[key, namespace].charge
             grown = _Grown(before, after, _exempt(affected, (key, namespace)))
             hard = _limits_in(state, quota, (key, namespace))

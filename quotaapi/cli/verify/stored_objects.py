@@ -88,6 +88,7 @@ class StoredQuota:
     uid: str
     has_total: bool
     selects: bool
+    only_warns: bool
     warn_at: int
     hard: Mapping[str, str]
     used: Mapping[str, str]
@@ -194,6 +195,7 @@ def read_quota(record: Record) -> StoredQuota:
         uid=obj["metadata"].get("uid", ""),
         has_total=Scope(obj["spec"]["scope"]).has_total,
         selects="namespaceSelector" in obj["spec"],
+        only_warns=obj["spec"].get("action") == "Warn",
         warn_at=obj["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT),
         hard=obj["spec"].get("metrics") or {},
         used=_status(obj, "used"),

@@ -92,6 +92,7 @@ def _print_facts(
         "Selects": "" if selector is None else str(LabelSelector.of_object(selector)) or "<all>",
         "Namespaces": namespaces,
         "Machine types": ", ".join(spec.get("machineTypes", ())),
+        "Action": spec.get("action", ""),
         "Enforced": f"{enforced['status']}: {enforced['message']}" if enforced else "",
         "Contact": spec.get("contact", ""),
         "Currency": currency if COST in limited_metrics(spec) else "",

@@ -41,3 +41,16 @@ def test_a_quota_that_limits_nothing_is_not_enforced(metrics, status, reason) ->
     metering = Metering({}, has_profiles=False, now=datetime.now(UTC))
 
     assert judge(quota, {}, metering)[:2] == (status, reason)
+
+
+@pytest.mark.parametrize(
+    ("metric", "reason"), [("example.com/licenses", "QuotaOnlyWarns"), ("requests.cpu", "NoMeter")]
+)
+def test_a_quota_that_only_warns_is_not_enforced_and_still_names_other_faults(
+    metric, reason
+) -> None:
+    quota = a_quota(scope="shared", metrics={metric: "1"}, selects={})
+    quota["spec"]["action"] = "Warn"
+    metering = Metering({}, has_profiles=False, now=datetime.now(UTC))
+
+    assert judge(quota, {}, metering)[:2] == ("False", reason)

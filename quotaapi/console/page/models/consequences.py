@@ -5,11 +5,11 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
-from apis.garden.v1beta1.budget import WhenSpent
+from apis.garden.v1beta1.budget import WhenSpent, when_spent_of
 from apis.garden.v1beta1.metric_names import format_of
 from apis.garden.v1beta1.period import Period
 from apis.meta.types.quantity import Quantity, nanos_of
-from apis.meta.unstructured import dict_at, own_namespace, text_at
+from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import Object
 from quotaapi.console.limits import applied_budgets, applied_limits, as_whole, is_shared
 from quotaapi.console.names import canonical, metric_word
@@ -74,7 +74,7 @@ def budget_consequences(
     """
     old, new = _nanos(quota["spec"], "budget", "metrics"), _nanos(spec, "budget", "metrics")
     before, after = dict_at(quota, "spec", "budget"), dict_at(spec, "budget")
-    if after.get("whenSpent") == WhenSpent.EXPIRE != before.get("whenSpent"):
+    if when_spent_of({"spec": spec}) is WhenSpent.EXPIRE is not when_spent_of(quota):
         yield "Once the budget is spent, the clusters that spend it will be deleted."
     if before and after.get("period") == Period.ONCE != before["period"]:
         yield "The budget will never renew, and the spending of earlier periods counts too."
@@ -100,7 +100,7 @@ def _left_spent(
         lower = replace(each, use=replace(each.use, hard=each.use.hard - reduction))
         if each.metric == metric and lower.use.is_exhausted:
             amounts = f"{metric_word(metric)} {lower.spent} of {lower.hard}{lower.unit}"
-            deletes = text_at(quota, "spec", "budget", "whenSpent") == WhenSpent.EXPIRE
+            deletes = when_spent_of(quota) is WhenSpent.EXPIRE
             fate = "Clusters will be deleted" if deletes else "What exists stays, but cannot grow"
             yield f"{each.project or _ALL} would have spent the budget: {amounts}. {fate}."
 

@@ -12,6 +12,7 @@ from typing import Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos, readable
 from apis.garden.v1beta1.budget import budget_metrics
+from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.metric_names import COST, METRICS
 from apis.meta.types.names import MAX_SUBDOMAIN, dns1123_subdomain
 from apis.meta.types.quantity import nanos_of
@@ -68,6 +69,10 @@ def quota_spec(form: Form, stored: Object) -> Object:
             spec[name] = _whole_number(f"spec.{name}", text)
     if text := form.get("spec.contact"):
         spec["contact"] = text
+    # Deny is the default, so the form adds it only to replace another action.
+    action = form.get("spec.action") or stored.get("action", "")
+    if action and (action != Action.DENY or "action" in stored):
+        spec["action"] = action
     ticked, text = _indexed(form, _MACHINE_TYPES), form.get(_MACHINE_TYPES, "")
     if ticked or text:
         types = {*ticked, *map(str.strip, text.split(","))} - {""}
@@ -119,7 +124,7 @@ def _quota_metrics(form: Form) -> dict[str, str]:
 
 def quota_form(spec: Object, offered: Container[str] = ()) -> dict[str, str]:
     """Returns the fields for a quota's spec. Machine types that are `offered` have a checkbox."""
-    names = ("scope", "contact", *_QUOTA_NUMBERS)
+    names = ("scope", "action", "contact", *_QUOTA_NUMBERS)
     form = {f"spec.{name}": str(spec.get(name, "")) for name in names}
     if (types := spec.get("machineTypes")) is not None:
         form |= {f"{_MACHINE_TYPES}[{name}]": "on" for name in types if name in offered}

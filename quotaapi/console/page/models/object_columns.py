@@ -5,7 +5,7 @@ from decimal import Decimal
 from typing import Final
 
 from apis.garden.v1beta1.amounts import metric_noun
-from apis.garden.v1beta1.common import NO_LIMITS, enforced_condition
+from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition
 from apis.garden.v1beta1.quota import parent_of
 from apis.garden.v1beta1.secretbindings import secret_of
 from apis.meta.unstructured import own_namespace, text_at
@@ -56,6 +56,8 @@ def enforcement(quota: Object) -> Cell:
     condition = enforced_condition(quota)
     if condition and condition.get("reason") == NO_LIMITS:
         return Cell("Only counts")
+    if condition and condition.get("reason") == QUOTA_ONLY_WARNS:
+        return Cell("Only warns")
     return _ENFORCEMENT[condition["status"]] if condition else Cell()
 
 

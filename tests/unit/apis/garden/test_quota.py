@@ -148,6 +148,7 @@ def test_a_secret_quota_shows_what_is_used_of_each_metric() -> None:
         "Budget": None,
         "Enforced": None,
         "Status": "Active",
+        "Action": "Deny",
         "Selector": None,
         "Parent": None,
         "Ready": None,

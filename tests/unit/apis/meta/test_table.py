@@ -60,12 +60,26 @@ def test_a_row_has_a_cell_per_column() -> None:
         "Budget",
         "Enforced",
         "Status",
+        "Action",
         "Selector",
         "Parent",
         "Ready",
         "Age",
     ]
-    cells = ["a", "project", None, "cpu: -/20", None, None, "Active", None, None, None, "0s"]
+    cells = [
+        "a",
+        "project",
+        None,
+        "cpu: -/20",
+        None,
+        None,
+        "Active",
+        "Deny",
+        None,
+        None,
+        None,
+        "0s",
+    ]
     assert found["rows"] == [{"cells": cells, "object": None}]
 
 
