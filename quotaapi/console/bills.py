@@ -85,14 +85,6 @@ async def later_pages(asker: Asker, query: BillQuery, first: Bill) -> AsyncItera
         yield page
 
 
-async def read_bill_pages(asker: Asker, query: BillQuery) -> AsyncIterator[Bill]:
-    """Yields all pages of a bill. Each is a complete bill for its own days. Raises like `read_bill`."""
-    first = await read_bill(asker, query)
-    yield first
-    async for page in later_pages(asker, query, first):
-        yield page
-
-
 async def read_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> list[Bill]:
     """Returns the one bill that answers the query or, if that is forbidden, the parts that the person may read.
 
