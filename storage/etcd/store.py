@@ -3,7 +3,7 @@
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import aclosing, suppress
 
-from apis.meta.storage.keys import INTERNAL
+from apis.meta.storage.keys import INTERNAL, UNCACHED
 from apis.meta.storage.record import NO_HEADER, Record
 from apis.meta.storage.transaction import NoSpace, Snapshot, TransactionError, Unavailable
 from storage import versioner
@@ -125,8 +125,10 @@ class EtcdStore:
         """Decodes one of etcd's key-value pairs, and remembers its write ID."""
         key = self.relative_key(wire.unb64(kv["key"]))
         revision, value = wire.number(kv, "mod_revision"), wire.value_of(kv)
-        write = SeenWrite(key, revision, records.write_id_of(value))
-        self.restores.learn(write, is_cached=is_cached)
+        # Uncached keys are always read anew, so their write IDs would only displace the ones that matter.
+        if is_cached or not key.startswith(UNCACHED):
+            write = SeenWrite(key, revision, records.write_id_of(value))
+            self.restores.learn(write, is_cached=is_cached)
         return records.decode(key, revision, value)
 
     async def range(

@@ -64,6 +64,15 @@ def test_explain_recursive_shows_the_whole_tree(kubectl, resource) -> None:
     )
 
 
+@pytest.mark.usefixtures("shoot")
+def test_get_prints_one_bill_with_its_days(kubectl, namespace) -> None:
+    [bill] = rows(kubectl.output("get", "bills"))
+    in_use = kubectl.output("get", "bills", "-o", "jsonpath={.items[0].inUse.rows[*].name}")
+
+    assert bill["NAME"] == f"{bill['FROM']}.{bill['TO']}"
+    assert in_use == namespace
+
+
 def test_get_prints_the_columns_of_the_kind(kubectl, shoot) -> None:
     [quota] = rows(kubectl.output("get", "quotas"))
     [seen] = rows(kubectl.output("get", "shoots", "first"))

@@ -58,6 +58,20 @@ async def test_a_guard_from_before_a_restore_fails_even_if_its_revision_matches(
         assert isinstance(again, Committed)
 
 
+async def test_reading_the_history_displaces_no_write_that_shows_a_restore(
+    own_etcd: EtcdProcess,
+) -> None:
+    async with etcd_stack(own_etcd.endpoint) as writer, etcd_stack(own_etcd.endpoint) as reader:
+        written = await writer.commits.commit(create("key", "~days/one"))
+
+        await reader.store.read(["key", "~days/one"])
+        await reader.store.range("~days/")
+
+        restores = reader.store.restores
+        assert restores.newest_write({"key": written.revision}) is not None
+        assert restores.newest_write({"~days/one": written.revision}) is None
+
+
 async def test_writes_continue_at_once_if_the_restored_etcd_is_at_an_older_revision(
     own_etcd: EtcdProcess, tmp_path: Path
 ) -> None:
