@@ -179,11 +179,11 @@ def test_members_are_offered_what_they_may_do_and_see_no_other_project(site) -> 
     assert set(viewer) == {
         *("/", "/namespace", "/projects", "/inventory", "/requests", "/search"),
         *("/report", f"{PROJECT}/report", "/usage", "/usage?project=garden-blue"),
-        *(PROJECT, VIEWS["fit-amounts"][1], REQUEST, GRANT, CLUSTER, "/clusters/garden-blue/demo"),
+        *(PROJECT, REQUEST, GRANT, CLUSTER, "/clusters/garden-blue/demo"),
     }
     assert set(member) - set(viewer) == {
         *(f"{GRANT}/withdraw", f"{CLUSTER}/extend", "/clusters/garden-blue/demo/extend"),
-        *(VIEWS[view][1] for view in ("fit", "ask", "withdraw")),
+        *(VIEWS[view][1] for view in ("fit", "fit-amounts", "ask", "withdraw")),
     }
     assert "A sponsor decides" in member[REQUEST]
     assert "<button" not in member[REQUEST]
