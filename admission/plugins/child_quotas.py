@@ -1,4 +1,4 @@
-"""Bounds the number of a quota's children, and warns if their parent is missing or overcommitted.
+"""Bounds the number and the size of a quota's children, and warns if their parent is missing or overcommitted.
 
 The refusal and the warnings reveal something about the parent and its other children. So a child is only checked if
 its writer may `divide` the parent; anybody else can change only its amounts. Likewise, whoever approves a grant is only
@@ -15,6 +15,7 @@ from typing import Final
 from admission.attributes import Attributes
 from admission.cluster_lookups import Rights
 from admission.plugins.lookups import MeteredClusters, QuotaTree
+from admission.quota.child_size import check_child_size
 from admission.quota.division_sums import DivisionSum, Share, division_sums
 from admission.quota.grants import grant_of
 from admission.quota.views import QuotaView, quota_view
@@ -49,7 +50,9 @@ class ChildQuotas:
             return
         if attributes.resource is QUOTA_REQUEST:
             await self._check_grant(attributes, obj)
-        elif obj["spec"] != at(attributes.old, "spec"):
+            return
+        check_child_size(obj, attributes.old)
+        if obj["spec"] != at(attributes.old, "spec"):
             await self._check_quota(attributes, obj)
 
     async def _check_quota(self, attributes: Attributes, obj: Object) -> None:

@@ -22,6 +22,9 @@ from apis.meta.values import Object
 MAX_GRANTS: Final = 100
 """The most grants in one ledger. Every charge on the ledger writes them again."""
 
+MAX_CHILD_GRANT_BYTES: Final = 12 * 1024
+"""The maximum size of the grants in one ledger of a child quota, as JSON. A grant for one metric has about 90 bytes."""
+
 
 def grant_of(request: Object | None) -> Grant | None:
     """Returns what a stored QuotaRequest grants, or None if it grants nothing.

@@ -4,19 +4,18 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
-from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.quota import MAX_DEPTH, parent_of
+from apis.garden.v1beta1.quota import MAX_DEPTH
 from apis.meta.clock import utc_now
-from apis.meta.types.selectors import LabelSelector
-from apis.meta.unstructured import at, dict_at, text_at
-from apis.meta.values import Object, valueclass
+from apis.meta.unstructured import dict_at
+from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.events import EventRecorder
 from quotaapi.kube.informer import Informer
-from quotaapi.kube.keys import Key
+from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.listing import list_all
 from quotaapi.meter.batches import Batcher
 from quotaapi.meter.keys import CLAIMS, METERS, ApiResource
+from quotaapi.meter.limited_metrics import Quota, limited_by, parse_quota
 from quotaapi.meter.live_reads import read
 from quotaapi.meter.settings import MeterSettings
 
@@ -34,29 +33,6 @@ _CONTROLLER_REQUESTS: Final = 64
 Labels = Mapping[str, str]
 
 
-@valueclass
-class _Quota:
-    """What the meter keeps of a quota. `shared_by` is its namespace selector if its scope is `shared`."""
-
-    metrics: frozenset[str]
-    shared_by: LabelSelector | None
-    parent: Key | None
-
-
-def _parse_quota(quota: Object) -> _Quota:
-    selector = at(quota, "spec", "namespaceSelector")
-    is_shared = selector is not None and text_at(quota, "spec", "scope") == "shared"
-    return _Quota(
-        frozenset(limited_metrics(at(quota, "spec"))),
-        LabelSelector.of_object(selector) if is_shared else None,
-        Key(*parent) if (parent := parent_of(quota)) else None,
-    )
-
-
-def _limited(quotas: Iterable[_Quota]) -> frozenset[str]:
-    return frozenset(metric for quota in quotas for metric in quota.metrics)
-
-
 def _labels(namespace: Object) -> Labels:
     return dict_at(namespace, "metadata", "labels")
 
@@ -70,7 +46,7 @@ def identity_and_spec(obj: Object) -> Object:
 class MeterContext:
     """The clients, the settings, and the informers of namespaces, quotas and the Shoot.
 
-    `limited` has the metrics that any quota names. The three callbacks are called when the labels of a namespace,
+    `limited` has the metrics that quotas name (`limited_metrics`). The three callbacks are called when the labels of a namespace,
     `limited`, or the Shoot have changed. The `read_` methods bypass the informers, and raise KubeError.
     `is_emergency` is true while the cluster's emergency switch is on.
     """
@@ -90,6 +66,7 @@ class MeterContext:
         self.is_emergency = False
         self.events = EventRecorder(cluster, utc_now, monotonic=time.monotonic)
         self._limits_changed = limits_changed
+        self._is_limited_stale = False
         namespace, name = settings.shoot or ("", "")
         self.review_batcher = Batcher(server, CLAIMS.path(namespace))
         self.controller_batcher = Batcher(server, CLAIMS.path(namespace), _CONTROLLER_REQUESTS)
@@ -98,10 +75,11 @@ class MeterContext:
         self._quotas = Informer(
             server,
             self._quota_path,
-            _parse_quota,
+            parse_quota,
             self._quota_changed,
+            updated=self._update_limited,
             watch=not settings.shoot,
-            # A shared quota's status changes with every pod, and `_parse_quota` reads only the spec.
+            # A shared quota's status changes with every pod, and `parse_quota` reads only the spec.
             watch_query={"specChangesOnly": "true"},
             relist_seconds=_POLL_SECONDS if settings.shoot else 0,
         )
@@ -164,8 +142,10 @@ class MeterContext:
         return None if found is None else _labels(found)
 
     async def read_limited(self) -> frozenset[str]:
-        quotas, _ = await list_all(self.server, self._quota_path, {}, _parse_quota)
-        return _limited(quotas)
+        quotas, _ = await list_all(
+            self.server, self._quota_path, {}, lambda obj: (key_of(obj), parse_quota(obj))
+        )
+        return self._limited_by(dict(quotas))
 
     async def read_meter(self, name: str) -> Object | None:
         found = (await read(self.server, METERS, Key("", name))).obj
@@ -177,13 +157,22 @@ class MeterContext:
         found = (await read(self.server, _SHOOTS, Key(*self.settings.shoot))).obj
         return None if found is None else identity_and_spec(found)
 
-    def _quota_changed(self, key: Key, before: _Quota | None) -> None:
-        quota = self._quotas.values.get(key)
-        added = quota.metrics if quota else frozenset[str]()
-        if before is None or before.metrics <= added:
-            limited = self.limited | added
-        else:
-            limited = _limited(self._quotas.values.values())
+    def _limited_by(self, quotas: Mapping[Key, Quota]) -> frozenset[str]:
+        if (
+            self.settings.shoot
+        ):  # These are AppliedQuotas, which all apply to the Shoot's namespace.
+            return frozenset(metric for quota in quotas.values() for metric in quota.metrics)
+        return limited_by(quotas)
+
+    def _quota_changed(self, _key: Key, _before: Quota | None) -> None:
+        self._is_limited_stale = True
+
+    def _update_limited(self) -> None:
+        """Recomputes `limited`, once for each event or list that has changed a quota."""
+        if not self._is_limited_stale:
+            return
+        self._is_limited_stale = False
+        limited = self._limited_by(self._quotas.values)
         if limited != self.limited:
             self.limited = limited
             self._limits_changed()

@@ -13,7 +13,7 @@ from admission.interface import ObjectWrite
 from admission.quota.balances import Balances
 from admission.quota.charge_targets import references_of, usage_key
 from admission.quota.dependencies import NO_KEYS, RequiredKeys
-from admission.quota.grants import MAX_GRANTS, grant_of
+from admission.quota.grants import MAX_CHILD_GRANT_BYTES, MAX_GRANTS, grant_of
 from admission.quota.spending_ledgers import SpendingLedger
 from admission.quota.views import QuotaView
 from admission.quota.write_rules.change import ObjectChange
@@ -22,6 +22,7 @@ from apis.garden.storage_keys import object_key, retired_spending_key, split_obj
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quotarequest import unlimited_errors
 from apis.meta import field_errors
+from apis.meta.encoding import codec
 from apis.meta.storage.record import InconsistentRecord
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.quantity import NANOS
@@ -37,6 +38,7 @@ class RequestChange(ObjectChange):
 
     def __init__(self, write: ObjectWrite) -> None:
         super().__init__(write)
+        self._name = f"{write.attributes.namespace}/{write.attributes.name}"
         self._before = grant_of(write.attributes.old)
         self._after = grant_of(self._obj)
         request: Object = self._obj or write.attributes.old or {}
@@ -86,8 +88,18 @@ class RequestChange(ObjectChange):
         elif self._before is None and len(self._ledger(balances, quota).grants) >= MAX_GRANTS:
             detail = f"{where} has {MAX_GRANTS} grants already: take some back, and raise the quota itself"
             yield field_errors.forbidden(QUOTA_REF, detail)
+        elif quota.parent and self._is_too_large(self._ledger(balances, quota)):
+            detail = (
+                f"the grants of {where} would take more than {MAX_CHILD_GRANT_BYTES} bytes, which is the "
+                "maximum for a child quota: take some back, and raise the quota itself"
+            )
+            yield field_errors.forbidden(QUOTA_REF, detail)
         elif self._obj is not None and (record := balances.read(self._quota)) is not None:
             yield from unlimited_errors(self._obj["status"].get("granted") or {}, record.object())
+
+    def _is_too_large(self, ledger: SpendingLedger) -> bool:
+        size = len(codec.encode({**ledger.grants, self._name: self._after}))
+        return size > max(MAX_CHILD_GRANT_BYTES, len(codec.encode(ledger.grants)))
 
     def _recurring(self, quota: QuotaView, now: datetime) -> Iterator[str]:
         """Warns the approver of a grant that raises the budget of later periods too."""
@@ -109,15 +121,14 @@ class RequestChange(ObjectChange):
     def _enter(self, balances: Balances, quota: QuotaView) -> None:
         ledger = self._ledger(balances, quota)
         references = balances.count_ledger(self._references)
-        name = f"{self._attributes.namespace}/{self._attributes.name}"
         step = (self._before is None) - (self._after is None)
         references.add_count(step)
         if quota.selects and step:
             balances.post((references,), {GRANTS: step * NANOS})
         if self._after is None:
             ledger.grants = {
-                other: grant for other, grant in ledger.grants.items() if other != name
+                other: grant for other, grant in ledger.grants.items() if other != self._name
             }
         else:
-            ledger.grants = dict(sorted({**ledger.grants, name: self._after}.items()))
+            ledger.grants = dict(sorted({**ledger.grants, self._name: self._after}.items()))
         ledger.touched = True

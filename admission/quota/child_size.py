@@ -1,0 +1,45 @@
+"""Bounds the size of a child quota.
+
+Each write of a claim stores the ledgers of up to 16 quotas in one etcd transaction, and a shared quota is its own
+ledger. Department admins write child quotas, so those must be small enough that the transaction always fits. Otherwise
+the meter couldn't record that the department's pods are running. `admission.quota.grants` and
+`quotaapi.meter.limited_metrics` bound the other parts of these ledgers.
+"""
+
+from typing import Final
+
+from admission.quota.quota_ledgers import any_time, fill_status
+from admission.quota.spending_ledgers import total_spending
+from admission.quota.views import quota_view
+from apis.garden.storage_keys import object_key
+from apis.garden.v1beta1.quota import QUOTA, parent_of
+from apis.meta import errors
+from apis.meta.encoding import codec
+from apis.meta.storage.record import NO_HEADER
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object
+
+MAX_CHILD_BYTES: Final = 24 * 1024
+"""The maximum size of a child quota as JSON, with its status. A typical one has 3 KiB."""
+
+
+def check_child_size(quota: Object, old: Object | None) -> None:
+    """Raises 413 for a child quota that is too large. One that already was may keep its size or shrink."""
+    size = _size(quota)
+    if size > MAX_CHILD_BYTES and (old is None or size > _size(old)):
+        raise errors.entity_too_large(
+            f'Quota "{text_at(quota, "metadata", "name")}" has {size} bytes as JSON, including its status, '
+            f"annotations and managedFields, but a quota with spec.parentRef may have at most {MAX_CHILD_BYTES}: "
+            "remove annotations, labels or metrics"
+        )
+
+
+def _size(quota: Object) -> int:
+    """Returns the bytes of a child quota with the status of an unused ledger, or 0 if the quota has no parent."""
+    if parent_of(quota) is None:
+        return 0
+    metadata = quota["metadata"]
+    view = quota_view(object_key(QUOTA.plural, metadata["namespace"], metadata["name"]), quota)
+    stored = quota | {"status": {}}
+    fill_status(stored, None, view, {}, total_spending(NO_HEADER, view.uid, 0), any_time)
+    return len(codec.encode(stored))

@@ -1,0 +1,86 @@
+"""Decides which of the metrics that quotas name are charged.
+
+Tenants can invent the names of extended resources, so the meter only charges those that a quota names. But department
+admins write quotas too, and every charged name becomes a sum in the ledgers that each write of a claim stores. An
+object that already exists is charged whatever the server's bounds say. Without a bound here, a department could grow
+its ledgers until etcd refuses those writes, and its pods would then spend nothing.
+
+So the names of a top-level quota with a selector always count, because only administrators can create one. Its
+descendants together can add a bounded number. Any other quota selects no namespace, and its names are ignored.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from apis.garden.v1beta1.budget import limited_metrics
+from apis.garden.v1beta1.metric_names import is_fixed_name
+from apis.garden.v1beta1.quota import MAX_DEPTH, parent_of
+from apis.meta.types.selectors import LabelSelector
+from apis.meta.unstructured import at, text_at
+from apis.meta.values import Object, valueclass
+from quotaapi.kube.keys import Key
+
+MAX_ADDED_NAMES: Final = 64
+MAX_ADDED_CHARACTERS: Final = 2048
+"""The bounds on the names that the descendants of one quota add. Built-in metrics don't count."""
+
+
+@valueclass
+class Quota:
+    """What the meter keeps of a quota. `shared_by` is its namespace selector if its scope is `shared`."""
+
+    metrics: frozenset[str]
+    selects: bool
+    shared_by: LabelSelector | None
+    parent: Key | None
+    created: str
+
+
+def parse_quota(quota: Object) -> Quota:
+    selector = at(quota, "spec", "namespaceSelector")
+    is_shared = selector is not None and text_at(quota, "spec", "scope") == "shared"
+    return Quota(
+        metrics=frozenset(limited_metrics(at(quota, "spec"))),
+        selects=selector is not None,
+        shared_by=LabelSelector.of_object(selector) if is_shared else None,
+        parent=Key(*parent) if (parent := parent_of(quota)) else None,
+        created=text_at(quota, "metadata", "creationTimestamp"),
+    )
+
+
+def limited_by(quotas: Mapping[Key, Quota]) -> frozenset[str]:
+    """Returns the canonical metrics that count because the quotas name them."""
+    children: defaultdict[Key, list[Key]] = defaultdict(list)
+    for key in sorted(quotas, key=lambda key: (quotas[key].created, key)):
+        if parent := quotas[key].parent:
+            children[parent].append(key)
+    limited: set[str] = set()
+    for key, root in quotas.items():
+        if root.selects and root.parent is None:
+            limited |= root.metrics
+            limited |= _added(root, (quotas[child] for child in _descendants(key, children)))
+    return frozenset(limited)
+
+
+def _descendants(root: Key, children: Mapping[Key, list[Key]]) -> Iterator[Key]:
+    """Yields the descendants of a quota level by level, so that none can displace the names of its ancestors."""
+    level = [root]
+    for _ in range(MAX_DEPTH - 1):
+        level = [child for parent in level for child in children.get(parent, ())]
+        yield from level
+
+
+def _added(root: Quota, descendants: Iterator[Quota]) -> set[str]:
+    """Returns the names that descendants add to those of their root, in order, as far as the bounds allow."""
+    built_in: set[str] = set()
+    added: set[str] = set()
+    characters = 0
+    for quota in descendants:
+        for metric in sorted(quota.metrics - root.metrics - added):
+            if is_fixed_name(metric):
+                built_in.add(metric)
+            elif len(added) < MAX_ADDED_NAMES and characters + len(metric) <= MAX_ADDED_CHARACTERS:
+                added.add(metric)
+                characters += len(metric)
+    return built_in | added

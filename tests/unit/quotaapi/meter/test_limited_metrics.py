@@ -1,0 +1,56 @@
+"""Department admins can make only a bounded number of invented metrics count."""
+
+from collections.abc import Iterable
+
+import pytest
+
+from apis.meta.values import Object
+from quotaapi.kube.keys import key_of
+from quotaapi.meter.limited_metrics import limited_by, parse_quota
+from tests.builders import a_quota
+
+
+def quota(name: str, metrics: Iterable[str], parent: str = "") -> Object:
+    return a_quota(
+        name=name,
+        scope="shared",
+        metrics=dict.fromkeys(metrics, "1"),
+        selects={},
+        parent=f"garden-trial/{parent}" if parent else None,
+    )
+
+
+def limited(*quotas: Object) -> frozenset[str]:
+    return limited_by({key_of(obj): parse_quota(obj) for obj in quotas})
+
+
+def test_only_quotas_that_can_select_a_namespace_count() -> None:
+    found = limited(
+        quota("root", ["a.io/root"]),
+        quota("child", ["a.io/child"], "root"),
+        quota("grandchild", ["a.io/grandchild"], "child"),
+        quota("too-deep", ["a.io/deep"], "grandchild"),
+        quota("orphan", ["a.io/orphan"], "gone"),
+        a_quota(name="without-selector", metrics={"a.io/unselected": "1"}),
+    )
+
+    assert found == {"a.io/root", "a.io/child", "a.io/grandchild"}
+
+
+@pytest.mark.parametrize(("length", "count"), [(16, 63), (254, 8)])
+def test_invented_names_are_bounded_and_displace_none_of_an_ancestor_or_another_tree(
+    length: int, count: int
+) -> None:
+    invented = {f"a.io/{number}".ljust(length, "x") for number in range(100, 200)}
+    of_root = {f"z.io/root{number}" for number in range(100)}
+
+    found = limited(
+        quota("a-team", [*invented, "requests.cpu"], "department"),
+        quota("department", ["z.io/fpga"], "root"),
+        quota("root", of_root),
+        quota("other-root", ["pods"]),
+        quota("other-team", ["z.io/other"], "other-root"),
+    )
+
+    assert len(found & invented) == count
+    assert found - invented == {*of_root, "z.io/fpga", "z.io/other", "pods", "requests.cpu"}
