@@ -48,6 +48,7 @@ class Dependencies:
     """The services that changes need besides stored records.
 
     `currency` is that of `cost`, or empty. `is_priced` reports whether any Meter has a price for a canonical metric.
+    `max_claims` bounds the claims of a namespace, unless it is 0.
     """
 
     references: ReferenceIndex
@@ -56,6 +57,7 @@ class Dependencies:
     new_uid: Callable[[], str]
     currency: str = ""
     is_priced: Callable[[str], bool] = lambda _metric: False
+    max_claims: int = 0
 
 
 @valueclass

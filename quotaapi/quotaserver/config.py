@@ -48,6 +48,7 @@ class QuotaConfig(Config):
     quota_cache_size: int = 100
     require_deletion_confirmation: bool = False
     max_objects_per_namespace: int = 500
+    max_claims_per_namespace: int = 5000
     protected_finalizers: Sequence[str] = ("gardener",)
     metrics_per_project: int = 100
     currency: str = ""

@@ -104,6 +104,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         new_uid,
         config.currency,
         PricedMetrics(reader).includes,
+        max_claims=config.max_claims_per_namespace,
     )
     evaluator = _evaluator(config, server, dependencies, views)
     quota = LimitRangeTracker(MeasuredAdmission("QuotaAdmission", evaluator), newest)

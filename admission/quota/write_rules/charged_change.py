@@ -16,6 +16,7 @@ from admission.quota.usage import Usage, decode, difference, without_adjustments
 from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.charge_path import ChargePath
+from admission.quota.write_rules.claim_bound import too_many_claims
 from admission.quota.write_rules.metric_bounds import too_many_metrics
 from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.refusal_causes import Shortage
@@ -114,7 +115,11 @@ class ChargedChange(ObjectChange):
         elif not cost.exempt:
             refused = [each for account in accounts for each in account.refuse(asked, prolonged)]
             own = balances.namespace_ledger(self.path.namespace).used
-            objections = [*objections, *too_many_metrics(added, own, accounts)]
+            objections = [
+                *objections,
+                *too_many_metrics(added, own, accounts),
+                *too_many_claims(added, own, accounts, balances.dependencies.max_claims),
+            ]
             if refused or objections:
                 notes = field_errors.describe_defaults(self._attributes.defaulted)
                 refuse = partial(refusal, self._attributes, refused, [*objections, *notes])

@@ -207,6 +207,11 @@ def _add_admission_flags(add: _Add) -> None:
         "0: no limit (default 500)",
     )  # fmt: skip
     add(
+        "--max-claims-per-namespace", type=non_negative, metavar="N",
+        help="the maximum number of QuotaClaims in a namespace, and so of its metered objects, unless a top-level "
+        "quota limits quotaclaims there; 0: no limit (default 5000)",
+    )  # fmt: skip
+    add(
         "--protected-finalizers", type=_names, metavar="NAMES",
         help="comma-separated finalizers that only users with the verb update on RESOURCE/finalizers may "
         "remove (default gardener)",

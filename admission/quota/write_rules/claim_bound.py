@@ -1,0 +1,32 @@
+"""Bounds the number of claims in a namespace.
+
+Every replica keeps all claims in memory, and a meter creates one for each object. Limits alone don't bound their
+number: a pod that is gated or has finished has a claim, but takes nothing of a limit on `pods` or on any resource.
+
+An administrator can replace the bound for some namespaces, with a limit on `quotaclaims` in a top-level quota. A
+department admin can't, since a child quota only narrows. Like limits, the bound doesn't apply to exempt writes, so an
+object that exists is always charged.
+"""
+
+from collections.abc import Iterable, Iterator
+
+from admission.quota.balances import QuotaAccount
+from admission.quota.usage import Usage
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT
+from apis.meta.types.quantity import NANOS
+
+
+def too_many_claims(
+    added: Usage, own: Usage, accounts: Iterable[QuotaAccount], max_claims: int
+) -> Iterator[str]:
+    """Yields the reason why a namespace whose sum is `own` can't take `added`. A `max_claims` of 0 allows any number."""
+    count = own.get(CLAIM_COUNT, 0) // NANOS
+    if added.get(CLAIM_COUNT, 0) <= 0 or not max_claims or count < max_claims:
+        return
+    top_level = (account.quota for account in accounts if not account.quota.is_child)
+    if not any(limit.metric == CLAIM_COUNT for quota in top_level for limit in quota.limits):
+        yield (
+            f"the namespace has {count} QuotaClaims, one for each metered object, and may have at most "
+            f"{max_claims}: delete objects such as finished or gated pods, or ask an administrator to set "
+            f"a higher limit for {CLAIM_COUNT} in a top-level quota"
+        )

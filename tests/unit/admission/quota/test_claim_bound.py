@@ -1,0 +1,37 @@
+"""Only an administrator can lift the bound on the number of a namespace's claims."""
+
+from dataclasses import replace
+
+import pytest
+
+from apis.meta.errors import StatusError
+from tests.builders import a_claim, a_quota
+from tests.fakes.quota_simulator import QuotaSimulator
+
+
+def fill(simulator: QuotaSimulator) -> int:
+    """Stores claims until one is refused, and returns their number."""
+    for number in range(10):
+        try:
+            simulator.put(a_claim(f"claim-{number}", {"count/pods": "1"}, binding=None))
+        except StatusError:
+            return number
+    return 10
+
+
+@pytest.mark.parametrize(
+    ("of_root", "of_child", "expected"),
+    [("pods", "pods", 3), ("pods", "quotaclaims", 3), ("quotaclaims", "pods", 6)],
+)
+def test_a_top_level_quota_replaces_the_bound(of_root: str, of_child: str, expected: int) -> None:
+    simulator = QuotaSimulator()
+    simulator.dependencies = replace(simulator.dependencies, max_claims=3)
+    simulator.namespaces.put("garden-dev", {})
+    for name, metric, parent in (("root", of_root, None), ("child", of_child, "garden-trial/root")):
+        quota = a_quota(name=name, scope="shared", metrics={metric: "6"}, selects={}, parent=parent)
+        quota["metadata"]["uid"] = name
+        simulator.put(quota)
+
+    assert fill(simulator) == expected
+
+    simulator.put(a_claim("claim-0", {"count/pods": "1", "pods": "1"}, binding=None))
