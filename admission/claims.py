@@ -11,6 +11,7 @@ refusing it would only make `used` wrong. The charge is the larger of the two, f
     observed grows beyond spec              grows             no; the quota may then be over its limit
     the larger one shrinks, or a delete     shrinks           no
     only what it spends changes             stays             no
+    a meter declares an increase            stays             only against budgets (`claim_increase`)
     anything else                           stays             no; no ledger is locked or written
 
 So whoever reports what exists never has to coordinate with whoever asks: each writes its own field.
@@ -38,8 +39,9 @@ from typing import Final
 from admission.attributes import Attributes
 from admission.quota.balances import QuotaAccount
 from admission.quota.charged_kind import Cost, Read
-from admission.quota.usage import adjustments, decode, encode
+from admission.quota.usage import Usage, adjustments, decode, encode
 from apis.garden.storage_keys import object_key
+from apis.garden.v1beta1.claim_increase import increased_metrics
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, binding_of, charged_of, running_of
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
@@ -69,7 +71,9 @@ class ClaimKind:
 
     def needs_check(self, attributes: Attributes, claim: Object) -> bool:
         old = attributes.old
-        return old is None or any(of(claim) != of(old) for of in (charged_of, running_of))
+        if old is None or increased_metrics(claim, old):
+            return True
+        return any(of(claim) != of(old) for of in (charged_of, running_of))
 
     def cost(self, attributes: Attributes, claim: Object, _stored: Header, _read: Read) -> Cost:
         count = {CLAIM_COUNT: NANOS}
@@ -79,9 +83,10 @@ class ClaimKind:
         is_fact = bool(attributes.subresource) or FOR_OBSERVATION in attributes.relied_on
         return Cost(Header(charge=encode(charge)), {}, is_fact)
 
-    def prolongs(self, _attributes: Attributes, _claim: Object) -> bool:
-        # No quota limits the life of a claim: its expiration is its owner's choice.
-        return False
+    def prolonged(self, attributes: Attributes, claim: Object, charge: Usage) -> Usage:
+        # A later expiration doesn't count, because no quota limits the life of a claim.
+        increased = increased_metrics(claim, attributes.old)
+        return {metric: charge[metric] for metric in increased if metric in charge}
 
     def objections(
         self,

@@ -77,10 +77,10 @@ class ChargedKind(Protocol):
     def cost(self, attributes: Attributes, obj: Object, stored: Header, read: Read, /) -> Cost:
         """Returns the cost of `obj`, given its header before the write. Raises StatusError."""
 
-    def prolongs(self, attributes: Attributes, obj: Object, /) -> bool:
-        """Returns whether an update lets `obj` live longer than its quotas had allowed it.
+    def prolonged(self, attributes: Attributes, obj: Object, charge: Usage, /) -> Usage:
+        """Returns the part of the new `charge` that an update keeps in use for longer than quotas had allowed.
 
-        That spends more of its whole charge, so a spent budget refuses it.
+        That spends more even if the charge doesn't grow, so a spent budget refuses it.
         """
 
     def objections(

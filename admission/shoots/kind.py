@@ -95,11 +95,11 @@ class ShootKind:
         header = Header(charge=priced.charge, prices=priced.prices)
         return ShootCost(header, must_fit, shrinks, priced.machines, unknown_cost)
 
-    def prolongs(self, attributes: Attributes, shoot: Object) -> bool:
+    def prolonged(self, attributes: Attributes, shoot: Object, charge: Usage) -> Usage:
         if attributes.old is None or not attributes.relied_on.get(LIFETIMES):
-            return False
+            return {}
         before, after = regular_expiration_of(attributes.old), regular_expiration_of(shoot)
-        return before is not None and after is not None and after > before
+        return charge if before is not None and after is not None and after > before else {}
 
     def objections(
         self, attributes: Attributes, shoot: Object, cost: Cost, accounts: Sequence[QuotaAccount]

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any, NoReturn
 
 from admission.quota.usage import Usage, encode
+from apis.garden.v1beta1.claim_increase import INCREASE, increase_annotation
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
 from apis.garden.v1beta1.refusal_causes import objections_of, refusal_message, shortages_of
@@ -195,6 +196,8 @@ class ClaimStore:
                 "resourceVersion": claim.resource_version,
                 "annotations": {PENDING_WRITES: annotation},
             }
+            if holding.writes and (write := holding.writes[-1]).increased:
+                metadata["annotations"][INCREASE] = increase_annotation(write.id, write.increased)
             spec["metrics"] = _replacing(claim.holding.asked, holding.asked)
             if not claim.is_protected:  # Somebody has removed the finalizer.
                 metadata["finalizers"] = [*claim.finalizers, METER_FINALIZER]

@@ -74,12 +74,14 @@ class AdmittedWrite:
     """An admitted write, and what the object costs if it lands.
 
     `id` is new for each admission. `base` is the version that an update replaces. For a create it has
-    only the new uid, and for merged writes it is None.
+    only the new uid, and for merged writes it is None. `increased` has the metrics of which the object
+    will use more than before. It matters only during the admission, and is empty in a stored write.
     """
 
     id: str
     base: Version | None
     amounts: Usage
+    increased: frozenset[str] = field(default=frozenset(), compare=False)
 
     def created(self, uids: Collection[str]) -> bool:
         """Reports whether this write creates an object with one of the `uids`."""
@@ -152,12 +154,14 @@ def admit(holding: Holding, write: AdmittedWrite, *, within_limits: bool = True)
 
     If `within_limits` is false, the amounts go into `observed`, where no quota can refuse them.
     """
+    if not within_limits:
+        write = replace(write, increased=frozenset())
     is_known = any(each.id == write.id for each in holding.writes)
     writes = holding.writes if is_known else (*holding.writes, write)
     if len(writes) > MAX_WRITES:
         # The older ones keep their holds, so that retries cannot keep an old amount forever.
         merged = maximum(*(each.amounts for each in writes[MAX_WRITES - 1 :]))
-        writes = (*writes[: MAX_WRITES - 1], AdmittedWrite(write.id, None, merged))
+        writes = (*writes[: MAX_WRITES - 1], replace(write, base=None, amounts=merged))
     if within_limits:
         return replace(holding, asked=maximum(holding.asked, write.amounts), writes=writes)
     return replace(holding, observed=maximum(holding.observed, write.amounts), writes=writes)

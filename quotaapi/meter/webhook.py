@@ -223,10 +223,11 @@ class Webhook:
             if old and isinstance(before, str) and (shrinks or _is_harmless(new, old)):
                 return None
             raise refusals.forbidden(inventory, key_of(new), f"it cannot be priced: {amounts}")
-        if isinstance(before, dict) and not rule.excess(amounts, before):
+        increase = rule.excess(amounts, before if isinstance(before, dict) else {})
+        if isinstance(before, dict) and not increase:
             return None
         base = version_of(old) if old else rule.Version(version_of(new).uid, "")
-        return rule.AdmittedWrite(secrets.token_hex(6), base, amounts)
+        return rule.AdmittedWrite(secrets.token_hex(6), base, amounts, frozenset(increase))
 
     async def _reserve(
         self,

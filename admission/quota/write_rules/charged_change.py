@@ -103,7 +103,7 @@ class ChargedChange(ObjectChange):
         cost = self._kind.cost(self._attributes, obj, self._header, balances.read)
         charge = decode(cost.header.charge)
         added = difference(charge, stored)
-        prolonged = charge if self._kind.prolongs(self._attributes, obj) else None
+        prolonged = self._kind.prolonged(self._attributes, obj, charge)
         asked = without_adjustments(added)
         asked |= {m: max(nanos, added.get(m, 0)) for m, nanos in cost.must_fit.items()}
         accounts = self.path.accounts(balances)

@@ -10,7 +10,7 @@ from tests.builders import a_core, a_pod, a_quota
 from tests.fakes.kube_apiserver import FakeKubeApiserver
 from tests.harness.api import Object
 from tests.harness.metered_cluster import MeteredCluster
-from tests.integration.meter.test_billing import STARTED, create, pod
+from tests.integration.meter.test_billing import GATES, STARTED, create, pod
 from tests.waiting import until
 
 MERGE = {"Content-Type": "application/merge-patch+json"}
@@ -166,3 +166,30 @@ async def test_slices_count_as_gpus_and_other_resources_are_reported(
         for name in ("vendor.example.com/fpga", *invented[:19])
     ]
     assert await metered.used(team) == {"requests.nvidia.com/gpu": "250m"}
+
+
+async def test_a_spent_budget_refuses_a_pod_whose_name_is_still_charged(
+    metered: MeteredCluster,
+) -> None:
+    team = await metered.namespace({"pods": "10"})
+    await metered.start_meter("--hold=1h")
+    await metered.enforce()
+    assert (await create(metered, pod("web-0", team))).status == 201
+    await start(metered, team, "web-0")
+    await until_running(metered, team, "web-0")
+    # The hold of this create keeps the claim charged, like a meter that hasn't seen the deletion yet.
+    assert (await create(metered, pod("web-0", team))).status == 409
+    await metered.delete_pod("web-0", team)
+    await until_running(metered, team)
+    spent = {"spec": {"budget": {"metrics": {"requests.cpu": "1n"}}}}
+    path = f"namespaces/{team}/quotas/quota"
+    assert (await metered.api.request("PATCH", path, spent, headers=MERGE)).status == 200
+    assert await metered.used(team) == {"pods": "1"}
+
+    assert (await create(metered, pod("web-0", team))).status == 403
+    assert (await create(metered, pod("web-0", team, schedulingGates=GATES))).status == 201
+    ungated = {"spec": {"schedulingGates": None}}
+    assert (await metered.patch_pod("web-0", team, ungated)).status == 403
+
+    await metered.delete_pod("web-0", team)
+    assert (await create(metered, a_pod("web-0", team, {"memory": "1Gi"}))).status == 201

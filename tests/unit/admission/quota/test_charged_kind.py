@@ -37,8 +37,8 @@ class TrialKind:
         charge = {"cpu": obj["spec"]["cpu"], "machines": "1"}
         return Cost(Header(charge=charge), {}, obj["spec"]["exempt"])
 
-    def prolongs(self, *_: object) -> bool:
-        return False
+    def prolonged(self, *_: object) -> dict[str, int]:
+        return {}
 
     def objections(self, *_: object) -> list[str]:
         return []

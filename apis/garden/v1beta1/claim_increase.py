@@ -1,0 +1,32 @@
+"""How a meter tells the server that a write is new usage, even though the charge of its claim doesn't grow.
+
+Claims go by the name of their object. When a StatefulSet replaces `web-0`, the claim may still be charged for the
+previous pod, so nothing increases. That is right for limits, because the two pods never exist together. But a spent budget
+has to refuse the new pod. So the meter names the metrics in an annotation, together with an ID that is new for each write:
+
+    quota.garden.sapcloud.io/increase: 5f0c9a41d2e7:cost,pods,requests.cpu
+
+A write that changes the annotation is refused if a budget for one of these metrics is spent.
+"""
+
+from collections.abc import Iterable
+from typing import Final
+
+from apis.group import GROUP
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object
+
+INCREASE: Final = f"quota.{GROUP}/increase"
+
+
+def increase_annotation(write_id: str, metrics: Iterable[str]) -> str:
+    """Returns the value of the annotation `INCREASE` for canonical metrics."""
+    return f"{write_id}:{','.join(sorted(metrics))}"
+
+
+def increased_metrics(claim: Object, old: Object | None) -> set[str]:
+    """Returns the metrics that an update of a claim declares as new usage."""
+    text = text_at(claim, "metadata", "annotations", INCREASE)
+    if not text or text == text_at(old, "metadata", "annotations", INCREASE):
+        return set()
+    return set(text.partition(":")[2].split(","))
