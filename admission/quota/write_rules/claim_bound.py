@@ -23,7 +23,7 @@ def too_many_claims(
     count = own.get(CLAIM_COUNT, 0) // NANOS
     if added.get(CLAIM_COUNT, 0) <= 0 or not max_claims or count < max_claims:
         return
-    top_level = (account.quota for account in accounts if not account.quota.is_child)
+    top_level = (account.quota for account in accounts if account.quota.parent is None)
     if not any(limit.metric == CLAIM_COUNT for quota in top_level for limit in quota.limits):
         yield (
             f"the namespace has {count} QuotaClaims, one for each metered object, and may have at most "
