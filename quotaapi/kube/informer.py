@@ -35,9 +35,13 @@ LONGEST_PAUSE_SECONDS: Final = 10.0
 
 
 class RetryPauses:
-    """Pauses between attempts to read `subject` from a cluster. They double, and each new cause is logged once."""
+    """Pauses between attempts to read `subject` from a cluster. They double, and each new cause is logged once.
 
-    def __init__(self, subject: str) -> None:
+    Errors of the `expected` types are logged as information instead of as warnings.
+    """
+
+    def __init__(self, subject: str, expected: tuple[type[Exception], ...] = ()) -> None:
+        self._expected = expected
         self._subject = subject
         self._cause = ""
         self._backoff = Backoff(PAUSE_SECONDS, LONGEST_PAUSE_SECONDS)
@@ -46,7 +50,10 @@ class RetryPauses:
         """Records a failure, and returns the seconds to wait before the next attempt."""
         if str(error) != self._cause:
             traceback = None if isinstance(error, KubeError) else error
-            _log.warning("cannot read %s, retrying: %s", self._subject, error, exc_info=traceback)
+            level = logging.INFO if isinstance(error, self._expected) else logging.WARNING
+            _log.log(
+                level, "cannot read %s, retrying: %s", self._subject, error, exc_info=traceback
+            )
         self._cause = str(error)
         return self._backoff.next()
 
@@ -72,6 +79,7 @@ class Informer(Generic[T]):
     `selector` is a field selector. Objects for which `key` returns None are left out. An `optional`
     collection is empty until the cluster first serves it. `relist_seconds` has it listed that often in any case,
     which is all that happens without `watch`. `watch_query` has further parameters for its watches.
+    The caller can do without the collection after an `expected` error, so that is not logged as a warning.
 
     `synced` is set by the first list, and `tried` by each list or failure. `error` is the failure since the last list.
     `is_watching` is false from the end of a watch that needs a new list until that list has been read.
@@ -93,6 +101,7 @@ class Informer(Generic[T]):
         relist_seconds: int = 0,
         watch: bool = True,
         watch_query: Mapping[str, str] | None = None,
+        expected: tuple[type[Exception], ...] = (),
     ) -> None:
         self._client, self.path = client, path
         self._convert, self._key = convert, key
@@ -100,7 +109,7 @@ class Informer(Generic[T]):
         self._selection = {"fieldSelector": selector} if selector else {}
         self._optional, self._relist_seconds, self._watches = optional, relist_seconds, watch
         self._watch_query = {**self._selection, **(watch_query or {})}
-        self._retry = RetryPauses(path)
+        self._retry = RetryPauses(path, expected)
         self.values: dict[Key, T] = {}
         self.synced, self.tried = asyncio.Event(), asyncio.Event()
         self.error: Exception | None = None

@@ -58,6 +58,7 @@ class Nodes:
             self._node_changed,
             listed=self._all_changed,
             updated=self._notice_lost_access,
+            expected=() if label_keys else (Forbidden,),
         )
 
     def get(self, name: str) -> Node | None:

@@ -270,7 +270,16 @@ async def test_a_dynamic_name_is_charged_only_while_a_quota_names_it(team, bench
     await bench.until_charged(namespace, "pods", ["1"])
     assert await bench.charged(namespace, metric) == []
 
-    await bench.apply(a_quota(name="widgets", namespace=namespace, metrics={metric: "1"}))
+    selects = {"team": team.name}
+    await bench.apply(
+        a_quota(
+            name="widgets",
+            namespace=namespace,
+            scope="shared",
+            metrics={metric: "1"},
+            selects=selects,
+        )
+    )
     await bench.until_charged(namespace, metric, ["3"])
 
     await bench.kubectl("delete", f"quotas.{GROUP}", "widgets", "-n", namespace)

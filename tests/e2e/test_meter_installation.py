@@ -39,7 +39,7 @@ def turn_off(cluster: RealCluster) -> Iterator[Callable[[], str]]:
     install, remove, clean_up = HELM
     assert run(cluster, install) == ""
     label = {"quota.garden.sapcloud.io/aggregate-to-meter": "true"}
-    cluster.apply(a_reader("meter-pods", ["pods"], **label))
+    cluster.apply(a_reader("meter-pods", ["pods", "nodes"], **label))
     yield lambda: run(cluster, remove)
     cluster.kubectl("delete", "clusterrole", "meter-pods")
     run(cluster, remove)
