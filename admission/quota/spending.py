@@ -61,8 +61,11 @@ DAY: Final = 24 * HOUR
 MAX_CLOCK_LAG: Final = 60 * SECOND
 """If a ledger's time is further ahead of a replica's clock, then some clock is or was wrong."""
 
-MAX_IDLE_NAMES: Final = 128
-"""How many names a sum keeps that are neither in use, nor fixed, nor named by a quota; see `count_names`."""
+MAX_IDLE_NAMES: Final = 32
+"""How many names a sum keeps that are neither in use, nor fixed, nor named by a quota; see `count_names`.
+
+The transaction of a claim stores up to 16 such sums, so this number is part of the bound in `child_size.py`.
+"""
 
 _FEW_NAMES: Final = MAX_IDLE_NAMES // 3
 """This many names are always within the bound, because even the longest name counts only three times."""

@@ -101,7 +101,7 @@ async def test_the_largest_children_leave_room_for_a_claim(
     in_use = names("used", MAX_ADDED_NAMES, MAX_ADDED_CHARACTERS // MAX_ADDED_NAMES)
     simulator.put(claim("first", in_use[:32]))
     simulator.put(claim("second", in_use[32:]))
-    simulator.now += timedelta(days=1)
+    simulator.now += timedelta(days=500)  # Each period then has a sum of its own.
 
     simulator.put(claim("last", ["pods"]))
 
