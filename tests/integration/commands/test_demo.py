@@ -31,7 +31,8 @@ async def read_demo(directory: Path, now: datetime) -> dict[str, Object]:
     async def read(admin: AdminAccess) -> None:
         client = await KubeClient.connect(admin.kubeconfig, time.monotonic)
         last_month_end = now.date().replace(day=1) - timedelta(days=1)
-        queries = {path: {} for path in LISTS} | {
+        queries: dict[str, dict[str, str]] = {path: {} for path in LISTS}
+        queries |= {
             BUILDS: {"to": str(last_month_end), "interval": "day"},
             "bills": {"from": str(now.date() - timedelta(days=1)), "groupBy": "label:cost-center"},
             "namespaces/analytics/bills": {},
