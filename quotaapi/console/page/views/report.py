@@ -69,7 +69,7 @@ async def _screen(visit: Visit, subject: str, query: BillQuery) -> Screen:
         if visit.exports(section.rows.part.key):
             parts = ("report", section.bill.subject if bills[1:] else "", period.name)
             name = "-".join(filter(None, parts)).replace(" ", "-").replace("/", "-")
-            raise await download(f"{name}.csv", section.bill.exported())
+            raise await download(f"{name}.csv", replace(section.bill, period=period).exported())
     previous, following = period.neighbours()
     has_earlier = period.first > today - timedelta(KEPT_DAYS)
     return Screen(
