@@ -6,7 +6,7 @@ that sum keeps two concurrent Corrections from taking the day below zero togethe
 """
 
 from collections.abc import Iterator, Mapping
-from datetime import UTC, datetime, time, timedelta
+from datetime import timedelta
 
 from admission.interface import ObjectWrite
 from admission.quota.balances import Balances
@@ -14,7 +14,7 @@ from admission.quota.books import Day, OwningQuota, decode_amounts, encode_amoun
 from admission.quota.charge_targets import usage_key
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.history import KEPT_DAYS, books_of, read_day
-from admission.quota.spending import DAY, HOUR, added, day_of, millis_of
+from admission.quota.spending import HOUR, added, day_of
 from admission.quota.write_rules.change import ObjectChange
 from apis.garden.storage_keys import (
     corrected_key,
@@ -58,15 +58,14 @@ class CorrectionChange(ObjectChange):
         return RequiredKeys(frozenset(keys))
 
     def _owning_quotas(self, known: Mapping[str, Snapshot]) -> tuple[OwningQuota, ...]:
-        """Returns the quotas that the day belongs to, if it has any spending by its end."""
+        """Returns the quotas that the day belongs to. `apply` checks whether it has any spending."""
         if (recorded := known[self._day_key].record) is not None:
             return read_day(recorded).owners.quotas
         ledger = known[self._ledger_key].record
         if ledger is None or (books := books_of(ledger)) is None:
             return ()
-        last_moment = millis_of(datetime.combine(self._date, time(), UTC)) + DAY - 1
-        day = next(books.advanced(last_moment).days(self._date, self._date), None)
-        return () if day is None else day.owners.quotas
+        closed = (span.owners for span in books.ended if span.first <= self._date <= span.last)
+        return next(closed, books.owners).quotas
 
     def apply(self, balances: Balances, *, enter: bool) -> None:
         balances.read(self.key)
@@ -80,7 +79,7 @@ class CorrectionChange(ObjectChange):
         corrected = encode_amounts(added(earlier, self._amounts))
         balances.put(self._sum_key, codec.encode({"spent": corrected}), NO_HEADER)
         if balances.read(self._day_key) is None:
-            # This fixes the ledger's time, so that a replica whose clock is behind cannot make the day smaller.
+            # Storing the ledger's time keeps a replica whose clock is behind from making the day smaller.
             balances.namespace_ledger(self._namespace).touched = True
         for quota in day.owners.quotas:
             self._correct_budget(balances, quota)

@@ -106,6 +106,18 @@ def test_only_quotas_that_owned_the_day_and_have_kept_their_uid_are_changed() ->
     assert [spent(simulator, Period.MONTH, name) for name in ("red", "later")] == [0, 0]
 
 
+def test_a_day_that_has_only_spent_in_its_last_millisecond_can_be_corrected() -> None:
+    simulator = QuotaSimulator()
+    simulator.namespaces.put(NAMESPACE, {"team": "red"})
+    simulator.put(budgeted())
+    simulator.now += timedelta(days=1, milliseconds=-1)
+    simulator.put(a_claim(metrics={"cost": "1"}, binding=None))
+    simulator.now += timedelta(milliseconds=1)
+    simulator.put(credit("5"))
+
+    assert spent(simulator, Period.MONTH) == 5
+
+
 def test_corrections_together_cannot_take_a_day_below_zero() -> None:
     simulator = overspent()
     simulator.put(credit("-600"))
