@@ -90,7 +90,13 @@ async def print_focus(
     first = only_bill(await read_report(session, query, period, only))
     currency = _focus_currency(first.currency, currency)
     print_csv([focus.COLUMNS, *focus.focus_rows(first, currency)])
+    shown = set(first.warnings)
     async for page in later_pages(session, query, first):
+        # Each page only warns about its own days.
+        for warning in page.warnings:
+            if warning not in shown:
+                note(f"Warning: {warning}")
+        shown.update(page.warnings)
         print_csv(focus.focus_rows(page, currency))
 
 

@@ -168,6 +168,21 @@ async def test_focus_has_the_exact_costs_of_all_pages(capsys: pytest.CaptureFixt
     assert {row["BillingCurrency"] for row in rows} == {"USD"}
 
 
+async def test_focus_shows_the_warnings_of_all_pages_once(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    pages = {
+        "bills": a_list(a_day("2026-11-01", warnings=["early"]), token="-2"),
+        "bills-2": a_list(a_day("2026-11-02", warnings=["early", "late"]), token="-3"),
+        "bills-3": a_list(a_day("2026-11-03", warnings=["late"])),
+    }
+
+    await report.print_focus(a_session(pages), BillQuery(), NOVEMBER, None, "USD")
+
+    errors = capsys.readouterr().err
+    assert (errors.count("early"), errors.count("late")) == (1, 1)
+
+
 @pytest.mark.parametrize(("of_server", "given"), [("", ""), ("EUR", "USD")])
 async def test_focus_needs_exactly_one_currency(
     of_server: str, given: str, capsys: pytest.CaptureFixture[str]
