@@ -24,7 +24,7 @@ async def read_report(
 ) -> list[Bill]:
     """Returns at least one bill, and prints the notes and warnings that apply. Raises KubeError.
 
-    It reads the bill of `only` the chosen quotas, of the session's namespace, or of all namespaces.
+    If `only` chooses quotas, it reads their bills. Otherwise it reads the bill of the session's namespace, or of all namespaces.
     """
     query = replace(query, period=period)
     if session.namespace and not only:
@@ -72,8 +72,11 @@ def only_bill(bills: Sequence[Bill]) -> Bill:
         names = ", ".join(bill.quota for bill in bills[:5]) + (" and others" if bills[5:] else "")
         raise ConsoleError(
             f"A file can hold only one bill, but the quotas {names} each have their own. "
-            "Choose one with --quota NAMESPACE/NAME, or all namespaces with -A."
+            "Choose one with --quota NAMESPACE/NAME. If you may read the whole bill, you can also use -A."
         )
+    if bills[0].quota:
+        # Unlike a table, a file has no heading, and -A falls back to a quota for those who may not read the whole bill.
+        note(f"This bill covers only {_subject(bills[0])}.")
     return bills[0]
 
 
@@ -85,7 +88,7 @@ def print_csv(rows: Iterable[Iterable[object]]) -> None:
 async def print_focus(
     session: Session, query: BillQuery, period: DayRange, only: Choice, currency: str
 ) -> None:
-    """Prints the bill as FOCUS, one page at a time. `currency` is for a server that has none. Raises KubeError."""
+    """Prints the bill as FOCUS, one page at a time. `currency` is used if the server has none. Raises KubeError."""
     query = replace(query, period=period, by_day=True, metrics=(COST,))
     first = only_bill(await read_report(session, query, period, only))
     currency = _focus_currency(first.currency, currency)

@@ -150,6 +150,12 @@ def test_bills_that_may_overlap_are_not_written_to_one_file() -> None:
         report.only_bill(bills)
 
 
+def test_a_file_that_covers_only_one_quota_says_so(capsys: pytest.CaptureFixture[str]) -> None:
+    report.only_bill([parse_bill(CORRECTED, quota="lab/speech")])
+
+    assert "lab/speech" in capsys.readouterr().err
+
+
 def a_day(day: str, **fields: object) -> Object:
     return a_bill(rows=[{"name": "blue", "date": day, "spent": {"cost": "0.004"}}], **fields)
 
