@@ -6,8 +6,8 @@ its records. So the number of keys in a page follows the size of the records tha
 **Time.** Whatever the limit, etcd counts all keys up to the end of the range that it is asked for. If every request
 reached to the end of a long range, reading it would take quadratic time. So requests get a nearer end. Keys are paths,
 and when a whole page shares a prefix, more keys with that prefix usually follow. The reader finishes that prefix
-before it returns to the wider range, like a walk through a directory tree. A wide range is then counted about twice
-for each of its branches, of which there are at most as many as there are characters, instead of once for each page.
+before it returns to the wider range, like a walk through a directory tree. etcd then counts a wide range about twice for
+each branch instead of once for each page, and a range has at most one branch for each character that can come next.
 """
 
 from collections.abc import AsyncIterator, Sequence
@@ -21,7 +21,7 @@ FIRST_PAGE_KEYS: Final = 16
 """The number of keys in the first range request, which shows how large the records are."""
 
 MAX_PAGE_KEYS: Final = 200
-"""The default for the most keys in one range request."""
+"""The default maximum number of keys in one range request."""
 
 PAGE_BYTES: Final = 4 * 1024 * 1024
 """The approximate size of the records in one range request."""
@@ -46,8 +46,8 @@ async def read_pages(
 ) -> AsyncIterator[Sequence[Record]]:
     """Yields the records under a prefix in key order, in pages that are never empty.
 
-    If `end_before` is given, keys from there on are neither read nor counted. `max_keys` bounds the one page in which
-    large records follow small ones. Raises the errors of `Backend.range`.
+    If `end_before` is given, keys from there on are neither read nor counted. No page has more than `max_keys` records,
+    which bounds the memory if large records suddenly follow small ones. Raises the errors of `Backend.range`.
     """
     ends = [end_before]  # of the ranges that are being read, from the widest to the narrowest
     start_after = ""

@@ -109,7 +109,7 @@ class ChildQuotas:
         attributes.warnings.extend(f"with this grant, {warning}" for warning in warnings)
 
     async def _share(self, quota: QuotaView, unsettled: Object | None = None) -> Share:
-        """Returns a quota's share. `unsettled` is the Quota, if this request sets its selector.
+        """Returns a quota's share. If this request sets the quota's selector, pass the new Quota as `unsettled`.
 
         A new selector takes a moment to reach the ledgers of its namespaces, and tools apply several children at once.
         Until then, the namespaces are found by their labels.

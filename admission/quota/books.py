@@ -5,9 +5,9 @@ charges once, in the transaction of the charged write (`selection.py`), so that 
 advances them at the old rate, in the same way as the sums of a budget (`spending.py`).
 
 **Each day has owners:** the quotas that selected the namespace at the end of the day, and the namespace's billing
-labels at that time. Both are stored in the same ledger, so they can only change by a write, and that write first closes
-the days that have ended under the *previous* owners. Nothing that happens later changes those days. Days are not split,
-so a namespace that moves to another team takes the current day with it.
+labels at that time. The owners are stored in the same ledger, so changing them takes a write. That write first closes
+the days that have ended, and gives them the *previous* owners. Nothing that happens later changes those days. Days are
+not split, so a namespace that moves to another team takes the current day with it.
 
 **Days leave the ledger after they have ended.** The leader moves them to the history (`history.py`) just after
 midnight. Until then they stay in the ledger, and readers find them there. A late or absent leader therefore loses
@@ -18,7 +18,7 @@ books depends on the number of days with writes, and not on the time that has pa
 which binding an object uses. These are stored in the QuotaUsage, and their only owner is that quota. They repeat a
 part of the namespace's books, so they are never added to a total.
 
-**A day is rounded once,** from nanos times milliseconds down to nanos times hours, when it becomes a `Day`. All sums
+**A day is rounded once,** when it becomes a `Day`: nanos times milliseconds are rounded down to nanos times hours. All sums
 in a bill are sums of those integers, so they agree exactly in every grouping and over any range of days.
 """
 
@@ -132,7 +132,7 @@ class Books:
             yield Span(day_of(midnight), day_of(now_millis - DAY), daily, self.owners)
 
     def days(self, first: date, last: date) -> Iterator[Day]:
-        """Yields the days with spending from `first` to `last` inclusive, in order. The last one may end at `at`."""
+        """Yields the days with spending from `first` to `last` inclusive, in order. The day of `at` is incomplete."""
         current = day_of(self.at)
         for span in (*self.ended, Span(current, current, self.today, self.owners)):
             start = max(span.first, first)

@@ -4,7 +4,7 @@ This is the only place where these sums are computed. The warnings about quotas 
 plugin and the web UI display, all use it. Admission decisions don't: children may add up to more than their parent,
 whose own limit then refuses first (`division.py`).
 
-A quota's share is the most that it allows its namespaces to use together:
+A quota's share is the maximum that all its namespaces may use together:
 
 * A quota with scope `project` counts once for each namespace that it selects.
 * Grants count, for the parent as well as for its children. A grant on a quota with scope `project` only counts while
@@ -90,7 +90,7 @@ def _effective_grants(share: Share) -> Grants:
 def _with_grants(
     quota: QuotaView, grants: Grants
 ) -> list[tuple[QuotaLimit, QuotaLimit, Period | None]]:
-    """Returns each limit and budget as it is declared, the same with the grants added, and its period."""
+    """Returns three values for each limit and budget: the declared amount, the amount with grants, and the period."""
     limits = zip(quota.limits, granted_limits(quota.limits, grants), strict=True)
     found: list[tuple[QuotaLimit, QuotaLimit, Period | None]] = [(*pair, None) for pair in limits]
     if quota.budget is not None and (raised := granted_budget(quota.budget, grants)) is not None:

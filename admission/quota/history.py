@@ -1,8 +1,8 @@
 """The history: the days that have left the books of their ledgers (`books.py`), and how to read both.
 
-An *account* names a set of books. It is `namespace` for those of a namespace, and `namespace/usage` for those that a
-quota with bindings keeps for that namespace, where `usage` is the name of the QuotaUsage. The history has one record
-for each account and day with spending, and an index of the accounts of each quota:
+An *account* is the name of a set of books. A namespace's own account is `{namespace}`. The account that a quota with
+bindings keeps for a namespace is `{namespace}/{name of the QuotaUsage}`. The history has one record for each account
+and day with spending, and an index of the accounts of each quota:
 
     ~days/{date}/{account}                    the amounts and the owners of that day
     ~members/{month}/{quota}/{account}        the account has a day in that month that belongs to the quota
@@ -30,7 +30,7 @@ from apis.meta.encoding import codec
 from apis.meta.storage.record import Header, Record
 
 KEPT_DAYS: Final = 400
-"""How many days before today the history has, at least."""
+"""The number of days for which the history is kept, not counting today."""
 
 
 def account_of(ledger_key: str) -> str:

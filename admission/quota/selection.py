@@ -220,7 +220,7 @@ class Selectors:
 
 @dataclass(frozen=True, slots=True)
 class SelectorChanges:
-    """The difference between two `Selectors`: the quotas whose selector is `outdated`, and the `new` selectors."""
+    """The difference between two `Selectors`: `outdated` has the changed or deleted quotas, and `new` the changed or added selectors."""
 
     outdated: Collection[SelectingQuota]
     new: Sequence[LabelSelector]

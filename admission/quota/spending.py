@@ -11,7 +11,7 @@ difference is stored, as extra entries of the charge, under names that no metric
     a claim for 1Gi on a volume of 5Gi        storage: 1Gi, +storage: 4Gi
 
 A ledger's `used` adds up these entries like all others. Everything that keeps `used` exact, such as batches and
-resync, therefore keeps the spent amount exact too. There are two signs so that no sum is ever negative. A ledger
+resync, therefore keeps the spent amount exact too. Increases and decreases have separate names, so that no sum is ever negative. A ledger
 spends `cpu` minus `-cpu` plus `+cpu`, which is called its *rate*. Limits look up their own metric and never see an
 adjustment, so only code that lists a charge has to leave them out. `admission.claims` decides what a claim spends.
 
@@ -168,7 +168,7 @@ class Spending:
         return Spending(self.uid, self.since, now_millis, self.used, total, before, corrected)
 
     def _renewals_until(self, now_millis: int) -> dict[Period, int]:
-        """Returns the periods that renew after `at`, each with its last start until `now_millis`."""
+        """Returns the periods that have renewed between `at` and `now_millis`, each with the time of its latest renewal."""
         bounds = {period: _bounds(period, now_millis // DAY) for period in Period}
         return {
             period: times[0] for period, times in bounds.items() if times and times[0] > self.at
@@ -233,7 +233,7 @@ class Spending:
     def encode(self) -> Object:
         """Returns the value of `Header.spending`. Amounts are text, because they exceed 64 bits.
 
-        Names that have spent nothing yet are included, so that the record hardly grows by itself.
+        Names that have spent nothing yet are included, so that the record hardly grows as time passes.
         """
         total = {metric: str(self.total.get(metric, 0)) for metric in {**self.total, **self.rate}}
         stored: Object = {"uid": self.uid, "since": self.since, "at": self.at, "total": total}

@@ -1,4 +1,4 @@
-"""The ledgers that keep the running sums of a budget (`spending.py`), and the records that hold those sums in between.
+"""The ledgers that keep the running sums of a budget (`spending.py`), and the records that hold the sums while a QuotaUsage is absent.
 
 A Quota with a total keeps its own sums. The sums of one namespace are in its QuotaUsage, but that object is deleted
 when nothing is in use, and must not outlive its namespace. A team must not get a new budget that way, so the sums move:
@@ -9,8 +9,8 @@ when nothing is in use, and must not outlive its namespace. A team must not get 
 
 Idle records are in the watch cache, because admission and AppliedQuotas need them. Retired records are not, so the
 thousands of namespaces that a CI system leaves behind take no memory. The leader retires a record
-(`write_rules/idle_spending.py`). It is read from etcd only by the few writes that can concern a quota outside the
-namespace's selection: a change of the selection, a grant, and a correction.
+(`write_rules/idle_spending.py`). Only three kinds of write read a retired record from etcd, because only they can involve
+a quota that doesn't currently select the namespace: a change of the selection, a grant, and a correction.
 
 A `shared` quota with a selector needs none of this. Its budget applies to its total, and its namespaces keep their own books.
 """

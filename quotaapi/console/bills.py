@@ -1,4 +1,4 @@
-"""Reads the bill for the plugin and the web UI, by whichever way a person's rights allow.
+"""Reads the bill for the plugin and the web UI, using whichever right the user has.
 
 The server gives the same answer in three places, each with a right of its own:
 
@@ -48,7 +48,7 @@ class ObjectGrouping:
 class BillQuery:
     """A request for the bill. Without a `period`, it covers the server's present month until today.
 
-    `quota` and `namespace` limit the bill, and so do `metrics` unless they are empty.
+    `quota`, `namespace` and `metrics` filter the bill, unless they are empty.
     """
 
     period: DayRange | None = None
@@ -111,8 +111,8 @@ async def read_quota_bills(
 ) -> list[Bill]:
     """Returns a bill for each of the quotas that is not below another quota that the person may read.
 
-    By default, the quotas are the person's own.
-    A department admin cannot list the quota that she divides, but may read its usage. So parents are tried first.
+    `quotas` defaults to the person's own quotas. Their parents are tried first, because department admins may read the
+    usage of the quota that they divide, even though they cannot list it.
     """
     if quotas is None:
         quotas = await own_quotas(asker)
@@ -145,7 +145,8 @@ async def _first_allowed(asker: Asker, query: BillQuery, extra: dict[str, str], 
         return parse_bill(
             listing.items[0], quota=quota, namespace=namespace, next_page=listing.next_page
         )
-    raise refusals[:2][-1]
+    # The first refusal is about the whole bill, and the second about the quota or namespace that was asked for.
+    raise refusals[1] if len(refusals) > 1 else refusals[0]
 
 
 def _places(query: BillQuery, home: str) -> Iterator[tuple[str, dict[str, str], str]]:

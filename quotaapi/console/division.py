@@ -87,7 +87,7 @@ class Tree:
 
     @property
     def columns(self) -> list[DividedLimit]:
-        """The first limit or budget for each metric and period that any parent in the tree has."""
+        """The columns of a table: one limit or budget for each metric and period that a parent in the tree restricts."""
         found: dict[tuple[str, str], DividedLimit] = {}
         for branch in self.branches:
             for limit in branch.limits:

@@ -27,7 +27,7 @@ class ObjectGroup:
 
 @dataclass(frozen=True, slots=True)
 class ObjectGroups:
-    """The largest groups. Unless they are `complete`, there are further and smaller ones."""
+    """The largest groups. `complete` is False if smaller groups were left out."""
 
     groups: Sequence[ObjectGroup]
     complete: bool
@@ -53,7 +53,7 @@ async def read_groups(
 
 
 def _report_paths(scope: BillQuery) -> tuple[str, ...]:
-    """Returns the paths of the UsageReports on a query's quota: the owner's, and that for a namespace's users."""
+    """Returns the paths of the UsageReports on a query's quota: one for the quota's owner, and one for the users of a namespace."""
     if scope.quota is None:
         return ()
     for_users = [usage_path(*scope.quota, member_of=scope.namespace)] if scope.namespace else []

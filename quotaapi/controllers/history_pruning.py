@@ -4,8 +4,8 @@ Finance bills from the history, and removed days are gone for good. So a leader 
 to remove all of it. It removes only the oldest few dates each day, and none when it starts, because a wrong clock is
 usually set right soon after a start. Whichever replica leads at midnight (UTC) prunes, however short its term.
 
-Retired spending (`admission.quota.spending_ledgers`) is removed after the same time, but only once the history of its
-last day is gone, so the same protection applies to it.
+Retired spending (`admission.quota.spending_ledgers`) is removed only after the history of its last day is gone, so it is
+protected from a wrong clock too.
 """
 
 from collections.abc import Sequence
@@ -54,12 +54,12 @@ class _HistoryPruning:
         if self._dates_left:
             await self._prune(today - timedelta(KEPT_DAYS))
             self._dates_left = 0
-        # In seconds, so that a clock that jumps ahead causes no pruning at once.
+        # Return a delay rather than a time, so that a clock that jumps ahead doesn't start pruning at once.
         midnight = datetime.combine(today + timedelta(1), time(), UTC)
         return (midnight - self._context.clock()).total_seconds() + 1
 
     async def _prune(self, first_kept: date) -> None:
-        """Removes the oldest dates before `first_kept`, and then whatever only those dates needed."""
+        """Removes the oldest dates before `first_kept`, and then the index entries and retired spending of those dates."""
         while (oldest := await self._oldest_date()) is not None and oldest < first_kept:
             if not self._dates_left:
                 first_kept = oldest
@@ -74,7 +74,7 @@ class _HistoryPruning:
         return parse_day_key(page.records[0].key)[0] if page.records else None
 
     async def _remove_date(self, day: date) -> None:
-        """Removes the corrections first, since only the days themselves show that a date still has to be pruned."""
+        """Removes everything of one date. The days go last, because a retry finds an unfinished date by its days."""
         reader = self._context.reader
         await reader.current_version()
         await self._remove(reader.by_index(CORRECTION.plural, DATE_INDEX, day.isoformat()))

@@ -4,9 +4,11 @@ A round compares each namespace's ledger with the cached labels, resolves those 
 the conditions `Ready` and `Enforced` of the quotas. The controller remembers only which comparisons it need not repeat.
 
 A change of a quota, a namespace, a Meter or a CloudProfile causes a round. The ledgers cannot be watched, so there is also
-a round every few seconds, even without any quota, because the billing labels must be followed. That round finds a first
-write that has stored labels which changed just afterwards, the ledger of a deleted namespace that is no longer needed,
-and a Meter that has not been ready for too long.
+a round every few seconds, even without any quota, because the billing labels must be followed. The periodic round finds:
+
+* labels that changed just after a namespace's first write had stored them,
+* ledgers of deleted namespaces that are no longer needed, and
+* Meters that have not been ready for too long.
 """
 
 import asyncio
@@ -120,11 +122,13 @@ class _Selections:
         seen = self._look(selectors)
         if seen is None:
             return _SETTLE_SECONDS
-        self._right = {name: each for name, each in self._right.items() if seen.get(name) == each}
+        self._right = {name: old for name, old in self._right.items() if seen.get(name) == old}
         self._left_out = {
             name: keys for name, keys in self._left_out.items() if name in self._right
         }
-        self._selected = {name: it for name, it in self._selected.items() if name in self._right}
+        self._selected = {
+            name: selection for name, selection in self._selected.items() if name in self._right
+        }
         changed = [name for name in seen if name not in self._right]
         behind: set[str] = set()
         try:

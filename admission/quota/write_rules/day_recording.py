@@ -1,9 +1,11 @@
 """Moves the days that have ended from the books of a ledger to the history (`admission.quota.history`).
 
 The days' records, their index entries and the ledger are one transaction, so a day is always in exactly one of the two
-places. A day normally has no record yet. It can have one if its ledger was removed, and a replica whose clock was
-behind then created it again on the same day. The amounts are added in that case, so that neither part is lost.
-The day keeps its owners, because bills and Corrections may already have relied on them.
+places.
+
+A day normally has no record yet. But suppose that a ledger is removed after its last day has been recorded, and a replica
+whose clock still shows that day creates the ledger again. The day then reaches the history twice, and the amounts are added,
+so that neither part is lost. It keeps its first owners, because bills and Corrections may already have relied on them.
 """
 
 from collections.abc import Mapping
@@ -28,7 +30,7 @@ from apis.meta.storage.record import NO_HEADER, Record
 from apis.meta.storage.transaction import Snapshot
 
 _MAX_KEYS: Final = 64
-"""No further day joins a transaction that has this many keys of the history. A day has at most 17."""
+"""A transaction takes more days until it has this many history keys. One day adds at most 17."""
 
 
 def has_ended_days(ledger: Record, now_millis: int) -> bool:
@@ -88,7 +90,7 @@ class DayRecording:
         return books and books.advanced(self._now_millis)
 
     def _plan(self, books: Books) -> tuple[list[Day], date]:
-        """Returns the days to record, and the date up to which the books are then no longer needed."""
+        """Returns the days to record, and the last date that can then be removed from the books."""
         yesterday = day_of(self._now_millis) - timedelta(1)
         days: list[Day] = []
         keys: set[str] = set()

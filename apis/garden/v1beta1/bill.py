@@ -35,7 +35,7 @@ PAGE_ROWS: Final = 20_000
 """With `interval=day`, a page ends after the day that takes it past this number of rows."""
 
 MAX_GROUPS: Final = 5000
-"""The most items in `inUse.groups`."""
+"""The maximum number of items in `inUse.groups`."""
 
 
 class Unit(StrEnum):
@@ -92,7 +92,7 @@ PARAMETERS: Final = {
     ),
     "maxGroups": (
         "integer",
-        f"The maximum number of groups: {MAX_GROUPS} by default, and at most.",
+        f"The number of groups to return. The default and the maximum are {MAX_GROUPS}.",
     ),
 }
 """The query parameters of a list, each with its type and description."""
@@ -157,7 +157,7 @@ OBJECT_GROUP: Final = Struct(
         ),
         "count": Integer(doc="The number of objects.", minimum=1),
         "charged": MapOf(
-            doc="What they are charged together, by metric.",
+            doc="The total amounts that the objects have in use, by metric.",
             values=QuantityText(doc="The amount of the metric.", canonical=False),
         ),
     },
@@ -174,7 +174,7 @@ _IN_USE = Struct(
                     "name": _ROW_NAME,
                     **_PRESENT,
                     "quotas": _names(
-                        "The quotas that select the namespace, as far as this bill may name them. "
+                        "The quotas that select the namespace. A bill for one quota lists only that quota and its descendants. "
                         f"Present only with `groupBy={BY_NAMESPACE}`.",
                         "A quota, as `NAMESPACE/NAME`.",
                     ),
@@ -208,7 +208,8 @@ BILL_FIELDS: Final = {
         values=String(doc="How to format the metric's amounts.", enum=tuple(map(str, Unit))),
     ),
     "restricted": _names(
-        "The metrics that have a limit or a budget in a quota that now applies to this bill's namespaces, and that the bill may name.",
+        "The metrics that have a limit or a budget in the current quotas of this bill's namespaces. If the bill is for one "
+        "quota, only that quota and its descendants count.",
         "The name of a metric.",
     ),
     "warnings": _names("Reasons why this bill may not be what you expect.", "A sentence."),

@@ -163,7 +163,7 @@ _DESCENDANT = Struct(
         "spec": _field(QUOTA, "spec"),
         "status": _field(QUOTA, "status"),
         "namespaces": Integer(doc="The number of namespaces to which it applies.", minimum=0),
-        "charged": _amounts("What those are charged together. Its parent counts the same."),
+        "charged": _amounts("The total in use in those namespaces. It also counts on the parent."),
         "sums": SUMS,
     },
 )

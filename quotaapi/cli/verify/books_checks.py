@@ -26,7 +26,7 @@ TO_STAY = f"to stay for {KEPT_DAYS} days"
 
 
 def wanted_history(step: Step) -> Iterator[str]:
-    """Yields the keys of the days that a revision records, and of their entries in the index that it does not write."""
+    """Yields the history keys that the checks need: the days that a revision records, and their earlier index entries."""
     for key, record in step.changes.items():
         if key.startswith(DAYS) and record is not None:
             yield key
@@ -108,7 +108,7 @@ def _check_account(
 def _is_taken_over(books: StoredBooks, quotas: Mapping[str, StoredQuota]) -> bool:
     """Returns whether the name of a quota with bindings now belongs to a quota with a selector.
 
-    Its books are then closed without their current day, because the namespace's own books give that day to the name.
+    Its books then drop their current day, which the namespace's own books already count for that quota name.
     """
     keys = (object_key("quotas", *owner.name.split("/")) for owner in books.owners.quotas)
     return any(key in quotas and quotas[key].selects for key in keys)

@@ -61,7 +61,7 @@ async def chosen_quotas(session: Session, only: Choice = None) -> list[Object] |
 
 
 async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list[Bill]:
-    """Returns the bills of `only` the chosen quotas, of the quotas in the session's namespace, or of all namespaces.
+    """Returns the bills of the quotas that `only` chooses, or else of the quotas in the session's namespace, or of all namespaces.
 
     A child quota is covered by its parent's bill. The result is empty if the user may read none.
     A quota that is chosen by name may have been deleted. Raises KubeError.

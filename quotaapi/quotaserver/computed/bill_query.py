@@ -39,8 +39,8 @@ class ObjectGrouping:
 class BillQuery:
     """One page of a bill, as it was asked for. It covers the days from `first` to `last` inclusive.
 
-    `quota` is `namespace/name`. If `quota_uid` is set, other quotas that had this name do not count. These two and
-    `namespace` are empty if they filter nothing, and so is `metrics`.
+    `namespace`, `quota`, `quota_uid` and `metrics` are filters, which are off when they are empty. `quota` has the form
+    `namespace/name`. If `quota_uid` is set, other quotas that had this name do not count.
     """
 
     now: datetime
@@ -66,7 +66,7 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> BillQue
     last = _date(given, "to") or now.date()
     first = _date(given, "from") or last.replace(day=1)
     if first > last:
-        raise invalid("from", first.isoformat(), f"{last} or earlier, or to must be later")
+        raise invalid("from", first.isoformat(), f"no later than the last day, {last}")
     if continue_token:
         following = _parsed_date(continue_token)
         if following is None or following > last:
@@ -93,7 +93,7 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> BillQue
 
 
 def refuse_unknown(given: Iterable[str], known: Collection[str]) -> None:
-    """Raises 400 for a parameter that is not `known`. Ignoring it would return a plausible bill for another question."""
+    """Raises 400 for a parameter that is not `known`. Ignoring a typo would return a plausible but wrong bill."""
     if unknown := set(given).difference(known, _STANDARD_PARAMETERS):
         name = go_quote(min(unknown)[:64])
         raise errors.bad_request(f"unknown parameter {name}: use {', '.join(known)}")

@@ -1,7 +1,7 @@
 """Lists Bills. The list always has one Bill, which answers the query parameters.
 
-The path determines the right that the authorizer has checked, and so what the Bill may show: without a namespace,
-anything; within one, only that namespace since it was created.
+The path determines which right the authorizer has checked. If it has no namespace, the Bill may show anything. If it has
+one, the Bill shows only that namespace, from the day on which it was created.
 """
 
 from collections.abc import Callable

@@ -2,9 +2,10 @@
 
 An *account* is a set of books (`admission.quota.books`). Each namespace has one, with everything that is charged in it.
 A quota with bindings has another in each namespace, with only the objects that are charged through those bindings.
-The second kind repeats a part of the first. So it counts only if the bill is about that quota or has a row for it, and
-only if the namespace's own account does not count for the same name. Both can have the name on a day on which the
-quota was replaced by one of the other kind.
+The second kind repeats a part of the first, so it counts only if the bill is about that quota or has a row for it.
+
+On the day on which a quota with bindings is replaced by a quota with a selector of the same name, or the other way round,
+both accounts can belong to that name. Only the namespace's own account counts then.
 
 Every decision is made from the owners that were recorded with the day, and never from the present quotas. That is why
 deleting, renaming or moving a quota changes no past bill. It is also what keeps departments apart: a bill for one
@@ -23,7 +24,7 @@ from quotaapi.quotaserver.computed.bill_query import BillQuery
 
 @valueclass
 class Share:
-    """An account that a bill includes. `groups` are the names of its rows, and `quotas` the owners that the bill may name."""
+    """An account that a bill includes. `groups` has the names of its rows, and `quotas` has the owners that the bill may name."""
 
     account: str
     groups: Sequence[str]
@@ -64,7 +65,7 @@ def visible_quotas(query: BillQuery, owners: Owners) -> Sequence[OwningQuota]:
         for quota in owners.quotas
         if quota.name == query.quota and query.quota_uid in ("", quota.uid)
     ]
-    for parent in visible:  # The list grows by one generation after the other.
+    for parent in visible:  # The loop also visits the children that it appends.
         visible += [
             quota for quota in owners.quotas if quota.parent == parent.name and quota not in visible
         ]

@@ -67,15 +67,15 @@ class Biller:
     async def page_within_namespace(self, query: BillQuery) -> BillPage:
         """Returns a page for someone whose right is only in `query.namespace`.
 
-        An earlier namespace of the same name may have been another team's. So its days are left out, and so is its
-        ledger, until the new namespace has taken that over.
+        An earlier namespace of the same name may have been another team's. So the days before this namespace was
+        created are left out. The ledger is left out too, as long as it still has the earlier namespace's uid.
         """
         name = query.namespace
         days = DaysReader(self.reader, self.backend, query)
         ledgers = await days.ledgers()
         namespace = await self.namespaces.live_namespace(name)
         if namespace is None:
-            warning = f"the namespace {name} does not exist, so only the bill of all namespaces has its days"
+            warning = f"the namespace {name} does not exist, so its past spending appears only in the bill of all namespaces"
             return await self._page(query, days, [], date.max, [warning])
         if self._is_inherited(ledgers, name, text_at(namespace, "metadata", "uid")):
             ledgers = []
@@ -149,7 +149,7 @@ class Biller:
         return found
 
     async def _limits(self, query: BillQuery, books: Mapping[str, Books]) -> list[QuotaLimit]:
-        """Returns the limits and budgets of the quotas that apply to the bill's accounts now, and that it may name."""
+        """Returns the limits and budgets of the current quotas of the bill's accounts, except for quotas that the bill may not name."""
         quotas = {
             (quota.name, quota.uid)
             for of_account in books.values()
@@ -196,7 +196,7 @@ class Biller:
             )
 
     async def _meter_warnings(self, query: BillQuery) -> list[str]:
-        """Returns a warning for each Meter that has been out of order on the bill's days, and still is."""
+        """Returns a warning for each Meter that is not ready, unless it was ready until after the bill's last day."""
         metering = await self.metered.metering(cached=True)
         return [
             f"the Meter {meter.name} has not been ready since {format_rfc3339(since)}, so spending "

@@ -99,7 +99,7 @@ class DaysReader:
     async def days(
         self, books: Mapping[str, Books], first: date, last: date
     ) -> AsyncGenerator[DaysOfDate, None]:
-        """Yields each date from `first` to `last` inclusive. `books` are those of `ledgers`."""
+        """Yields each date from `first` to `last` inclusive. `books` is the result of the method `books`."""
         open_days = _OpenDays(first, last)
         open_days.add(books)
         dates = [first + timedelta(number) for number in range((last - first).days + 1)]
@@ -119,7 +119,7 @@ class DaysReader:
                 await asyncio.sleep(0)
 
     async def _accounts(self, books: Mapping[str, Books], month: date) -> set[str] | None:
-        """Returns the accounts to read in a month, or None if only a range can find them."""
+        """Returns the accounts to read in a month, or None if they are unknown and a range of keys must be read."""
         namespace = self._query.namespace
         quota = self._query.quota
         if namespace and quota:
@@ -172,7 +172,7 @@ class DaysReader:
         return found
 
     def _namespace_ledgers(self, accounts: Iterable[str]) -> list[Record]:
-        """Returns the ledgers of the namespaces of those accounts that belong to a quota with bindings."""
+        """Returns the namespace's ledger for each account of a quota with bindings. Other accounts are ignored."""
         if self._query.namespace:
             return []  # `ledgers` has returned it already.
         namespaces = {account.partition("/")[0] for account in accounts if "/" in account}
@@ -187,7 +187,7 @@ class DaysReader:
 
 
 class _OpenDays:
-    """The days that are still in ledgers. It holds only the next day of each, since a ledger can span any number."""
+    """The days that are still in ledgers. Only each ledger's next day is kept in memory, since a ledger can hold any number of days."""
 
     def __init__(self, first: date, last: date) -> None:
         self._first = first

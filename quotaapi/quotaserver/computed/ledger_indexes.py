@@ -37,7 +37,7 @@ IDLE_BY_USAGE: Final = HiddenIndex(
 def selected_ledgers(
     reader: Reader, views: ViewCache, quota: QuotaView, namespace: str = ""
 ) -> Iterator[Record]:
-    """Yields the ledgers of the namespaces that a quota selects, in key order; at most that of `namespace` if it is given."""
+    """Yields the ledgers of the namespaces that a quota selects, in key order. `namespace` limits them to that namespace."""
     if namespace:
         candidates = reader.cached(namespace_ledgers_prefix(namespace)) or ()
     else:

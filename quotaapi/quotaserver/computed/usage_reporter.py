@@ -183,7 +183,7 @@ class UsageReporter:
         return report | await self._bill(users.quota, query)
 
     async def _bill(self, quota: QuotaView, query: UsageQuery) -> Object:
-        """Returns the fields `bill` and `continue`, as far as the report has them."""
+        """Returns the field `bill` if it was requested, and the field `continue` if the bill has another page."""
         if query.bill is None:
             return {}
         name = f"{quota.namespace}/{quota.name}"

@@ -1,8 +1,11 @@
 """Reads the history for the charts and sparklines of the pages that show usage.
 
-The query chooses the chart: `metric`; the days, as a `range` that ends today or as for a report; and `under`, which
-names a quota if the visitor sees a namespace only through several quotas. With `export=history`, the answer is the
-chart's days as CSV. All numbers come from bills by day.
+All numbers come from bills by day. These query parameters choose the chart:
+
+* `metric` is the metric to show.
+* `range` names a range of days that ends today. Alternatively, the period can be given as for a report.
+* `under` chooses a quota, if the visitor can see a namespace only through quotas, and there are several.
+* `export=history` returns the chart's days as CSV.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -39,7 +42,7 @@ from quotaapi.console.page.visit import Visit, download
 from quotaapi.console.periods import DayRange, period_of, presets
 
 MAX_PROJECT_DAYS: Final = 40_000
-"""The most projects times days that a chart reads, which takes the server about two seconds."""
+"""The maximum for a chart's number of namespaces times its number of days. Reading that many takes the server about two seconds."""
 MAX_PROJECTS_OF_A_LIST: Final = 200
 """A list of quotas has no sparklines if the server would have to read the history of more projects for them."""
 
@@ -167,11 +170,11 @@ def _restricted(specs: Sequence[Object]) -> list[str]:
 def _metrics(visit: Visit, specs: Sequence[Object], recent: History) -> tuple[list[str], str]:
     """Returns the metrics to choose from, and the chosen one. By default, that is the first that was used."""
     used = recent.metrics()
-    used = {it for it in used if it != CLAIM_COUNT and not it.startswith("count/")} or used
+    used = {name for name in used if name != CLAIM_COUNT and not name.startswith("count/")} or used
     asked = canonical_metric(visit.query.get("metric", ""))
-    others = sorted(used | {asked} if asked else used, key=lambda it: (it != COST, it))
+    others = sorted(used | {asked} if asked else used, key=lambda name: (name != COST, name))
     metrics = list(dict.fromkeys((*_restricted(specs), *others))) or [COST]
-    return metrics, asked or next((each for each in metrics if each in used), metrics[0])
+    return metrics, asked or next((name for name in metrics if name in used), metrics[0])
 
 
 def _levels(

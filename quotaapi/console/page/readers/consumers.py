@@ -36,7 +36,7 @@ _HEADLINE: Final = ("gpu", "cpu", "memory", "requests.storage", "pods")
 class Summary:
     """The numbers of a start page, in nanos. Money is this month's, and `forecast` assumes the present `rate`.
 
-    `projects` are ranked by their spending if there is any, and otherwise, like `workloads`, by `measure`.
+    `workloads` are ranked by the metric `measure`. `projects` are ranked by spending, or by `measure` if nothing was spent.
     `bill` is where the numbers come from, and `choices` has all bills that the visitor could choose.
     """
 
@@ -101,7 +101,7 @@ async def summary(
     rate = in_use.running.get(COST, 0) if in_use else 0
     spent = bill.total.rounded_cost if bill.total else 0
     if observing and spent < rate * 24:
-        spent = 0  # The counting has just begun, so only the rate tells anything.
+        spent = 0  # Counting has only just begun, so only the rate is meaningful.
     if spent:
         ranked = {row.name: row.net.get(COST, 0) for row in bill.rows if not row.correction}
     else:

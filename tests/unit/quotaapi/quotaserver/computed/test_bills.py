@@ -439,7 +439,7 @@ async def test_objects_are_grouped_with_or_without_a_quota_and_only_in_the_bills
         ("month=2026-01", 'unknown parameter "month": use from, to, '),
         ("from=2026-02-30", 'invalid from "2026-02-30"'),
         ("to=20260101", 'invalid to "20260101"'),
-        ("from=2026-02-01&to=2026-01-01", "must be 2026-01-01 or earlier"),
+        ("from=2026-02-01&to=2026-01-01", "must be no later than the last day, 2026-01-01"),
         ("quota=research", 'invalid quota "research"'),
         ("quota=a/b/c", 'invalid quota "a/b/c"'),
         ("namespace=a/b", 'invalid namespace "a/b"'),
