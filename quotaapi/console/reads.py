@@ -9,12 +9,15 @@ from apis.meta.values import Object
 from quotaapi.console.calls import GROUP_PATH, call, if_readable, path_of
 from quotaapi.console.usage_reports import read_report
 from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.kube_api import TIMEOUT_SECONDS
 
 CORE: Final = ("namespaces", "secrets")
 """The resources of Kubernetes itself that the page lists. It asks only for their metadata."""
 MAX_REPORTS: Final = 200
 
 _METADATA_LIST: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
+_BILL_SECONDS: Final = 60.0
+"""The default timeout for a bill, which is the server's own. Adding up months of a large company takes it a while."""
 _CONCURRENT_REPORTS: Final = 4
 _REPETITIONS: Final = 3
 """How many quotas usually report one object: a share, a total, and one with a selector."""
@@ -127,7 +130,10 @@ class BillRead:
 
     async def send(self) -> Listing:
         """Raises KubeError."""
-        body = (await call(self.visitor.client, "GET", self.path, query=dict(self.parameters))).body
+        client = self.visitor.client
+        timeout = _BILL_SECONDS if client.timeout_seconds == TIMEOUT_SECONDS else None
+        query = dict(self.parameters)
+        body = (await call(client, "GET", self.path, query=query, timeout_seconds=timeout)).body
         if "bill" in body:
             return Listing([body["bill"]], next_page=body.get("continue", ""))
         return Listing(body["items"], next_page=body["metadata"].get("continue", ""))

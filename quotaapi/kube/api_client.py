@@ -125,6 +125,11 @@ class KubeClient:
     async def close(self) -> None:
         await _close(self._client)
 
+    @property
+    def timeout_seconds(self) -> float:
+        """How long a request waits for its response, unless it has a timeout of its own."""
+        return self._overrides.timeout_seconds
+
     async def request(
         self,
         method: str,

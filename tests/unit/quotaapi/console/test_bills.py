@@ -67,6 +67,7 @@ class Answers:
     """A client that has an answer for each path, or for each path and continue token. All else is forbidden."""
 
     bodies: Mapping[str, Object]
+    timeout_seconds: float = 1.0
 
     async def request(
         self,

@@ -14,6 +14,7 @@ from quotaapi.kube.kube_api import KubeResponse
 
 class AllowsEverything:
     server = "https://k"
+    timeout_seconds = 1.0
 
     async def request(self, _method, path, *_arguments, **_options) -> KubeResponse:
         days = {"from": "2026-12-01", "to": "2026-12-01", "asOf": "2026-12-01T00:00:00Z"}
