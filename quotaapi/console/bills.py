@@ -10,14 +10,13 @@ A query tries them from the widest to the narrowest. Someone who may only read s
 the top-most ones. Those bills may overlap, so clients show them one after the other and never add them up.
 """
 
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass, replace
 from datetime import date
 from typing import Final
 
 from apis.garden.v1beta1.bill import BILL, BY_NAMESPACE, DAY
 from apis.garden.v1beta1.quota import parent_of
-from apis.meta.values import Object
 from quotaapi.console.bill_values import Bill, parse_bill
 from quotaapi.console.calls import if_allowed, if_readable, path_of
 from quotaapi.console.names import key_of
@@ -106,17 +105,13 @@ async def read_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> l
         return bills
 
 
-async def read_quota_bills(
-    asker: Asker, query: BillQuery, *, past: bool = False, quotas: Sequence[Object] | None = None
-) -> list[Bill]:
-    """Returns a bill for each of the quotas that is not below another quota that the person may read.
+async def read_quota_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> list[Bill]:
+    """Returns a bill for each of the person's own quotas that is not below another quota that they may read.
 
-    `quotas` defaults to the person's own quotas. Their parents are tried first, because department admins may read the
-    usage of the quota that they divide, even though they cannot list it.
+    Their parents are tried first, because department admins may read the usage of the quota that they divide, even
+    though they cannot list it.
     """
-    if quotas is None:
-        quotas = await own_quotas(asker)
-    parents = {key_of(quota): parent_of(quota) for quota in quotas}
+    parents = {key_of(quota): parent_of(quota) for quota in await own_quotas(asker)}
     outside = {parent for parent in parents.values() if parent and parent not in parents}
     waiting = sorted({*outside, *(key for key, parent in parents.items() if not parent)})
     bills = []

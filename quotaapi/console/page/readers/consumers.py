@@ -12,16 +12,8 @@ from typing import Final
 from apis.garden.v1beta1.metric_names import COST, measured
 from apis.garden.v1beta1.usagereport import WORKLOAD
 from apis.meta.types.times import next_month
-from apis.meta.values import Object
 from quotaapi.console.bill_values import Bill
-from quotaapi.console.bills import (
-    PRESENT,
-    BillQuery,
-    read_bill,
-    read_bills,
-    read_quota_bills,
-    scope_of,
-)
+from quotaapi.console.bills import PRESENT, BillQuery, read_bill, read_bills, scope_of
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.object_groups import read_groups
 from quotaapi.console.page.models.columns import main_measure
@@ -59,11 +51,6 @@ class Summary:
 async def this_month(visit: Visit, project: str = "") -> list[Bill]:
     """Returns this month's bills for everything that the visitor may see, or for one namespace."""
     return await if_allowed(read_bills(visit, BillQuery(namespace=project), past=True)) or []
-
-
-async def this_month_under(visit: Visit, quotas: Sequence[Object]) -> list[Bill]:
-    """Returns this month's bill for each of the top-most quotas."""
-    return await read_quota_bills(visit, BillQuery(), past=True, quotas=quotas)
 
 
 async def with_present_usage(visit: Visit, bill: Bill) -> Bill:

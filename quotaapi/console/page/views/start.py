@@ -66,17 +66,16 @@ async def start(visit: Visit) -> Screen:
     projects = await reader.projects_of(visit, [it for it in quotas if not is_shared(it)])
     every = (of_quota(it, projects.get(key_of(it)), visit.clock(), visit.currency) for it in quotas)
     cards = excerpt(sorted(every, key=Fullness.urgency), visit.query, "quotas", lambda it: it.name)
-    if visit.everywhere and namespace:
-        bills = await consumers.this_month_under(visit, quotas)
-    else:
-        bills = await consumers.this_month(visit)
+    bills = await consumers.this_month(visit)
+    # The whole company's totals must not pass for those of one namespace's quotas.
+    summarised = [] if visit.everywhere and namespace else bills
     ledgers = [as_whole(it, visit.currency) for it in quotas if is_shared(it)]
     ledgers += (it for each in projects.values() for it in each)
     observing = not any(limited_metrics(it["spec"]) for it in quotas)
     return Screen(
         "overview",
         namespace=namespace,
-        summary=await consumers.summary(visit, bills, observing=observing),
+        summary=await consumers.summary(visit, summarised, observing=observing),
         observing=observing,
         attention=await _for_sponsor(visit, quotas, ledgers, everything=not namespace),
         quotas=cards,
