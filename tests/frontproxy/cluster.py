@@ -79,9 +79,12 @@ class Cluster:
         terminating: bool = False,
         annotations: Mapping[str, str] | None = None,
         labels: Mapping[str, str] | None = None,
+        uid: str = "",
     ) -> None:
         with self._changing:
             metadata: Object = {"name": name, "resourceVersion": self._next()}
+            if uid:
+                metadata["uid"] = uid
             if annotations:
                 metadata["annotations"] = dict(annotations)
             if labels:

@@ -44,7 +44,7 @@ class SetClock:
         return ServerProcess(data_dir, etcd_servers=etcd_url, arguments=arguments, program=program)
 
 
-def _serve(path: str, ahead_seconds: str, _command: str, *arguments: str) -> int:
+def serve(path: str, ahead_seconds: str, _command: str, *arguments: str) -> int:
     from quotaapi.cli.serve.command import run
 
     def clock() -> datetime:
@@ -56,4 +56,4 @@ def _serve(path: str, ahead_seconds: str, _command: str, *arguments: str) -> int
 
 
 if __name__ == "__main__":
-    sys.exit(_serve(*sys.argv[1:]))
+    sys.exit(serve(*sys.argv[1:]))

@@ -1,95 +1,269 @@
-"""Adds up spending from etcd's history of Shoots, claims and bindings. Of a ledger it reads only its time."""
+"""Computes the bill and the budgets that a server must report, from the API objects that exist over time.
 
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+It imports nothing from the server, and never sees a ledger. It follows the documented rules with exact fractions:
+a namespace's day is rounded down once, to billionths, and belongs to the quotas and labels that the namespace had
+at the end of that day.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, time, timedelta
+from fractions import Fraction
+from typing import Any, NamedTuple
 
-from apis.garden.storage_keys import IDLE_SPENDING, parse_object_key
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT
-from apis.meta.storage.record import Record
-from apis.meta.types.quantity import nanos_of
-from storage.interface import RawEvent
-from tests.harness.api import Object
+Object = dict[str, Any]
+Amounts = dict[str, Fraction]
+"""Metric -> amount. Depending on the context, it is a rate or a rate multiplied by hours."""
 
-_MILLISECOND = timedelta(milliseconds=1)
+METRICS = ("cost", "cpu", "example.com/seats")
+"""The metrics that the oracle knows how to compute."""
+BILLING_LABELS = ("team", "department", "cost-center")
 
-Account = tuple[str, str]
-"""The name of a quota, and a project."""
+_SUFFIXES = {"n": "e-9", "u": "e-6", "m": "e-3", "k": "e3", "M": "e6"}
+_MICROSECOND = timedelta(microseconds=1)
+
+
+class Quota(NamedTuple):
+    """`name` and `parent` have the form `namespace/name`."""
+
+    name: str
+    uid: str
+    parent: str
+    is_per_namespace: bool
+
+
+class Owners(NamedTuple):
+    quotas: frozenset[Quota]
+    labels: Mapping[str, str]
+
+
+class Row(NamedTuple):
+    """Identifies a row of a bill by day. `correction` is the name of a Correction, or empty."""
+
+    name: str
+    date: date
+    correction: str = ""
+
+
+class Account(NamedTuple):
+    """A namespace, or the part of it that is bound to one quota."""
+
+    namespace: str
+    bound_to: str = ""
+
+
+@dataclass
+class Cluster:
+    """Everything that exists at one time. `workloads` are Shoots and claims."""
+
+    namespaces: Mapping[str, Object]
+    profile: Object
+    quotas: Sequence[Object]
+    bindings: Sequence[Object]
+    workloads: Sequence[Object]
+
+
+@dataclass
+class _Day:
+    owners: Owners
+    exact: Amounts = field(default_factory=dict)
+
+    @property
+    def spent(self) -> Amounts:
+        rounded = {metric: round_down(amount, 10**9) for metric, amount in self.exact.items()}
+        return {metric: amount for metric, amount in rounded.items() if amount}
 
 
 class SpendingOracle:
-    """Nanos times milliseconds, for each account and day. `selected` has the quotas with a selector, by project."""
+    """Call `observe` whenever the cluster has changed, and `advance` whenever time has passed."""
 
-    def __init__(self, selected: Mapping[str, Iterable[str]]) -> None:
-        self.days: dict[Account, dict[date, Counter[str]]] = defaultdict(
-            lambda: defaultdict(Counter)
+    def __init__(self, start: datetime) -> None:
+        self.now = start
+        self.owners: dict[Account, Owners] = {}
+        self.days: dict[tuple[Account, date], _Day] = {}
+        self.corrections: list[Object] = []
+        self._rates: dict[Account, Amounts] = {}
+        self._budgets: dict[tuple[Quota, str], dict[date, Amounts]] = defaultdict(dict)
+        """What counts against each quota in each namespace, by day."""
+
+    def observe(self, cluster: Cluster) -> None:
+        selectors = _selectors(cluster.quotas)
+        for name, namespace in cluster.namespaces.items():
+            labels = namespace["metadata"].get("labels", {})
+            quotas = (quota for quota, wanted in selectors.items() if wanted <= set(labels.items()))
+            billed = {key: labels[key] for key in BILLING_LABELS if key in labels}
+            self.owners[Account(name)] = Owners(frozenset(quotas), billed)
+        for account, owners in self.owners.items():
+            if not account.bound_to and account.namespace not in cluster.namespaces:
+                self.owners[account] = Owners(_remaining(owners.quotas, selectors), owners.labels)
+        self._rates = defaultdict(dict)
+        for workload in cluster.workloads:
+            namespace = workload["metadata"]["namespace"]
+            rate = rate_of(workload, cluster.profile)
+            add(self._rates[Account(namespace)], rate)
+            for quota in _bound_quotas(workload, cluster):
+                self.owners[Account(namespace, quota.name)] = Owners(frozenset([quota]), {})
+                add(self._rates[Account(namespace, quota.name)], rate)
+        for (account, day), stored in self.days.items():
+            if day == self.now.date():
+                stored.owners = self.owners[account]
+
+    def advance(self, until: datetime) -> None:
+        while self.now < until:
+            today = self.now.date()
+            end = min(until, datetime.combine(today + timedelta(1), time(), UTC))
+            hours = Fraction((end - self.now) // _MICROSECOND, 3600 * 10**6)
+            for account, rate in self._rates.items():
+                spent = {metric: amount * hours for metric, amount in rate.items()}
+                day = self.days.setdefault((account, today), _Day(self.owners[account]))
+                add(day.exact, spent)
+                self._count_against_budgets(day.owners, account.namespace, today, spent)
+            self.now = end
+
+    def correct(self, correction: Object) -> None:
+        self.corrections.append(correction)
+        namespace, day, amounts = _terms(correction)
+        owners = self.days[Account(namespace), day].owners
+        self._count_against_budgets(owners, namespace, day, amounts)
+
+    def _count_against_budgets(
+        self, owners: Owners, namespace: str, day: date, spent: Amounts
+    ) -> None:
+        for quota in owners.quotas:
+            add(self._budgets[quota, namespace].setdefault(day, {}), spent)
+
+    def net(self, namespace: str, day: date) -> Amounts:
+        """Returns what a namespace has spent on a day, after its corrections."""
+        rows = self.bill("namespace").items()
+        return total(spent for row, spent in rows if (row.name, row.date) == (namespace, day))
+
+    def bill(self, group_by: str, quota: str = "") -> dict[Row, Amounts]:
+        """Returns the rows of the bill for all days. If `quota` is given, only days that belong to it count."""
+        rows: dict[Row, Amounts] = defaultdict(dict)
+        lines = [(account, day, "", found.spent) for (account, day), found in self.days.items()]
+        for correction in self.corrections:
+            namespace, day, amounts = _terms(correction)
+            lines.append((Account(namespace), day, correction["metadata"]["name"], amounts))
+        for account, day, correction_name, spent in lines:
+            owners = self.days[account, day].owners
+            if quota and all(owner.name != quota for owner in owners.quotas):
+                continue
+            if account.bound_to and not (quota or group_by == "quota"):
+                continue  # The namespace's own day has the same spending.
+            labels = self.days[Account(account.namespace), day].owners.labels
+            for name in _groups(group_by, account, Owners(owners.quotas, labels)):
+                add(rows[Row(name, day, correction_name)], spent)
+        return {row: spent for row, spent in rows.items() if spent}
+
+    def budget_spent(self, quota: Object, namespace: str) -> Amounts:
+        """Returns what counts against the budget of a quota that applies to a namespace."""
+        wanted = _quota(quota)
+        is_monthly = quota["spec"]["budget"]["period"] == "Month"
+        first = self.now.date().replace(day=1) if is_monthly else date.min
+        spent = total(
+            amounts
+            for (owner, spender), days in self._budgets.items()
+            if owner == wanted and (spender == namespace or not owner.is_per_namespace)
+            for day, amounts in days.items()
+            if day >= first
         )
-        self.times: set[int] = set()
-        self.repricings = 0
-        self.states: set[bool] = set()
-        """Whether claims of a cluster were seen running, and not running."""
-        self._selected = selected
-        self._charged: dict[str, tuple[Record, str, str, Counter[str]]] = {}
-        self._bindings: dict[tuple[str, str], list[str]] = {}
-        self._used: dict[Account, Counter[str]] = {}
-        self._at: dict[Account, int] = {}
-
-    def apply(self, events: Iterable[RawEvent]) -> None:
-        """Follows one revision. An account whose charges change must get a time that is not earlier."""
-        times = dict(time for event in events for time in self._note(event.key, event.record))
-        used: dict[Account, Counter[str]] = defaultdict(Counter)
-        for _, project, binding, charge in self._charged.values():
-            for quota in (
-                *self._bindings.get((project, binding), ()),
-                *self._selected.get(project, ()),
-            ):
-                used[quota, project].update(charge)
-        for account in used.keys() | self._used.keys():
-            if used[account] != self._used.get(account, Counter()):
-                self._run(account, times[account])
-        self._used = used
-        self.times.update(times.values())
-
-    def finish(self, now: int) -> None:
-        for account in self._at:
-            self._run(account, now)
-
-    def _note(self, key: str, record: Record | None) -> Iterator[tuple[Account, int]]:
-        resource, project, name = parse_object_key(key) or ("", "", "")
-        if record is not None and (resource == "quotausages" or key.startswith(IDLE_SPENDING)):
-            project, name = key.split("/")[-2:]
-            yield (name.partition(".")[2], project), (record.header.spending or {})["at"]
-        elif resource == "crosssecretbindings" and record is not None:
-            self._bindings[project, name] = [q["name"] for q in record.object().get("quotas", ())]
-        elif resource in ("shoots", "quotaclaims"):
-            before = self._charged.pop(key, None)
-            if record is not None:
-                self.repricings += before is not None and before[0].body == record.body
-                if "objectRef" in record.object()["spec"]:
-                    self.states.add(bool(_spends(record)))
-                self._charged[key] = record, project, _binding_of(record.object()), _spends(record)
-
-    def _run(self, account: Account, until: int) -> None:
-        since = self._at.get(account, until)
-        assert since <= until, f"the time of {account} went back"
-        start, end = (datetime.fromtimestamp(each / 1000, UTC) for each in (since, until))
-        while start < end:
-            stop = min(end, datetime.combine(start.date() + timedelta(1), time(), UTC))
-            for metric, nanos in self._used.get(account, {}).items():
-                self.days[account][start.date()][metric] += nanos * ((stop - start) // _MILLISECOND)
-            start = stop
-        self._at[account] = until
+        return {metric: amount for metric, amount in spent.items() if amount > 0}
 
 
-def _spends(record: Record) -> Counter[str]:
-    """Returns what an object spends. For a claim it is taken from the object, and not from its header."""
-    obj, amounts = record.object(), record.header.charge or {}
-    if obj["kind"] == "QuotaClaim":
-        amounts = obj["status"].get("running" if "objectRef" in obj["spec"] else "charged")
-        amounts = amounts | {CLAIM_COUNT: "1"} if amounts else {}
-    return Counter({metric: nanos_of(amount) for metric, amount in amounts.items()})
+def rate_of(workload: Object, profile: Object) -> Amounts:
+    """Returns what a claim spends in an hour, or a Shoot with one group of small machines with 10Gi each."""
+    spec = workload["spec"]
+    if workload["kind"] == "QuotaClaim":
+        is_metered = "objectRef" in spec
+        return amounts_of(workload["status"].get("running", {}) if is_metered else spec["metrics"])
+    machines = spec["cloud"]["aws"]["workers"][0]["autoScalerMax"]
+    offers = profile["spec"]["aws"]["constraints"]
+    machine = next(offer for offer in offers["machineTypes"] if offer["name"] == "small")
+    volume = next(offer for offer in offers["volumeTypes"] if offer["name"] == "gp2")
+    price = number(machine["pricePerHour"]) + 10 * number(volume["pricePerGiHour"])
+    return {"cpu": machines * number(machine["cpu"]), "cost": machines * price}
 
 
-def _binding_of(obj: Object) -> str:
-    name: str = obj["spec"].get("cloud", obj["spec"]).get("secretBindingRef", {}).get("name", "")
-    return name
+def number(quantity: str) -> Fraction:
+    return Fraction(quantity[:-1] + _SUFFIXES.get(quantity[-1], quantity[-1]))
+
+
+def amounts_of(quantities: Mapping[str, str]) -> Amounts:
+    """Returns the amounts of the `METRICS` that are not zero."""
+    known = {metric: number(quantities[metric]) for metric in METRICS if metric in quantities}
+    return {metric: amount for metric, amount in known.items() if amount}
+
+
+def round_down(amount: Fraction, steps: int) -> Fraction:
+    return Fraction(amount * steps // 1, steps)
+
+
+def add(sums: Amounts, more: Amounts) -> None:
+    for metric, amount in more.items():
+        sums[metric] = sums.get(metric, Fraction()) + amount
+
+
+def total(parts: Iterable[Amounts]) -> Amounts:
+    sums: Amounts = {}
+    for part in parts:
+        add(sums, part)
+    return {metric: amount for metric, amount in sums.items() if amount}
+
+
+def _terms(correction: Object) -> tuple[str, date, Amounts]:
+    spec = correction["spec"]
+    return spec["namespace"], date.fromisoformat(spec["date"]), amounts_of(spec["metrics"])
+
+
+def _groups(group_by: str, account: Account, owners: Owners) -> list[str]:
+    if group_by == "quota":
+        return [quota.name for quota in owners.quotas]
+    if group_by == "namespace":
+        return [account.namespace]
+    return [owners.labels.get(group_by.removeprefix("label:"), "")]
+
+
+def _name(reference: Object) -> str:
+    return f"{reference['namespace']}/{reference['name']}"
+
+
+def _quota(quota: Object) -> Quota:
+    metadata, spec = quota["metadata"], quota["spec"]
+    parent = _name(spec["parentRef"]) if "parentRef" in spec else ""
+    return Quota(_name(metadata), metadata["uid"], parent, spec["scope"] == "project")
+
+
+def _selectors(quotas: Sequence[Object]) -> dict[Quota, set[tuple[str, str]]]:
+    """Returns the labels that each quota requires, including those of its parent. A child needs a shared parent."""
+    own = {
+        _quota(quota): set(quota["spec"]["namespaceSelector"].get("matchLabels", {}).items())
+        for quota in quotas
+        if "namespaceSelector" in quota["spec"]
+    }
+    roots = {
+        quota.name: labels
+        for quota, labels in own.items()
+        if not (quota.parent or quota.is_per_namespace)
+    }
+    return {
+        quota: labels | roots.get(quota.parent, set())
+        for quota, labels in own.items()
+        if not quota.parent or quota.parent in roots
+    }
+
+
+def _remaining(quotas: frozenset[Quota], existing: Iterable[Quota]) -> frozenset[Quota]:
+    """Returns the quotas that a deleted namespace keeps: those that still exist, together with their parent."""
+    kept = quotas.intersection(existing)
+    names = {quota.name for quota in kept}
+    return frozenset(quota for quota in kept if not quota.parent or quota.parent in names)
+
+
+def _bound_quotas(workload: Object, cluster: Cluster) -> Iterator[Quota]:
+    reference = workload["spec"].get("cloud", workload["spec"]).get("secretBindingRef", {})
+    wanted = f"{workload['metadata']['namespace']}/{reference.get('name')}"
+    by_name = {_name(quota["metadata"]): quota for quota in cluster.quotas}
+    for binding in cluster.bindings:
+        if _name(binding["metadata"]) == wanted:
+            yield from (_quota(by_name[_name(quota)]) for quota in binding.get("quotas", ()))

@@ -171,6 +171,13 @@ def test_etcd_gets_the_given_quota_and_volume() -> None:
     assert spec["volumeClaimTemplates"][0]["spec"]["resources"]["requests"] == {"storage": "40Gi"}
 
 
+def test_the_verification_gets_the_memory_limit_of_a_server() -> None:
+    objects = rendered({"resources": {"limits": {"memory": "3Gi"}}})
+
+    job = objects["CronJob", "quotaapi-verify"]["spec"]["jobTemplate"]["spec"]
+    assert job["template"]["spec"]["containers"][0]["resources"]["limits"] == {"memory": "3Gi"}
+
+
 def test_servers_and_verification_use_the_given_etcd() -> None:
     objects = rendered({**OWN_ETCD, "extraArgs": ["--v=3"]})
     server = objects["Deployment", "quotaapi"]["spec"]["template"]["spec"]

@@ -80,7 +80,7 @@ def read_books(record: Record | None) -> StoredBooks | None:
     """Returns the books in the header of a record, or None if it has none."""
     if record is None or (stored := record.header.books) is None:
         return None
-    ended = {}
+    ended: dict[date, Day] = {}
     for span in stored.get("ended", ()):
         day = Day(read_amounts(span["daily"]), _read_owners(span["owners"]))
         first = date.fromisoformat(span["first"])

@@ -1,209 +1,247 @@
-"""Random writes over a simulated quarter, on two replicas whose clocks differ and that are killed."""
+"""A quarter of random events on two replicas that are killed. The bill and all budgets equal an independent sum.
+
+The clock stands still while the events of one moment happen, all at once. Before it moves on, the test waits until the
+leader has followed the new labels, selectors and prices. So the oracle needs no times from the servers.
+
+A longer run takes several minutes, and is left out of CI. Select it with `-m e2e`.
+"""
 
 import asyncio
 import random
-from collections import Counter
-from collections.abc import Sequence
-from contextlib import AsyncExitStack, aclosing, suppress
 from datetime import UTC, date, datetime, timedelta
+from fractions import Fraction
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-from admission.quota.history import days_of, open_spans, stored_spans
-from admission.quota.spending import DAY, SECOND, Span, Spending, millis_of, spending_of
-from apis.garden.storage_keys import HISTORY, parse_object_key
-from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
-from tests.harness.api import Answer, Api
+from apis.garden.storage_keys import NAMESPACE_LEDGERS, namespace_of_ledger, resource_prefix
+from tests.builders import an_object
+from tests.harness.api import Api, Object
 from tests.harness.backend import open_backend
 from tests.harness.etcd import assert_exact
-from tests.harness.server import ServerProcess
+from tests.harness.random_company import NAMESPACES, RandomCompany
 from tests.harness.set_clock import SetClock
-from tests.harness.spending_oracle import Account, SpendingOracle
+from tests.harness.spending_oracle import (
+    METRICS,
+    Account,
+    Amounts,
+    Cluster,
+    Row,
+    SpendingOracle,
+    amounts_of,
+    rate_of,
+    round_down,
+    total,
+)
+from tests.harness.timed_installation import (
+    TimedInstallation,
+    budget_spent,
+    read_bill,
+    timed_installation,
+)
 from tests.waiting import until
 
 START = datetime(2031, 12, 20, 9, tzinfo=UTC)
 """The quarter has a new year and a 29th of February."""
-DAYS = 92
-AHEAD_SECONDS = 7 * 3600 + 13
-AT_ONCE = 8
-PROJECTS = ("red", "green", "blue")
-BINDINGS = ("one", "two")
-SCOPES = {"each": "project", "each-too": "project", "all": "secret", "all-too": "secret"}
-ROOMY = {"shoots": "1000"}
-MERGE = {"Content-Type": "application/merge-patch+json"}
-
-
-async def set_prices(api: Api, cents: int) -> Answer:
-    spec = a_priced_profile(small=f"{cents}e-2", large="0.333333", gp2="0.000137")["spec"]
-    return await api.request("PATCH", "cloudprofiles/aws", {"spec": spec}, headers=MERGE)
-
-
-async def populate(api: Api) -> None:
-    await api.have(
-        a_priced_profile(small="0.1", large="0.333333", gp2="0.000137"),
-        *(a_quota(name=name, scope=scope, metrics=ROOMY) for name, scope in SCOPES.items()),
-        a_quota(name="team", scope="shared", metrics=ROOMY, selects={}),
-        *(
-            a_binding(name=b, namespace=p, quotas=["each", "all"])
-            for p in PROJECTS
-            for b in BINDINGS
-        ),
-        a_shoot("a", namespace="red", binding="one"),
-    )
-    before = (await api.get("Shoot", "red", "a")).body
-
-    async def is_repriced() -> bool:
-        return (await api.get("Shoot", "red", "a")).body != before
-
-    assert (await set_prices(api, 11)).status == 200
-    await until(is_repriced)
-
-
-async def write(api: Api, chance: random.Random) -> Answer:
-    """Makes a random write. There are few names, so that projects often use nothing and start again."""
-    project, name, kind = chance.choice(PROJECTS), chance.choice("ab"), chance.random()
-    binding = BINDINGS["ab".index(name)]
-    if kind < 0.04:
-        return await set_prices(api, chance.randint(10, 99))
-    if kind < 0.18:
-        quotas = [chance.choice(("each", "each-too")), chance.choice(("all", "all-too"))]
-        named = a_binding(quotas=chance.sample(quotas, chance.randint(0, 2)))["quotas"]
-        return await api.patch("CrossSecretBinding", project, binding, {"quotas": named})
-    obj = a_shoot(name, chance.randint(1, 9), namespace=project, binding=binding)
-    if kind < 0.6:
-        metrics = {chance.choice(("cpu", "example.com/seats")): f"{chance.randint(1, 10**6)}m"}
-        obj = a_claim(name, metrics, namespace=project, binding=binding if name == "a" else None)
-    if kind < 0.45:
-        name = obj["metadata"]["name"] = f"pod-{name}"
-        obj["spec"]["objectRef"] = {"cluster": "east", "resource": "pods"}
-        if chance.random() < 0.6:
-            await api.create(obj)
-            # It stops, or runs with less or more than it is charged.
-            running = chance.choice((None, *[{"cpu": f"{chance.randint(1, 10**6)}m"}] * 2))
-            path = f"namespaces/{project}/quotaclaims/{name}/status"
-            return await api.request("PATCH", path, {"status": {"running": running}}, headers=MERGE)
-    if chance.random() < 0.45:
-        return await api.delete_object(obj)
-    if (created := await api.create(obj)).status != 409:
-        return created
-    return await api.patch(obj["kind"], project, name, {"spec": obj["spec"]})
+END = START + timedelta(days=92)
+OUTAGE = datetime(2032, 2, 5, tzinfo=UTC), datetime(2032, 2, 19, tzinfo=UTC)
+"""No server runs between these times."""
+GROUPINGS = ("namespace", "label:team", "quota")
+WORKLOADS_AT_ONCE = 6
 
 
 def moments(chance: random.Random, count: int) -> list[datetime]:
-    """Returns times in order: some around the ends of months, and none during two weeks."""
-    ends = [datetime(2032, month, 1, tzinfo=UTC) for month in (1, 2, 3)]
-    found = [end - timedelta(seconds=s) for end in ends for s in (AHEAD_SECONDS, 0.001, 0)]
+    """Returns times in order: some at the end of a month, and many only hours after another one."""
+    new_year = datetime(2032, 1, 1, tzinfo=UTC)
+    found = {new_year - timedelta(milliseconds=1), new_year, END}
     while len(found) < count:
-        moment = START + timedelta(milliseconds=chance.randrange(DAYS * DAY))
-        if not date(2032, 2, 5) <= moment.date() < date(2032, 2, 19):
-            found.append(moment)
+        hours = chance.choice((6, 24 * 92))
+        moment = chance.choice([START, *sorted(found)]) + timedelta(
+            milliseconds=chance.randrange(-hours * 3_600_000, hours * 3_600_000)
+        )
+        if START < moment < END and not OUTAGE[0] <= moment < OUTAGE[1]:
+            found.add(moment)
     return sorted(found)
 
 
-async def live(
-    servers: Sequence[ServerProcess], clock: SetClock, times: Sequence[datetime], kills: int
-) -> Counter[int]:
-    """Writes at each of the times. Returns how often each status was answered."""
-    chance, statuses = random.Random(2), Counter[int]()
-    killed_at = set(chance.sample(range(len(times)), kills))
-    async with AsyncExitStack() as stack:
-        apis = [Api(await stack.enter_async_context(server.client())) for server in servers]
+class Quarter:
+    """Lets the events of a company happen, and compares the servers' answers with those of the oracle."""
 
-        async def one(victim: ServerProcess | None) -> None:
-            with suppress(*Api.CLIENT_ERRORS):
-                statuses[(await write(chance.choice(apis), chance)).status] += 1
-            if victim is not None:
+    def __init__(self, installation: TimedInstallation, clock: SetClock, seed: int) -> None:
+        self.chance = random.Random(seed)
+        self.company = RandomCompany(installation, random.Random(seed))
+        self.oracle = SpendingOracle(clock.now)
+        self._installation = installation
+        self._clock = clock
+        self._past: dict[str, tuple[date, dict[Row, Amounts]]] = {}
+
+    @property
+    def _api(self) -> Api:
+        return self.chance.choice(self._installation.apis)
+
+    async def move_to(self, now: datetime) -> None:
+        stopped = self._installation.servers if self._clock.now < OUTAGE[0] <= now else ()
+        for server in stopped:
+            server.kill9()
+        self._clock.set(now)
+        self.oracle.advance(now)
+        if stopped:
+            await self._installation.restart(stopped)
+
+    async def let_events_happen(self, *, kills: bool) -> None:
+        """With `kills`, a server is killed as soon as the first request has been answered."""
+        async with asyncio.TaskGroup() as group:
+            tasks = [group.create_task(event) for event in self.company.events(WORKLOADS_AT_ONCE)]
+            if kills:
+                await asyncio.wait(tasks[-WORKLOADS_AT_ONCE:], return_when=asyncio.FIRST_COMPLETED)
+                victim = self.chance.choice(self._installation.servers)
                 victim.kill9()
+                await self._installation.restart([victim])
 
-        await populate(apis[0])
-        for number, now in enumerate(times):
-            if clock.now.date() < date(2032, 1, 20) <= now.date():
-                for server in servers:  # Both are down over midnight.
-                    server.kill9()
-                clock.set(now)
-                await asyncio.gather(*(asyncio.to_thread(server.start) for server in servers))
-            clock.set(now)
-            victim = chance.choice(servers) if number in killed_at else None
-            await asyncio.gather(one(victim), *(one(None) for _ in range(AT_ONCE - 1)))
-            if victim is not None:
-                await asyncio.to_thread(victim.start)
-    return statuses
+    async def settle(self) -> Cluster:
+        """Shows the oracle what exists, and waits until the leader has caught up with that."""
+        cluster = await self.company.look()
+        self.oracle.observe(cluster)
+        await until(partial(self._has_followed, cluster))
+        return cluster
 
+    async def _has_followed(self, cluster: Cluster) -> bool:
+        async with open_backend([self._installation.etcd_url]) as store:
+            ledgers = (await store.range(NAMESPACE_LEDGERS)).records
+            shoots = (await store.range(resource_prefix("shoots"))).records
+        for ledger in ledgers:
+            owners = self.oracle.owners[Account(namespace_of_ledger(ledger.key))]
+            stored = ledger.object()
+            uids = {quota["uid"] for quota in stored["quotas"]}
+            if uids != {quota.uid for quota in owners.quotas} or stored["labels"] != owners.labels:
+                return False
+        return all(
+            amounts_of(shoot.header.charge or {}) == rate_of(shoot.object(), cluster.profile)
+            for shoot in shoots
+        )
 
-async def recount(etcd_url: str, oracle: SpendingOracle) -> None:
-    async with open_backend([etcd_url]) as store:
-        last = await store.write_progress_key()
-        async with aclosing(store.events(0)) as revisions:
-            async for revision, events in revisions:
-                oracle.apply(events)
-                if revision >= last:
-                    return
+    async def correct(self) -> None:
+        """Corrects a random day, often a recent one. Sometimes it first tries to take the day below zero."""
+        rows = sorted(self.oracle.bill("namespace"), key=lambda row: row.date)
+        row = self.chance.choice(rows[-self.chance.choice((4, 12, len(rows))) :])
+        net = self.oracle.net(row.name, row.date)
+        if not net:
+            return
+        metric = self.chance.choice(sorted(net))
+        nanos = int(net[metric] * 10**9)
+        name = f"correction-{len(self.oracle.corrections)}"
 
-
-async def stored(
-    etcd_url: str, now: int
-) -> tuple[dict[Account, Spending], dict[Account, list[Span]]]:
-    """Returns all ledgers as of `now`, and the days of all projects. A total has the project ""."""
-    ledgers, spans = dict[Account, Spending](), dict[Account, list[Span]]()
-    async with open_backend([etcd_url]) as store:
-        records = (await store.range("")).records
-    for record in records:
-        if record.key.startswith(HISTORY):
-            _, name, project, _ = record.key.split("/")
-            spans.setdefault((name.partition(".")[2], project), []).extend(stored_spans(record))
-        elif (spending := spending_of(record.header)) is not None:
-            project, name = record.key.split("/")[-2:]
-            is_total = (parse_object_key(record.key) or ("",))[0] == "quotas"
-            ledgers[(name, "") if is_total else (name.partition(".")[2], project)] = (
-                spending.advanced(now)
+        def correction(amount: int) -> Object:
+            spec = {"namespace": row.name, "date": str(row.date), "reason": "A test."}
+            return an_object(
+                "Correction", name=name, spec=spec | {"metrics": {metric: f"{amount}n"}}
             )
-    return ledgers, spans
+
+        refused = await self._api.request("POST", "corrections", correction(-nanos - 1))
+        assert refused.status == 422, refused
+        accepted = correction(self.chance.choice((-nanos, -self.chance.randint(1, nanos), nanos)))
+        answer = await self._api.request("POST", "corrections", accepted)
+        assert answer.status == 201, answer
+        self.oracle.correct(accepted)
+
+    async def compare_bills(self) -> None:
+        for group_by in GROUPINGS:
+            rows = await self._compare_bill(group_by)
+            spending = {row: spent for row, spent in rows.items() if not row.correction}
+            today, earlier = self._past.get(group_by, (date.min, {}))
+            assert _before(today, spending) == _before(today, earlier), "a past day has changed"
+            self._past[group_by] = self._clock.now.date(), spending
+        quota = self.chance.choice(sorted({row.name for row in self.oracle.bill("quota")}))
+        await self._compare_bill(self.chance.choice(GROUPINGS[:2]), quota)
+
+    async def _compare_bill(self, group_by: str, quota: str = "") -> dict[Row, Amounts]:
+        """Compares a bill for all days so far with the oracle's, by day and as a sum. Returns its rows by day."""
+        expected = self.oracle.bill(group_by, quota)
+        query = {"from": str(START.date()), "groupBy": group_by, "metrics": ",".join(METRICS)}
+        query |= {"quota": quota} if quota else {}
+        by_day = await read_bill(self._api, query | {"interval": "day"})
+        rows = {_row(row): spent for row in by_day["rows"] if (spent := amounts_of(row["spent"]))}
+        assert rows == expected, query
+        summed = await read_bill(self._api, query)
+        for name in {row.name for row in expected} | {row["name"] for row in summed["rows"]}:
+            found = total(amounts_of(row["spent"]) for row in summed["rows"] if row["name"] == name)
+            assert found == total(spent for row, spent in expected.items() if row.name == name), (
+                query
+            )
+        if group_by != "quota":
+            assert amounts_of(summed["total"]["spent"]) == total(expected.values()), query
+        return rows
+
+    async def compare_budgets(self, cluster: Cluster) -> None:
+        quotas = {quota["metadata"]["name"]: quota for quota in cluster.quotas}
+        for namespace in cluster.namespaces.keys() & NAMESPACES:
+            for applied in await self._api.items("AppliedQuota", namespace):
+                quota = quotas[applied["spec"]["quotaRef"]["name"]]
+                exact = self.oracle.budget_spent(quota, namespace)
+                shown = {
+                    metric: round_down(exact.get(metric, Fraction()), 100)
+                    for metric in quota["spec"]["budget"]["metrics"]
+                }
+                assert budget_spent(applied) == total([shown]), applied
+                self.company.seen["budget compared"] += 1
+
+
+def _row(row: Object) -> Row:
+    return Row(
+        row["name"], date.fromisoformat(row["date"]), row.get("correction", {}).get("name", "")
+    )
+
+
+def _before(day: date, rows: dict[Row, Amounts]) -> dict[Row, Amounts]:
+    return {row: spent for row, spent in rows.items() if row.date < day}
+
+
+@pytest.mark.parametrize(
+    ("count", "kills"),
+    [
+        (16, 1),
+        pytest.param(150, 10, marks=[pytest.mark.slow, pytest.mark.e2e, pytest.mark.timeout(3600)]),
+    ],
+)
+async def test_the_bill_and_all_budgets_equal_an_independent_sum(
+    tmp_path: Path, own_etcd_url: str, count: int, kills: int
+) -> None:
+    clock = SetClock(tmp_path / "clock", START)
+    async with timed_installation(tmp_path, own_etcd_url, [clock.program()] * 2) as installation:
+        quarter = Quarter(installation, clock, seed=1)
+        times = moments(quarter.chance, count)
+        killed_at = quarter.chance.sample(times, kills)
+        await quarter.company.found()
+        await quarter.settle()
+        for now in times:
+            await quarter.move_to(now)
+            await quarter.let_events_happen(kills=now in killed_at)
+            cluster = await quarter.settle()
+            await quarter.correct()
+            await quarter.compare_bills()
+            await quarter.compare_budgets(cluster)
+        assert not any("drift" in server.log() for server in installation.servers)
+
+    assert quarter.company.seen["budget compared"] > count
+    assert len(quarter.oracle.corrections) > count / 2
+    assert_exact(own_etcd_url, "--history")
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("writes", "kills"),
-    [(400, 1), pytest.param(10_000, 20, marks=[pytest.mark.e2e, pytest.mark.timeout(1800)])],
-)
-async def test_spending_and_every_day_equal_an_independent_sum(
-    tmp_path: Path, own_etcd_url: str, writes: int, kills: int
+async def test_the_books_stay_exact_if_the_clocks_of_two_replicas_differ(
+    tmp_path: Path, own_etcd_url: str
 ) -> None:
-    clock, times = SetClock(tmp_path / "clock", START), moments(random.Random(1), writes // AT_ONCE)
-    server = partial(
-        clock.server, etcd_url=own_etcd_url, arguments=("--etcd-compaction-interval", "1h")
-    )
-    with (
-        server(tmp_path / "one") as one,
-        server(tmp_path / "two", ahead_seconds=AHEAD_SECONDS) as two,
-    ):
-        statuses = await live((one, two), clock, times, kills)
-        assert "drift" not in one.log() + two.log()
-    end = START + timedelta(DAYS + 1)
-    oracle = SpendingOracle(dict.fromkeys(PROJECTS, ("team",)))
-    await recount(own_etcd_url, oracle)
-    oracle.finish(millis_of(end))
-    ledgers, spans = await stored(own_etcd_url, millis_of(end))
+    """The time of a write now depends on the replica that stores it, so only `verify` can know the right sums."""
+    clock = SetClock(tmp_path / "clock", START)
+    programs = [clock.program(ahead_seconds=7 * 3600 + 13), clock.program()]
+    async with timed_installation(tmp_path, own_etcd_url, programs) as installation:
+        company = RandomCompany(installation, random.Random(2))
+        await company.found()
+        for step in range(1, 30):
+            clock.set(START + timedelta(hours=5 * step))
+            await company.look()
+            await asyncio.gather(*company.events(WORKLOADS_AT_ONCE))
 
-    assert statuses[200] + statuses[201] > writes / 2, statuses
-    # On a slow machine, a replica may lose the race for a ledger until the request times out.
-    assert statuses.keys() <= {200, 201, 404, 409, 504}, statuses
-    assert oracle.repricings
-    assert oracle.states == {True, False}
-    assert oracle.times <= {
-        millis_of(t) + s * SECOND for t in (START, *times) for s in (0, AHEAD_SECONDS)
-    }
-    assert {quota for quota, _ in oracle.days} == {*SCOPES, "team"}
-    assert oracle.days.keys() <= ledgers.keys()
-    for account, spending in ledgers.items():
-        quota, project = account
-        parts = [oracle.days[quota, each] for each in ([project] if project else PROJECTS)]
-        days = [(day, spent) for part in parts for day, spent in part.items()]
-        assert spending.total == sum((spent for _, spent in days), Counter()), account
-        of_month = (spent for day, spent in days if day.month == end.month)
-        assert spending.month == sum(of_month, Counter()), account
-        if project:
-            history = [*spans.get(account, ()), *open_spans(spending)]
-            assert list(days_of(history, date.min, date.max)) == sorted(days), account
-    assert_exact(own_etcd_url)
+    assert company.statuses[200] > 29
+    assert_exact(own_etcd_url, "--history")

@@ -4,14 +4,17 @@ import asyncio
 import base64
 import itertools
 from collections.abc import Sequence
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
 import pytest
 import requests
 
+from apis.garden.storage_keys import SELECTORS, corrected_key
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api, path_of
+from tests.harness.backend import open_backend
 from tests.harness.etcd import (
     assert_exact,
     counters,
@@ -225,3 +228,17 @@ async def test_a_verification_continues_where_the_last_one_ended(
     etcd(own_etcd_url, "compaction", revision=str(counters(own_etcd_url).revision))
     code, text = verify_in_new_process("--etcd-servers", own_etcd_url, "--continue")  # It logs.
     assert (code, "were compacted before they were verified" in text) == (0, True), text
+
+
+async def test_old_history_is_read_only_on_request(own_etcd_url: str) -> None:
+    """The store has the sum of a day's Corrections, but no such Correction."""
+    damaged = corrected_key(datetime.now(UTC).date(), "vision")
+    async with open_backend([own_etcd_url]) as store:
+        await store.put(damaged, b'{"spent":{"cost":"-1"}}')
+        await store.put(SELECTORS, b"{}")
+    later = ("--from-revision", str(counters(own_etcd_url).revision))
+
+    assert verify(own_etcd_url)[0] == 1
+    assert verify(own_etcd_url, *later)[0] == 0
+    code, text = verify(own_etcd_url, *later, "--history")
+    assert (code, damaged in text) == (1, True), text

@@ -5,6 +5,7 @@ from copy import deepcopy
 from dataclasses import replace
 from datetime import UTC, date, datetime, timedelta
 from functools import cache
+from typing import Any
 
 import pytest
 
@@ -138,7 +139,7 @@ def header(key: str, field: str, *path: str | int, value: object) -> Damage:
     """Replaces a value below a field of a record's header."""
 
     def damage(_before: Records, after: Records) -> None:
-        stored = with_value(getattr(after[key].header, field), path, value)
+        stored: Any = with_value(getattr(after[key].header, field), path, value)
         after[key] = replace(after[key], header=replace(after[key].header, **{field: stored}))
 
     return damage

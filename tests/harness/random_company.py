@@ -1,0 +1,199 @@
+"""Random events in a company's cluster: workloads, quotas, namespaces and prices come, change and go.
+
+There are few names, so that they are used again and again. No method reports whether its request succeeded, since a
+server may be killed at any moment. `RandomCompany.look` finds out what exists.
+"""
+
+import random
+from collections import Counter
+from collections.abc import Coroutine
+from contextlib import suppress
+
+from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
+from tests.harness.api import Api, Object, path_of
+from tests.harness.spending_oracle import Cluster
+from tests.harness.timed_installation import QUOTA_NAMESPACE, TimedInstallation
+
+NAMESPACES = ("red", "green", "blue", "black")
+LABELS = {"department": ("research", "sales"), "team": ("vision", "speech")}
+ROOTS = ("root-1", "root-2", "root-3")
+CHILDREN = ("child-1", "child-2", "child-3")
+CHILD_NAMESPACE = "garden-teams"
+BOUND = {"each": "project", "all": "secret"}
+"""The scopes of the quotas that bindings refer to."""
+
+_MERGE = {"Content-Type": "application/merge-patch+json"}
+_AMPLE = {"cpu": "1000000000", "cost": "1000000000"}
+
+Event = Coroutine[None, None, None]
+
+
+class RandomCompany:
+    """`seen` counts the kinds of events whose request has succeeded, and `statuses` all responses."""
+
+    def __init__(self, installation: TimedInstallation, chance: random.Random) -> None:
+        self.seen: Counter[str] = Counter()
+        self.statuses: Counter[int] = Counter()
+        self._installation = installation
+        self._chance = chance
+        self._balancer = random.Random(0)
+        """Chooses servers. It is used in the order of responses, which must not influence the events."""
+        self._quotas: dict[str, Object] = {}
+
+    async def found(self) -> None:
+        """Creates the first objects."""
+        self._installation.cluster.add_namespace(CHILD_NAMESPACE)
+        for namespace in NAMESPACES:
+            self._installation.label(namespace, {"department": "research", "team": "vision"})
+        await self._installation.apis[0].have(
+            _profile(cents=10),
+            *(self._budgeted(a_quota(name=name, scope=scope)) for name, scope in BOUND.items()),
+            self._budgeted(a_quota(name=ROOTS[0], scope="shared", selects={})),
+            self._child(CHILDREN[0], ROOTS[0]),
+            *(a_binding(namespace=namespace, quotas=BOUND) for namespace in NAMESPACES),
+            *(a_shoot("a", 1, namespace=namespace) for namespace in NAMESPACES),
+        )
+
+    async def look(self) -> Cluster:
+        """Returns what exists now."""
+        api = self._installation.apis[0]
+        quotas = await api.items("Quota")
+        self._quotas = {quota["metadata"]["name"]: quota for quota in quotas}
+        return Cluster(
+            namespaces=dict(self._installation.cluster.namespaces),
+            profile=(await api.items("CloudProfile"))[0],
+            quotas=quotas,
+            bindings=await api.items("CrossSecretBinding"),
+            workloads=[*await api.items("Shoot"), *await api.items("QuotaClaim")],
+        )
+
+    def events(self, workloads: int) -> list[Event]:
+        """Returns events that may happen at the same time: some changes of workloads, and some of the organisation."""
+        chance = self._chance
+        existing = [name for name in NAMESPACES if name in self._installation.cluster.namespaces]
+        namespace = chance.choice(NAMESPACES)
+        if namespace in existing and len(existing) > 2 and chance.random() < 0.2:
+            # It would be a matter of luck whether the namespace gets a quota that is created while it is deleted.
+            existing.remove(namespace)
+            events = [self._delete_namespace(namespace)]
+        else:
+            events = [self._label(namespace), self._change_quota(chance.choice((ROOTS, CHILDREN)))]
+        if chance.random() < 0.2:
+            events.append(self._change_price())
+        events.append(self._change_binding(chance.choice(existing)))
+        return events + [self._change_workload(chance.choice(existing)) for _ in range(workloads)]
+
+    async def _send(self, event: str, method: str, path: str, body: Object | None = None) -> int:
+        """Sends a request to a random server. Returns the status, or 0 if there is no response."""
+        api = self._balancer.choice(self._installation.apis)
+        headers = _MERGE if method == "PATCH" else {}
+        with suppress(*Api.CLIENT_ERRORS):
+            status = (await api.request(method, path, body, headers=headers)).status
+            self.statuses[status] += 1
+            self.seen[event] += status in (200, 201)
+            return status
+        return 0
+
+    async def _label(self, namespace: str) -> None:
+        is_new = namespace not in self._installation.cluster.namespaces
+        self.seen["namespace recreated" if is_new else "namespace relabelled"] += 1
+        labels = {key: self._chance.choice(values) for key, values in LABELS.items()}
+        if self._chance.random() < 0.3:
+            del labels[self._chance.choice(sorted(labels))]
+        self._installation.label(namespace, labels)
+
+    async def _delete_namespace(self, namespace: str) -> None:
+        """Deletes a namespace after its objects, as Kubernetes does. It stays if a server was killed meanwhile."""
+        for plural in ("shoots", "quotaclaims", "crosssecretbindings"):
+            if (
+                await self._send("objects purged", "DELETE", f"namespaces/{namespace}/{plural}")
+                != 200
+            ):
+                return
+        self._installation.cluster.remove_namespace(namespace)
+        self.seen["namespace deleted"] += 1
+
+    async def _change_quota(self, names: tuple[str, ...]) -> None:
+        name, other = self._chance.sample(names, 2)
+        namespace = QUOTA_NAMESPACE if names == ROOTS else CHILD_NAMESPACE
+        quotas = f"namespaces/{namespace}/quotas"
+        if (existing := self._quotas.get(name)) is None:
+            parents = [root for root in ROOTS if self._is_shared(root)]
+            if names == ROOTS:
+                await self._send("quota created", "POST", quotas, self._root(name))
+            elif parents:
+                child = self._child(name, self._chance.choice(parents))
+                await self._send("quota nested", "POST", quotas, child)
+            return
+        if other not in self._quotas:
+            renamed = a_quota(name=other, namespace=namespace) | {"spec": existing["spec"]}
+            await self._send("quota renamed", "POST", quotas, renamed)
+        await self._send("quota deleted", "DELETE", f"{quotas}/{name}")
+
+    def _is_shared(self, name: str) -> bool:
+        return name in self._quotas and self._quotas[name]["spec"]["scope"] == "shared"
+
+    def _root(self, name: str) -> Object:
+        selects = self._chance.choice([{}, *({"department": d} for d in LABELS["department"])])
+        scope = "project" if name == ROOTS[-1] and self._chance.random() < 0.5 else "shared"
+        return self._budgeted(a_quota(name=name, scope=scope, selects=selects))
+
+    def _child(self, name: str, parent: str) -> Object:
+        scope = self._chance.choice(("shared", "project"))
+        selects = {"team": self._chance.choice(LABELS["team"])}
+        child = a_quota(
+            name=name,
+            namespace=CHILD_NAMESPACE,
+            scope=scope,
+            selects=selects,
+            parent=f"{QUOTA_NAMESPACE}/{parent}",
+        )
+        return self._budgeted(child)
+
+    def _budgeted(self, quota: Object) -> Object:
+        """Gives a quota limits and a budget that are never reached."""
+        budget = {"metrics": _AMPLE, "period": self._chance.choice(("Month", "Once"))}
+        return quota | {"spec": quota["spec"] | {"metrics": _AMPLE, "budget": budget}}
+
+    async def _change_price(self) -> None:
+        spec = _profile(self._chance.randint(10, 99))["spec"]
+        await self._send("price changed", "PATCH", "cloudprofiles/aws", {"spec": spec})
+
+    async def _change_binding(self, namespace: str) -> None:
+        quotas = self._chance.sample(sorted(BOUND), self._chance.randint(0, len(BOUND)))
+        binding = a_binding(namespace=namespace, quotas=quotas)
+        if await self._send("binding created", "POST", path_of(binding), binding) == 409:
+            patch = {"quotas": binding["quotas"]}
+            await self._send("binding changed", "PATCH", f"{path_of(binding)}/binding", patch)
+
+    async def _change_workload(self, namespace: str) -> None:
+        chance = self._chance
+        kind = chance.choice(("shoot", "claim", "pod"))
+        name = chance.choice("ab")
+        metric = "cpu" if kind == "pod" else chance.choice(("cpu", "example.com/seats"))
+        metrics = {metric: f"{chance.randint(1, 10**6)}m"}
+        workload = a_claim(
+            name, metrics, namespace=namespace, binding="binding" if name == "a" else None
+        )
+        if kind == "shoot":
+            workload = a_shoot(name, chance.randint(1, 9), namespace=namespace)
+        elif kind == "pod":
+            reference = {"cluster": "east", "resource": "pods"}
+            workload = a_claim(
+                f"pod-{name}", metrics, namespace=namespace, binding=None, objectRef=reference
+            )
+        path = f"{path_of(workload)}/{workload['metadata']['name']}"
+        # A pod waits, or runs with more or less than it is charged.
+        running = {"cpu": f"{chance.randint(1, 10**6)}m"} if chance.random() < 0.7 else None
+        if chance.random() < 0.3:
+            await self._send(f"{kind} deleted", "DELETE", path)
+            return
+        if await self._send(f"{kind} created", "POST", path_of(workload), workload) == 409:
+            await self._send(f"{kind} changed", "PATCH", path, {"spec": workload["spec"]})
+        if kind == "pod":
+            event = "pod started" if running else "pod waiting"
+            await self._send(event, "PATCH", f"{path}/status", {"status": {"running": running}})
+
+
+def _profile(cents: int) -> Object:
+    return a_priced_profile(small=f"{cents}e-2", large="0.333333", gp2="0.000137")

@@ -1,0 +1,86 @@
+"""Servers with a clock that the test sets, behind a fake cluster whose namespaces the test creates and deletes."""
+
+import asyncio
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from uuid import uuid4
+
+import aiohttp
+
+from tests.faults.filling import call
+from tests.frontproxy.cluster import Cluster
+from tests.frontproxy.scene import Authorities, BehindCluster, kubeconfig
+from tests.harness.api import Api, Object
+from tests.harness.spending_oracle import Amounts, amounts_of
+
+QUOTA_NAMESPACE = "garden-trial"
+
+
+@dataclass
+class TimedInstallation:
+    """`apis` has an administrator's client for each of the `servers`."""
+
+    etcd_url: str
+    cluster: Cluster
+    servers: Sequence[BehindCluster]
+    apis: Sequence[Api]
+
+    def label(self, namespace: str, labels: Mapping[str, str]) -> None:
+        """Replaces the labels of a namespace. If it does not exist, it is created with a new uid."""
+        existing = self.cluster.namespaces.get(namespace)
+        uid = existing["metadata"]["uid"] if existing else str(uuid4())
+        self.cluster.add_namespace(namespace, labels=labels, uid=uid)
+
+    async def restart(self, killed: Sequence[BehindCluster]) -> None:
+        """Starts killed servers again. It ends the leader's lease, so that the test need not wait for its expiry."""
+        for lease in (await call(self.etcd_url, "lease/leases", {})).get("leases", ()):
+            with suppress(AssertionError):  # The lease has just ended by itself.
+                await call(self.etcd_url, "lease/revoke", {"ID": lease["ID"]})
+        await asyncio.gather(*(asyncio.to_thread(server.start) for server in killed))
+
+
+@asynccontextmanager
+async def timed_installation(
+    directory: Path, etcd_url: str, programs: Sequence[Sequence[str]]
+) -> AsyncIterator[TimedInstallation]:
+    """Runs one server for each of the `programs`, which come from `SetClock.program`."""
+    authorities = Authorities(directory)
+    administrator = authorities.users.client("ada", "system:masters")
+    async with AsyncExitStack() as stack:
+        cluster = stack.enter_context(Cluster(authorities.kube))
+        cluster.set_config(**authorities.config())
+        cluster.add_namespace(QUOTA_NAMESPACE)
+        cluster.secrets.add((QUOTA_NAMESPACE, "account"))
+        servers = []
+        apis = []
+        for number, program in enumerate(programs):
+            server = BehindCluster(
+                directory / f"server-{number}",
+                authorities=authorities,
+                kubeconfig=kubeconfig(directory, cluster, authorities.kube),
+                etcd_servers=etcd_url,
+                arguments=("--etcd-compaction-interval", "24h"),
+                program=program,
+            )
+            servers.append(stack.enter_context(server))
+            connector = aiohttp.TCPConnector(ssl=server.tls(administrator))
+            session = aiohttp.ClientSession(server.url, connector=connector)
+            apis.append(Api(await stack.enter_async_context(session)))
+        yield TimedInstallation(etcd_url, cluster, servers, apis)
+
+
+async def read_bill(api: Api, query: Mapping[str, str]) -> Object:
+    """Returns the Bill for a query, which must fit on one page."""
+    answer = await api.request("GET", "bills", params=query)
+    assert answer.status == 200, answer
+    assert not answer.body["metadata"].get("continue")
+    bill: Object = answer.body["items"][0]
+    return bill
+
+
+def budget_spent(applied_quota: Object) -> Amounts:
+    """Returns what an AppliedQuota shows as spent, which is rounded down to hundredths."""
+    metrics = applied_quota["status"]["budget"]["metrics"]
+    return amounts_of({metric: use["spent"] for metric, use in metrics.items()})
