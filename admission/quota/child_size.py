@@ -40,6 +40,6 @@ def _size(quota: Object) -> int:
         return 0
     metadata = quota["metadata"]
     view = quota_view(object_key(QUOTA.plural, metadata["namespace"], metadata["name"]), quota)
-    stored = quota | {"status": {}}
+    stored: Object = quota | {"status": {}}
     fill_status(stored, None, view, {}, total_spending(NO_HEADER, view.uid, 0), any_time)
     return len(codec.encode(stored))

@@ -90,7 +90,7 @@ async def test_repeating_a_create_holds_up_neither_spending_nor_charge(
         assert (await create(metered, pod("miner", team))).status == 409
 
     async def spends_four_cpus() -> bool:
-        return (await running(metered, team))["miner"]["requests.cpu"] == "4"
+        return bool((await running(metered, team))["miner"]["requests.cpu"] == "4")
 
     team = await metered.namespace({"requests.cpu": "10"})
     await metered.start_meter()
