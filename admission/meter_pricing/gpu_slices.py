@@ -23,6 +23,13 @@ _TIME_SLICE: Final = "requests.nvidia.com/gpu.shared"
 _MIG_INSTANCE: Final = re.compile(r"requests\.nvidia\.com/mig-(?:[0-9]c\.)?([0-9])g\..+")
 _MIG_SLICES_PER_GPU: Final = 7
 
+_MAX_SLICES: Final = 10_000 * NANOS
+"""The maximum number of slices of one name that count as GPUs, which is more than any node offers.
+
+A kubelet ignores the resources that its node lacks, and an amount that is too large to count is not billed. Without
+this bound, a pod could get its real GPUs for free by also requesting an absurd number of invented slices.
+"""
+
 
 class GpuWeights:
     """The number of GPUs that each slice counts as, given the spec of a valid Meter."""
@@ -46,9 +53,10 @@ class GpuWeights:
 
         The sum is rounded down, so that seven pods with a seventh each fit into a limit of one.
         """
-        return floor(
-            sum(self.weight(metric) * usage[metric] for metric in metrics if metric in usage)
+        shares = (
+            self.weight(metric) * min(usage.get(metric, 0), _MAX_SLICES) for metric in metrics
         )
+        return floor(sum(shares))
 
     def with_slices(self, usage: Usage) -> Usage:
         """Returns the usage with its slices added to the GPUs."""

@@ -4,6 +4,7 @@ from collections.abc import Container
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
+from itertools import accumulate
 from typing import Final
 
 from admission.meter_pricing.expression import Unpriceable
@@ -224,13 +225,22 @@ def _at_rates(price: Price, prices: MeterPrices, rates: Rates) -> Price:
     """Returns the price with `cost` computed anew, for the charge and for what is running."""
 
     def with_cost(usage: Usage, *, cut: bool) -> Usage:
-        cost = price.own_cost + cost_of(prices.billable(usage), rates) if usage else 0
+        billable = prices.billable(usage)
+        cost = price.own_cost + cost_of(billable, rates) if usage else 0
+        if cost >= LARGEST:
+            cost = LARGEST if cut else _countable_cost(price.own_cost, billable, rates)
         others = {metric: nanos for metric, nanos in usage.items() if metric != COST}
-        is_kept = cost and (cut or cost < LARGEST)
-        return others | {COST: min(cost, LARGEST)} if is_kept else others
+        return others | {COST: cost} if cost else others
 
-    usage, running = with_cost(price.usage, cut=True), with_cost(price.running, cut=False)
+    usage = with_cost(price.usage, cut=True)
+    running = with_cost(price.running, cut=False)
     return replace(price, usage=usage, running=usage if running == usage else running)
+
+
+def _countable_cost(own_cost: int, usage: Usage, rates: Rates) -> int:
+    """Returns a cost that is too large to count without its largest parts, so that those don't make the rest free."""
+    parts = [own_cost, *(cost_of(usage, {metric: rate}) for metric, rate in rates.items())]
+    return max((total for total in accumulate(sorted(parts)) if total < LARGEST), default=0)
 
 
 def _plus(amounts: Amounts, more: Usage) -> Amounts:

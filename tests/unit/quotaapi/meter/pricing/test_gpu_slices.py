@@ -61,3 +61,15 @@ def test_expressions_see_slices_as_gpus() -> None:
     found = price({"nvidia.com/mig-7g.80gb": "2"}, STARTED, charges=charges)
 
     assert found.usage["example.com/gpus"] == 2 * 10**9
+
+
+@pytest.mark.parametrize("amount", ["9223372036854775807", "4e18", "1e999"])
+@pytest.mark.parametrize("absent", ["nvidia.com/mig-7g.invented", "amd.com/gpu"])
+def test_an_absurd_request_does_not_make_real_gpus_free(absent: str, amount: str) -> None:
+    """A kubelet ignores the extended resources that its node lacks, so these pods do run."""
+    prices = [{"metric": metric, "perHour": "3"} for metric in (GPU, "requests.amd.com/gpu")]
+
+    found = price({"nvidia.com/gpu": "8", absent: amount}, STARTED, prices=prices)
+
+    assert found.running.get(GPU, 0) >= 8 * 10**9
+    assert found.running.get("cost", 0) >= 24 * 10**9
