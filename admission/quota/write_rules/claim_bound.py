@@ -19,9 +19,14 @@ from apis.meta.types.quantity import NANOS
 def too_many_claims(
     added: Usage, own: Usage, accounts: Iterable[QuotaAccount], max_claims: int
 ) -> Iterator[str]:
-    """Yields the reason why a namespace whose sum is `own` can't take `added`. A `max_claims` of 0 allows any number."""
+    """Yields an objection if `added` would give a namespace more than `max_claims` claims.
+
+    `own` is the namespace's current usage. A `max_claims` of 0 allows any number.
+    """
     count = own.get(CLAIM_COUNT, 0) // NANOS
-    if added.get(CLAIM_COUNT, 0) <= 0 or not max_claims or count < max_claims:
+    # A QuotaReview can add many claims at once.
+    more = added.get(CLAIM_COUNT, 0) // NANOS
+    if more <= 0 or not max_claims or count + more <= max_claims:
         return
     top_level = (account.quota for account in accounts if account.quota.parent is None)
     if not any(limit.metric == CLAIM_COUNT for quota in top_level for limit in quota.limits):

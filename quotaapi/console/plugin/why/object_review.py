@@ -187,9 +187,9 @@ class _Review:
         if not new.count or (new.count <= old_count and not is_changed):
             return Counter(), True
         added = max(new.count - old_count, 0)
-        after = await self._price(new, must_fit=added > 0)
+        after = await self._new_price(new, only_replaces=not added)
         self._show_charge(new.obj, new.count, after.quoted)
-        before = await self._price(old, must_fit=False) if old and is_changed else after
+        before = await self._old_price(old) if old and is_changed else after
         is_quoted = after.quoted is not None and before.quoted is not None
         growth = Counter({CLAIM_COUNT: added * NANOS})
         for price, count in ((after, new.count), (before, -old_count)):
@@ -198,24 +198,35 @@ class _Review:
         is_single = added == 1 and not is_changed and not after.is_gated
         return growth, is_quoted or is_single
 
-    async def _price(self, template: Template, *, must_fit: bool) -> _Price:
-        """Creates one object of a template in a dry run, and returns its price.
+    async def _new_price(self, template: Template, *, only_replaces: bool) -> _Price:
+        """Returns the price of one object of a new template. Raises ConsoleError if the object is refused.
 
-        Raises ConsoleError if it is refused. Unless `must_fit` is set, the object only replaces another one, so a
-        limit that has no room for both is not a refusal. A spent budget is, because it refuses replacements too.
+        If the object `only_replaces` another one, the limits don't need headroom for both, so only a budget can
+        refuse it.
         """
-        path = f"/api/v1/{self._namespace}/{template.plural}"
         try:
-            admitted, charge = await self._dry_run("POST", path, template.obj, query=_DRY_RUN)
+            return await self._price(template)
         except Refused as error:
             has_budget = any(
                 not isinstance(cause, ExceededLimit) for cause in shortages_of(error.causes)
             )
-            if not (must_fit or has_budget):
+            if only_replaces and not has_budget:
                 return _Price(template.cost(), None)
             self._verdict.notes.append(f"Even the first of its new {template.plural} is refused.")
             why = f"the first of its new {template.plural}: {error.message}"
             raise ConsoleError(why, error.status, error.causes) from error
+
+    async def _old_price(self, template: Template) -> _Price:
+        """Returns the price of one object of the template that is being replaced, even if it would be refused now."""
+        try:
+            return await self._price(template)
+        except Refused:
+            return _Price(template.cost(), None)
+
+    async def _price(self, template: Template) -> _Price:
+        """Creates one object of a template in a dry run, and returns its price. Raises Refused."""
+        path = f"/api/v1/{self._namespace}/{template.plural}"
+        admitted, charge = await self._dry_run("POST", path, template.obj, query=_DRY_RUN)
         if is_gated(admitted):  # A webhook has added a gate, as Kueue's does.
             return _Price(template.cost(admitted), None, is_gated=True)
         return _Price(template.cost(admitted), charge)

@@ -4,9 +4,11 @@ from dataclasses import replace
 
 import pytest
 
+from admission.quota.write_rules.claim_bound import too_many_claims
 from apis.meta.errors import StatusError
 from tests.builders import a_claim, a_quota
 from tests.fakes.quota_simulator import QuotaSimulator
+from tests.prices import nanos
 
 
 def fill(simulator: QuotaSimulator) -> int:
@@ -35,3 +37,12 @@ def test_a_top_level_quota_replaces_the_bound(of_root: str, of_child: str, expec
     assert fill(simulator) == expected
 
     simulator.put(a_claim("claim-0", {"count/pods": "1", "pods": "1"}, binding=None))
+
+
+@pytest.mark.parametrize(("replicas", "is_refused"), [(2, False), (3, True)])
+def test_a_review_of_several_claims_counts_all_of_them(replicas: int, is_refused: bool) -> None:
+    added = nanos({"quotaclaims": replicas})
+
+    objections = list(too_many_claims(added, nanos({"quotaclaims": 1}), [], max_claims=3))
+
+    assert bool(objections) == is_refused

@@ -182,3 +182,19 @@ async def test_pods_that_shrink_fit_although_the_quota_is_full(cluster: Cluster)
     cluster.stored = deployment(3, cpus=2)
 
     assert await cluster.verdict(deployment(3, cpus=1)) == "fits"
+
+
+async def test_pods_that_give_up_the_metric_of_a_spent_budget_fit(cluster: Cluster) -> None:
+    gpus = {"requests.nvidia.com/gpu": "1"}
+    await cluster.limit(budget={"period": "Once", "metrics": gpus})
+    claim = a_claim(namespace="shop", metrics=gpus)
+    claim["spec"].pop("secretBindingRef", None)
+    await cluster.create("quotaclaims", claim)
+    cluster.clock.now += 2 * 3600
+    cluster.cpu_price = 1
+    requests = {"cpu": "1", "nvidia.com/gpu": "1"}
+    with_gpus = deployment(3, containers=[{"name": "main", "resources": {"requests": requests}}])
+    assert await cluster.verdict(with_gpus) == "refused"
+    cluster.stored = with_gpus
+
+    assert await cluster.verdict(deployment(3)) == "fits"
