@@ -176,7 +176,7 @@ class Spending:
 
     def spent(self, period: Period, metric: str) -> int:
         """Returns the amount that counts against a budget at the time `at`, including corrections."""
-        # A correction covers a whole day, of which this quota may have counted only a part.
+        # `trimmed` can drop the total of a metric that still has a credit.
         return max(self._net(period, metric), 0)
 
     def _net(self, period: Period, metric: str) -> int:
@@ -209,11 +209,19 @@ class Spending:
         )
 
     def with_correction(self, day: date, amounts: Spent) -> "Spending":
-        """Returns the spending after a correction of `day`. It changes only the current periods that contain that day."""
+        """Returns the spending after a correction of `day`. It changes only the current periods that contain that day.
+
+        A credit takes no period below zero. It is for a whole day, but a quota that was created during that day has
+        counted only a part of it, and the rest of the credit would be extra budget.
+        """
         today = day_of(self.at)
         periods = [period for period in Period if period.around(day) == period.around(today)]
         changes = {
-            metric: {period: _amount(self.corrected, metric, period) + amount for period in periods}
+            metric: {
+                period: _amount(self.corrected, metric, period)
+                + max(amount, -self.spent(period, metric))
+                for period in periods
+            }
             for metric, amount in amounts.items()
         }
         return replace(self, corrected=_changed(self.corrected, changes))

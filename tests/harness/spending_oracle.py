@@ -84,8 +84,8 @@ class SpendingOracle:
         self.days: dict[tuple[Account, date], _Day] = {}
         self.corrections: list[Object] = []
         self._rates: dict[Account, Amounts] = {}
-        self._budgets: dict[tuple[Quota, str], dict[date, Amounts]] = defaultdict(dict)
-        """What counts against each quota in each namespace, by day."""
+        self._budgets: dict[tuple[Quota, str, date], Amounts] = defaultdict(dict)
+        """What counts against each budget, by quota, namespace and the first day of the period."""
 
     def observe(self, cluster: Cluster) -> None:
         selectors = _selectors(cluster.quotas)
@@ -131,7 +131,14 @@ class SpendingOracle:
         self, owners: Owners, namespace: str, day: date, spent: Amounts
     ) -> None:
         for quota in owners.quotas:
-            add(self._budgets[quota, namespace].setdefault(day, {}), spent)
+            for first in (day.replace(day=1), date.min):
+                sums = self._budget(quota, namespace, first)
+                for metric, amount in spent.items():
+                    # A credit takes no budget below zero.
+                    sums[metric] = max(sums.get(metric, Fraction()) + amount, Fraction())
+
+    def _budget(self, quota: Quota, namespace: str, first: date) -> Amounts:
+        return self._budgets[quota, namespace if quota.is_per_namespace else "", first]
 
     def net(self, namespace: str, day: date) -> Amounts:
         """Returns what a namespace has spent on a day, after its corrections."""
@@ -161,13 +168,7 @@ class SpendingOracle:
         wanted = _quota(quota)
         is_monthly = quota["spec"]["budget"]["period"] == "Month"
         first = self.now.date().replace(day=1) if is_monthly else date.min
-        spent = total(
-            amounts
-            for (owner, spender), days in self._budgets.items()
-            if owner == wanted and (spender == namespace or not owner.is_per_namespace)
-            for day, amounts in days.items()
-            if day >= first
-        )
+        spent = self._budget(wanted, namespace, first)
         return {metric: amount for metric, amount in spent.items() if amount > 0}
 
 

@@ -101,12 +101,14 @@ def _check_write(
 
 
 def _corrected(spending: StoredSpending, corrections: Sequence[StoredCorrection]) -> StoredSpending:
-    """Returns the running sums with Corrections added to their signed term."""
+    """Returns the running sums with Corrections added to their signed term. A credit takes no period below zero."""
     sums = {period: Counter(amounts) for period, amounts in spending.corrected.items()}
     for correction in corrections:
         amounts = {metric: hours * HOUR for metric, hours in correction.spent.items()}
         for period in shared_periods(correction.date, date_of(spending.at)):
-            sums[period].update(amounts)
+            for metric, amount in amounts.items():
+                balance = max(0, spending.spent[period][metric] + sums[period][metric])
+                sums[period][metric] += max(amount, -balance)
     return replace(spending, corrected=sums)
 
 

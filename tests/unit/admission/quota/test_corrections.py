@@ -106,6 +106,20 @@ def test_only_quotas_that_owned_the_day_and_have_kept_their_uid_are_changed() ->
     assert [spent(simulator, Period.MONTH, name) for name in ("red", "later")] == [0, 0]
 
 
+@pytest.mark.parametrize("scope", ["shared", "project"])
+def test_a_quota_that_missed_the_wrong_spending_gains_no_budget_from_the_credit(scope: str) -> None:
+    simulator = overspent(budgeted(scope))
+    simulator.delete("Quota", "garden-trial", "red")
+    simulator.put(budgeted(scope, uid="second"))
+    simulator.follow(NAMESPACE)
+    simulator.put(credit("-990"))
+    simulator.put(a_claim(metrics={"cost": "101"}, binding=None))
+    simulator.now += timedelta(hours=1)
+
+    with pytest.raises(StatusError, match="exceeded quota"):
+        simulator.put(a_claim(name="next", metrics={"cost": "1"}, binding=None))
+
+
 def test_a_day_that_has_only_spent_in_its_last_millisecond_can_be_corrected() -> None:
     simulator = QuotaSimulator()
     simulator.namespaces.put(NAMESPACE, {"team": "red"})

@@ -108,6 +108,8 @@ def story(simulator: QuotaSimulator) -> Iterator[str]:
     simulator.follow(NAMESPACE)
     simulator.put(a_claim(metrics={"cpu": "1"}, binding=None))
     yield "take over"
+    simulator.put(a_correction("third", simulator.now.date(), "-1"))
+    yield "credit more than the new quota has counted"
 
 
 @cache
