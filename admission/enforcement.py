@@ -131,7 +131,10 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
 
 
 def correction_of(metric: str, metering: Metering) -> str:
-    """Returns what to do about a metric that no Meter charges, or an empty string if claims or Shoots may use it."""
+    """Returns advice on how to fix a limit on a metric that no Meter charges.
+
+    The result is empty if the metric may be meant for claims or Shoots.
+    """
     resource = metric.removeprefix("limits.")
     if metric in _OBJECT_COUNTS:
         return f"to limit their number, use count/{metric} and create the Meter {metric}"

@@ -37,7 +37,7 @@ class Program:
     `errors` has the fields that do not compile. If there are any, no object has a price. `resources` are the
     resources that references read. `written_metrics` are the metrics whose names are literals in the Meter, so that
     tenants cannot invent them. `calls_pod_resources` is true if an expression uses a whole result of `podResources`.
-    `paths` are the fields of the object that the expressions read, each with everything below it.
+    `paths` are the fields of the object that the expressions read. A path also stands for all fields below it.
     """
 
     def __init__(self, spec: Object) -> None:

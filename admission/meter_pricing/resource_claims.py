@@ -32,7 +32,8 @@ def requested_devices(claim: Object) -> Usage:
 def allocated_devices(claim: Object) -> Usage | None:
     """Returns the devices of each class that a claim has, or None if it is not allocated.
 
-    Admin access takes a device away from nobody, so a claim that has only that counts as not allocated.
+    Devices with admin access are left out, because other pods can still use them. A claim that has no other devices
+    counts as not allocated.
     """
     if dict_at(claim, "status").get("allocation") is None:
         return None

@@ -80,7 +80,7 @@ class ChargedKind(Protocol):
     def prolonged(self, attributes: Attributes, obj: Object, charge: Usage, /) -> Usage:
         """Returns the part of the new `charge` that an update keeps in use for longer than quotas had allowed.
 
-        That spends more even if the charge doesn't grow, so a spent budget refuses it.
+        Such an update spends more even if the charge doesn't grow, so a spent budget refuses it.
         """
 
     def objections(

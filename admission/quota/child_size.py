@@ -24,7 +24,7 @@ MAX_CHILD_BYTES: Final = 24 * 1024
 
 
 def check_child_size(quota: Object, old: Object | None) -> None:
-    """Raises 413 for a child quota that is too large. One that already was may keep its size or shrink."""
+    """Raises 413 for a child quota that is too large. An update that doesn't make the quota larger is always allowed."""
     size = _size(quota)
     if size > MAX_CHILD_BYTES and (old is None or size > _size(old)):
         raise errors.entity_too_large(

@@ -79,11 +79,11 @@ class Informer(Generic[T]):
     `selector` is a field selector. Objects for which `key` returns None are left out. An `optional`
     collection is empty until the cluster first serves it. `relist_seconds` has it listed that often in any case,
     which is all that happens without `watch`. `watch_query` has further parameters for its watches.
-    The caller can do without the collection after an `expected` error, so that is not logged as a warning.
+    `expected` has the types of errors that the caller can cope with. They are logged as information, not as warnings.
 
     `synced` is set by the first list, and `tried` by each list or failure. `error` is the failure since the last list.
     `is_watching` is false from the end of a watch that needs a new list until that list has been read.
-    `has_expired` is true meanwhile if the server has ended the watch with a 410, as it does after a restore of etcd.
+    During that time, `has_expired` is true if the server ended the watch with a 410, as it does after a restore of etcd.
     """
 
     def __init__(

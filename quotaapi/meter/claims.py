@@ -123,9 +123,10 @@ class ClaimStore:
         return warnings
 
     async def raise_status(self, key: Key, before: Holding, after: Holding) -> None:
-        """Stores `running` and `observed` of `after`, each only if it still has the value of `before`.
+        """Changes the claim's `running` and `observed` from their values in `before` to those in `after`.
 
-        Other changes of the claim don't matter. Raises only KubeError.
+        A field that no longer has its value from `before` is left alone. Changes to the rest of the claim
+        don't prevent the write. Raises only KubeError.
         """
         if before == after:
             return
@@ -143,7 +144,7 @@ class ClaimStore:
                 await self._swap(key, stored, observed=encode(after.observed))
 
     async def _swap(self, key: Key, stored: Object, **status: object) -> None:
-        """Sets fields of the status, if those and the claim's identity are still as in `stored`."""
+        """Sets fields of the status. Raises Refused if these fields, the uid or the finalizers differ from `stored`."""
         compared = [("metadata", "uid"), ("metadata", "finalizers")]
         compared += (("status", field) for field in status)
         patch = [

@@ -158,9 +158,8 @@ class MeterContext:
         return None if found is None else identity_and_spec(found)
 
     def _limited_by(self, quotas: Mapping[Key, Quota]) -> frozenset[str]:
-        if (
-            self.settings.shoot
-        ):  # These are AppliedQuotas, which all apply to the Shoot's namespace.
+        if self.settings.shoot:
+            # These are AppliedQuotas, which all apply to the Shoot's namespace.
             return frozenset(metric for quota in quotas.values() for metric in quota.metrics)
         return limited_by(quotas)
 

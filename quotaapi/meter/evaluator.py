@@ -118,7 +118,7 @@ class Evaluator:
         return await self.confirmed(obj, now_seconds, trust_cache=True)
 
     def is_current(self, priced: PricedObject) -> bool:
-        """Reports whether no object that a price refers to has changed in the cache."""
+        """Reports whether the cache still agrees with the node and the referenced objects that a price depends on."""
         node = priced.terminating_on
         if node and priced.node_is_lost != self._nodes.is_lost(node):
             return False

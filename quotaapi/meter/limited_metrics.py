@@ -1,8 +1,8 @@
-"""Decides which of the metrics that quotas name are charged.
+"""Decides which metrics the meter charges because a quota has a limit or a budget for them.
 
 Tenants can invent the names of extended resources, so the meter only charges those that a quota names. But department
-admins write quotas too, and every charged name becomes a sum in the ledgers that each write of a claim stores. An
-object that already exists is charged whatever the server's bounds say. Without a bound here, a department could grow
+admins write quotas too. Every charged name adds a sum to the ledgers, and each write of a claim stores those ledgers.
+The server's own bounds don't help, because an object that already exists is always charged. Without a bound here, a department could grow
 its ledgers until etcd refuses those writes, and its pods would then spend nothing.
 
 So the names of a top-level quota with a selector always count, because only administrators can create one. Its
@@ -28,7 +28,7 @@ MAX_ADDED_CHARACTERS: Final = 2048
 
 @valueclass
 class Quota:
-    """What the meter keeps of a quota. `shared_by` is its namespace selector if its scope is `shared`."""
+    """The parts of a quota that the meter keeps. `shared_by` is its namespace selector if its scope is `shared`."""
 
     metrics: frozenset[str]
     selects: bool

@@ -1,12 +1,12 @@
-"""Follows the nodes of a cluster for the Meter `pods`: which of them are lost, and the labels that its prices name.
+"""Watches the nodes of a cluster, so that the Meter `pods` knows which nodes are lost and which labels they have.
 
 A pod's deletionTimestamp says nothing about its containers. A kubelet keeps the first grace period that it sees, so a
-user can delete a pod with 30 days of grace and then again with one second, and the containers keep running. They also
-do while a `postStart` hook hangs. A pod is therefore charged until it is gone or has finished.
+user can delete a pod with 30 days of grace and then again with one second, and the containers keep running. The same
+happens while a `postStart` hook hangs. A pod is therefore charged until it is gone or has finished.
 
 The exception is a pod on a *lost* node, which has no kubelet to finish it. Such a pod stops counting after its grace
 period, as it does under a ResourceQuota. A node is lost if it doesn't exist, or if its condition Ready is `Unknown`,
-which Kubernetes sets when the kubelet has stopped reporting. Tenants can cause neither through the API.
+which Kubernetes sets when the kubelet has stopped reporting. Tenants can't bring about either state through the API.
 
 A meter that may not read nodes can't tell, and treats every node as lost.
 """

@@ -204,7 +204,10 @@ def settle(
 
 
 def increases(before: Holding, after: Holding) -> Holding:
-    """Returns `before` with the changes of `after` that raise the charge or the spending. They are all in the status."""
+    """Returns `before`, with only those changes from `after` that raise the charge or the spending.
+
+    The result differs from `before` only in fields of the claim's status.
+    """
     raised = {metric: after.charged[metric] for metric in excess(after.charged, before.charged)}
     result = replace(before, observed=before.observed | raised)
     if excess(after.running, before.running):

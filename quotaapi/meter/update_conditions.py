@@ -38,7 +38,8 @@ _BUILT_IN: Final = {
 }
 """The inputs of each built-in price, in CEL. `{}` stands for the object."""
 
-# Not only `spec`: a ConfigMap has none, and a resource without the subresource takes its status from any update.
+# Comparing `spec` is not enough: a ConfigMap has none, and any update can change the status of a resource that has
+# no status subresource.
 _ANY_CONTENT: Final = (
     "object.size() != oldObject.size()",
     "object.exists(k, k != 'metadata' && (!(k in oldObject) || object[k] != oldObject[k]))",

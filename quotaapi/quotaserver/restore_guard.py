@@ -6,8 +6,8 @@ expires. That happens a few seconds later, because the replica that serves the w
 itself, and it may not be the replica that receives the meter's writes.
 
 So after it has reloaded its cache, a replica refuses reservations for long enough that every watch has expired. It
-still accepts `status.observed`, with which the meters charge what exists. A replica cannot commit a decision on the
-restored ledgers without noticing the restore, so no reservation comes before this check.
+still accepts `status.observed`, with which the meters charge what exists. No reservation can slip through earlier,
+because a replica notices the restore as soon as it tries to commit anything to the restored ledgers.
 """
 
 from collections.abc import Callable, Sequence
@@ -24,11 +24,14 @@ from apis.meta import errors
 from apis.meta.values import Object
 
 GUARD_SECONDS: Final = 15.0
-"""A replica tries to reach etcd every two seconds. The rest allows for attempts that have to time out first."""
+"""How long a replica refuses reservations after a reload.
+
+The other replicas try to reach etcd every two seconds, but an attempt that is under way may have to time out first.
+"""
 
 
 class GuardedClaimKind(ClaimKind):
-    """Charges claims as usual, but answers a meter's reservation with a 503 while `has_reloaded(GUARD_SECONDS)`."""
+    """Charges claims as usual, but refuses a meter's reservations with a 503 shortly after the cache was reloaded."""
 
     def __init__(self, has_reloaded: Callable[[float], bool]) -> None:
         self._has_reloaded = has_reloaded

@@ -1,7 +1,7 @@
 """Bounds the number of claims in a namespace.
 
 Every replica keeps all claims in memory, and a meter creates one for each object. Limits alone don't bound their
-number: a pod that is gated or has finished has a claim, but takes nothing of a limit on `pods` or on any resource.
+number: a pod that is gated or has finished has a claim, but doesn't count against a limit on `pods` or on any resource.
 
 An administrator can replace the bound for some namespaces, with a limit on `quotaclaims` in a top-level quota. A
 department admin can't, since a child quota only narrows. Like limits, the bound doesn't apply to exempt writes, so an

@@ -1,6 +1,6 @@
 """How a meter tells the server that a write is new usage, even though the charge of its claim doesn't grow.
 
-Claims go by the name of their object. When a StatefulSet replaces `web-0`, the claim may still be charged for the
+A claim is named after its object. When a StatefulSet replaces `web-0`, the claim may still be charged for the
 previous pod, so nothing increases. That is right for limits, because the two pods never exist together. But a spent budget
 has to refuse the new pod. So the meter names the metrics in an annotation, together with an ID that is new for each write:
 

@@ -1,8 +1,8 @@
 # The meter charges an object for as long as it exists. These policies keep tenants from removing a pod while its
 # containers are running, or a claim while a pod is using its volume or device. See docs/security.md.
 #
-# Anyone who has the same right in all namespaces is exempt, which covers administrators, kubelets and the controllers of
-# Kubernetes. There is one policy for each resource, so that kube-apiserver can check the types in its expressions.
+# Anyone who may make the same request in all namespaces is exempt, which covers administrators, kubelets and Kubernetes'
+# controllers. There is one policy for each resource, so that kube-apiserver can check the types in its expressions.
 # If your Meters select namespaces by other labels, change the selector of each binding.
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -31,7 +31,7 @@ rules:
 - apiGroups: [""]
   resources: ["namespaces"]
   verbs: ["get", "list", "watch"]
-# To tell the author of a gated pod why it waits.
+# To report on a pod that a quota has refused the removal of its scheduling gate.
 - apiGroups: [""]
   resources: ["events"]
   verbs: ["create"]

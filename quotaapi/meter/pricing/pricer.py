@@ -110,7 +110,7 @@ class Pricer:
     ) -> Price:
         """Returns the price at `now_seconds`, in seconds since 1970. Raises Unpriceable.
 
-        `node_is_lost` is about the node that `terminating_on` returns.
+        `node_is_lost` says whether the node of a pod that is being deleted is lost. Other objects ignore it.
         """
         if self._name == meters.PODS and built_in.is_gated(obj):
             return self._price_of(obj, Amounts({}, None))
@@ -156,7 +156,7 @@ class Pricer:
         return self._is_built_in_pods and built_in.has_finished(obj)
 
     def terminating_on(self, obj: Object) -> str:
-        """Returns the node whose loss would end the charge of a pod that is being deleted, or an empty string."""
+        """Returns the node of an unfinished pod that is being deleted, or an empty string for any other object."""
         return built_in.terminating_on(obj) if self._name == meters.PODS else ""
 
     def needs_limit(self, metric: str) -> bool:
@@ -238,7 +238,10 @@ def _at_rates(price: Price, prices: MeterPrices, rates: Rates) -> Price:
 
 
 def _countable_cost(own_cost: int, usage: Usage, rates: Rates) -> int:
-    """Returns a cost that is too large to count without its largest parts, so that those don't make the rest free."""
+    """Adds up the parts of a cost, smallest first, for as long as the sum stays below `LARGEST`.
+
+    Dropping the whole cost instead would let one absurd resource request make all the others free.
+    """
     parts = [own_cost, *(cost_of(usage, {metric: rate}) for metric, rate in rates.items())]
     return max((total for total in accumulate(sorted(parts)) if total < LARGEST), default=0)
 

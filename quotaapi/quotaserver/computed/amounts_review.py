@@ -20,7 +20,7 @@ _UNUSED_NAME = "~review"
 
 
 class _AmountsKind(ClaimKind):
-    """Charges exactly the given amounts. They may stand for any number of claims, so none is added."""
+    """Charges exactly the given amounts. Unlike a real claim, a review adds nothing to `quotaclaims` by itself."""
 
     def cost(self, _attributes: Attributes, claim: Object, _stored: Header, _read: Read) -> Cost:
         return Cost(Header(charge=charged_of(claim)), {}, exempt=False)

@@ -4,8 +4,8 @@ A workload costs what its pods cost, and a dry run creates none. So one pod, and
 claim, is a dry run of its own. That shows what admission adds, such as defaults and sidecars, and the meter
 tells what each dry run is charged. The server then reviews the sum over all replicas, in a QuotaReview.
 
-If the meter does not tell a charge, the sum has only the built-in metrics, and lacks what prices and expressions
-charge. The verdict says so if a quota has a limit or a budget for such a metric.
+If the meter does not report a charge, the sum has only the built-in metrics, and lacks those that come from prices and
+expressions. The verdict says so if a quota has a limit or a budget for such a metric.
 """
 
 from collections import Counter
@@ -88,7 +88,7 @@ async def review_object(session: Session, obj: Object) -> Object:
 
 
 class _Price(NamedTuple):
-    """What one object is charged: as the plugin computes it, and as the meter has quoted it, if it has."""
+    """The charge of one object. The plugin computes `built_in`, and `quoted` is the meter's answer, if it gave one."""
 
     built_in: Usage
     quoted: Usage | None
@@ -237,7 +237,9 @@ class _Review:
         path = path_of("quotareviews", self._session.namespace)
         response = await if_readable(self._session.call("POST", path, question))
         if response is None:
-            self._verdict.notes.append("The quota server cannot be asked here.")
+            self._verdict.notes.append(
+                "This cluster does not serve QuotaReviews, or you may not create them."
+            )
             self._verdict.unchecked = ["the usage"]
         elif not (status := response.body["status"])["allowed"]:
             self._verdict.reason = f"its replicas together: {status['reason']}"

@@ -29,9 +29,9 @@ class Template:
 
 
 def templates_of(workload: Object) -> dict[str, Template]:
-    """Returns the templates of a valid object by a key that lasts across its updates; none if it is no workload.
+    """Returns the templates of a valid workload, or an empty dict for other objects.
 
-    A pod with a scheduling gate is its own template. It is charged in full only when the gate is removed.
+    A template keeps its key when the workload is updated. A pod with a scheduling gate is its own template. It is charged in full only when the gate is removed.
     """
     if workload.get("kind") == "Pod" and is_gated(workload):
         return {"": Template(PODS, _instance("Pod", workload["metadata"]["name"], workload), 1)}
