@@ -31,7 +31,7 @@ rules:
 - apiGroups: [""]
   resources: ["namespaces"]
   verbs: ["get", "list", "watch"]
-# To report on a pod that a quota has refused the removal of its scheduling gate.
+# To explain why a pod is still gated, when a quota refuses the removal of its scheduling gate.
 - apiGroups: [""]
   resources: ["events"]
   verbs: ["create"]
