@@ -13,10 +13,11 @@ from admission.quota.books import Books
 from admission.quota.history import KEPT_DAYS
 from admission.quota.usage import QuotaLimit
 from admission.quota.view_cache import ViewCache
+from admission.quota.views import QuotaView
 from apis.garden.storage_keys import namespace_ledger_key, object_key, resource_prefix
 from apis.garden.v1beta1.bill import LABEL_PREFIX, PAGE_ROWS, Unit, unit_of
 from apis.garden.v1beta1.correction import CORRECTION, DATE_INDEX, DAY_INDEX, amounts_of
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.metric_names import COST, is_fixed_name
 from apis.garden.v1beta1.quota import QUOTA
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
@@ -112,7 +113,7 @@ class Biller:
             if query.objects:
                 objects = self._charged_objects(query.namespace) if books else []
                 fields["inUse"]["groups"] = await first_groups(objects, query.objects)
-        heading = self._heading(page, metrics, await self._limits(query, books))
+        heading = self._heading(page, metrics, await self._quotas(query, books))
         heading["warnings"] = [*warnings, *self._warnings(page), *await self._meter_warnings(page)]
         token = (last + timedelta(1)).isoformat() if last < query.last else ""
         return BillPage(heading | fields, token)
@@ -148,8 +149,8 @@ class Biller:
             found[account] = [_correction_line(correction) for correction in corrections]
         return found
 
-    async def _limits(self, query: BillQuery, books: Mapping[str, Books]) -> list[QuotaLimit]:
-        """Returns the limits and budgets of the current quotas of the bill's accounts, except for quotas that the bill may not name."""
+    async def _quotas(self, query: BillQuery, books: Mapping[str, Books]) -> list[QuotaView]:
+        """Returns the current quotas of the bill's accounts, except for those that the bill may not name."""
         quotas = {
             (quota.name, quota.uid)
             for of_account in books.values()
@@ -157,17 +158,17 @@ class Biller:
         }
         if query.quota_uid:
             quotas.add((query.quota, query.quota_uid))
-        limits: list[QuotaLimit] = []
+        found: list[QuotaView] = []
         for name, uid in quotas:
             key = object_key(QUOTA.plural, *name.split("/"))
             record = await self.reader.get(key, resource_version=0)
             if record is not None and (view := self.views.quota(record)).uid == uid:
-                limits += (*view.limits, *(view.budget.limits if view.budget else ()))
-        return [limit for limit in limits if query.has_metric(limit.metric)]
+                found.append(view)
+        return found
 
-    def _heading(self, query: BillQuery, metrics: set[str], limits: Sequence[QuotaLimit]) -> Object:
-        # A name such as example.com/disk does not tell that it is a size, but the suffix of its limit does.
-        sizes = {limit.metric for limit in limits if limit.format == "BinarySI"}
+    def _heading(self, query: BillQuery, metrics: set[str], quotas: Sequence[QuotaView]) -> Object:
+        sizes = _declared_sizes(query, quotas)
+        restricted = {limit.metric for quota in quotas for limit in _limits(quota)}
         ordered = sorted(metrics, key=lambda metric: (metric != COST, metric))
         return {
             "from": query.first.isoformat(),
@@ -179,7 +180,7 @@ class Biller:
             "units": {
                 name: str(Unit.BYTES if name in sizes else unit_of(name)) for name in ordered
             },
-            "restricted": sorted({limit.metric for limit in limits}),
+            "restricted": sorted(filter(query.has_metric, restricted)),
         }
 
     def _warnings(self, query: BillQuery) -> Iterator[str]:
@@ -206,6 +207,27 @@ class Biller:
             and since + PATIENCE <= query.now
             and since.date() <= query.last
         ]
+
+
+def _limits(quota: QuotaView) -> tuple[QuotaLimit, ...]:
+    return (*quota.limits, *(quota.budget.limits if quota.budget else ()))
+
+
+def _declared_sizes(query: BillQuery, quotas: Iterable[QuotaView]) -> set[str]:
+    """Returns the custom metrics, such as example.com/disk, that a limit with a suffix such as Gi marks as sizes.
+
+    Clients divide a size by 2^30, so a wrong unit makes a whole column of the bill look like zero. In a bill of several
+    namespaces, only the bill's own quota and the top-level quotas count, because department admins write the others.
+    """
+    return {
+        limit.metric
+        for quota in quotas
+        if query.namespace
+        or query.quota == f"{quota.namespace}/{quota.name}"
+        or (quota.selects and quota.parent is None)
+        for limit in _limits(quota)
+        if limit.format == "BinarySI" and not is_fixed_name(limit.metric)
+    }
 
 
 def _present_usage(query: BillQuery, books: Mapping[str, Books]) -> PresentUsage:

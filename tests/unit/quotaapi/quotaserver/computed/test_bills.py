@@ -106,6 +106,31 @@ async def test_a_bill_is_valid_and_covers_this_month_by_default(world: World, la
     assert "inUse" not in await world.bill("to=2026-02-01")
 
 
+async def test_a_child_quota_cannot_change_the_units_of_other_teams(world: World) -> None:
+    gpu = "requests.nvidia.com/gpu"
+    disk = "example.com/disk"
+    seats = "example.com/seats"
+    root = a_quota(
+        name="all", namespace="platform", scope="shared", metrics={disk: "1Ti"}, selects={}
+    )
+    child = a_team("odd", "vision")
+    child["spec"]["metrics"] = {gpu: "1Ki", disk: "1000", seats: "1Ki"}
+    await world.have(root, child)
+    await world.follow(*NAMESPACES)
+    amounts = dict.fromkeys((gpu, disk, seats), "8")
+    await world.have(a_claim(name="more", metrics=amounts, namespace="vision", binding=None))
+    world.wait(hours=1)
+
+    async def sizes(parameters: str) -> set[str]:
+        bill = await world.bill(f"{parameters}&metrics={gpu},{disk},{seats}")
+        return {metric for metric, unit in bill["units"].items() if unit == "Bytes"}
+
+    assert await sizes("") == {disk}
+    assert await sizes(f"quota={RESEARCH}") == set()
+    assert await sizes("quota=leads/odd") == {seats}
+    assert await sizes("namespace=vision") == {disk, seats}
+
+
 async def test_past_days_stay_with_their_quota_and_labels(world: World, later) -> None:
     await later(2)
     questions = [f"to=2026-01-30&groupBy={by}" for by in ("namespace", "label:team", "quota")]
