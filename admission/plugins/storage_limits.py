@@ -6,6 +6,8 @@ A *member* is a user who writes a kind that projects own, but may not update its
 the kind's size. The rest is room for what sponsors, provisioners and the server add later, which no member can
 therefore block. Whoever may update a quota of a Shoot counts as its sponsor. Status is not counted, and writes of
 subresources are not checked.
+
+Department admins write quotas, and are trusted no more than members. So the same rule applies to quotas.
 """
 
 from dataclasses import replace
@@ -17,6 +19,7 @@ from admission.plugins.lookups import SHOOTS, Bindings
 from admission.quota.write_rules.object_counts import COUNT_LIMITS, Count, CountLimits
 from admission.shoots.kind import SHOOT_KIND
 from apis.garden.storage_keys import resource_prefix, split_object_key
+from apis.garden.v1beta1.quota import QUOTA
 from apis.group import GROUP
 from apis.meta import errors
 from apis.meta.encoding import codec
@@ -100,7 +103,7 @@ class StorageLimits:
 
     async def _is_member(self, attributes: Attributes) -> bool:
         resource = attributes.resource
-        if resource.writers == "operator":
+        if resource.writers == "operator" and resource is not QUOTA:
             return False
         # Without a name, one cached answer serves the whole namespace.
         status = f"{resource.plural}/status"

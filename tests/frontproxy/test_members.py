@@ -149,6 +149,26 @@ async def test_members_get_exactly_the_allowed_number_of_objects(
     assert (await project.create("operator", project.new(kind)))[0] == 201
 
 
+async def test_a_department_admin_cannot_fill_the_store_with_quotas(project: Project) -> None:
+    """Like `member`, a department admin may create quotas but may not update their status."""
+    namespace = project.namespace
+
+    def child(name: str) -> Object:
+        return a_quota(
+            name=name, namespace=namespace, scope="shared", selects={}, parent="platform/research"
+        )
+
+    large = padded(a_quota(name="large", namespace=namespace), 64 * 1024)
+    assert (await project.create("member", large))[0] == 413
+    answers = await asyncio.gather(
+        *(project.create("member", child(f"n{number}")) for number in range(8))
+    )
+
+    # The namespace has one quota already.
+    assert sorted(status for status, _ in answers) == [201] * 2 + [403] * 6
+    assert (await project.create("operator", large))[0] == 201
+
+
 async def test_a_review_knows_the_allowed_number(project: Project) -> None:
     for number in range(MAX_OBJECTS):
         await project.create("member", project.new("Shoot", f"n{number}"))
