@@ -125,15 +125,22 @@ class Bill:
         units = self.units.items()
         titles = [f"{metric} {unit.name_over_time}".strip() for metric, unit in units]
         lines = [["from", "to", self.group_by, *titles, *_CORRECTION_TITLES]]
+        # One team can use thousands of metric names, so the cells that are zero are formatted only once.
+        zeros = {metric: _amount_cell(0, unit) for metric, unit in units}
         for row in self.rows:
             period = DayRange(row.day, row.day) if row.day else self.period
-            amounts = [
-                format(unit.number(row.shown(metric)), ".2f" if unit.is_money else "f")
-                for metric, unit in units
-            ]
+            amounts = zeros | {
+                metric: _amount_cell(row.shown(metric), self.units[metric])
+                for metric in row.spent
+                if metric in zeros
+            }
             days = period.parameters.values()
-            lines.append([*days, row.name, *amounts, *_correction_cells(row.correction)])
+            lines.append([*days, row.name, *amounts.values(), *_correction_cells(row.correction)])
         return lines
+
+
+def _amount_cell(nanos: int, unit: PlainUnit) -> str:
+    return format(unit.number(nanos), ".2f" if unit.is_money else "f")
 
 
 def _correction_cells(correction: Correction | None) -> list[str]:
