@@ -10,6 +10,7 @@ from admission.meter_pricing.pod_resources import amounts, pod_resources, runnin
 from admission.quota.usage import Usage
 from admission.shoots.prices.demand import nginx_enabled
 from apis.garden.v1beta1.metric_names import is_gpu
+from apis.meta.encoding import codec
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import text_at
@@ -19,6 +20,14 @@ _VPN_SERVICE: Final = "vpn-shoot"
 _NGINX_SERVICE: Final = "addons-nginx-ingress-controller"
 _LONGEST_GRACE_SECONDS: Final = 2**63 // NANOS
 """A longer grace period overflows in kube-apiserver, which then sets a deletionTimestamp centuries ago."""
+
+LARGE_POD_BYTES: Final = 128 * 1024
+"""The size as JSON, without managedFields, above which the meter doesn't rely on a pod's status.
+
+A tenant can pad a pod until it only just fits into the cluster's etcd, which takes 1.5 MiB by default. The kubelet then
+runs the containers, but can't store a status that says so. The margin is wide because the status repeats parts of the
+spec, such as the names of images, several times. Refusing large pods wouldn't help, since most updates skip the webhook.
+"""
 
 
 class Amounts(NamedTuple):
@@ -53,6 +62,7 @@ def pod_usage(
 ) -> Amounts:
     """Returns the amounts of a pod. It runs from the moment at which a kubelet sets `status.startTime`.
 
+    A pod that is larger than `LARGE_POD_BYTES` runs as soon as it has a node, and spends all that it is charged.
     The end of the grace period only matters if the pod has no node, or its node is lost. `quotaapi.meter.nodes` explains why.
     """
     spec, status = pod.get("spec") or {}, pod.get("status") or {}
@@ -61,9 +71,18 @@ def pod_usage(
         return Amounts({}, None)
     generation = pod["metadata"].get("generation", 0)
     charged = {"pods": NANOS, **pod_resources(spec, status, generation, weights)}
-    if not status.get("startTime"):
-        return Amounts(charged, None, end)
-    return Amounts(charged, {"pods": NANOS, **running_pod_resources(spec, status, weights)}, end)
+    running = None
+    if status.get("startTime"):
+        running = {"pods": NANOS, **running_pod_resources(spec, status, weights)}
+    if running != charged and spec.get("nodeName") and _is_large(pod):
+        running = charged
+    return Amounts(charged, running, end)
+
+
+def _is_large(pod: Object) -> bool:
+    # kube-apiserver drops managedFields from an object that doesn't fit, so they can't block a write.
+    metadata = pod["metadata"] | {"managedFields": None}
+    return len(codec.encode(pod | {"metadata": metadata})) > LARGE_POD_BYTES
 
 
 def _end_of_grace(metadata: Object) -> float | None:

@@ -3,6 +3,7 @@
 import pytest
 
 from apis.meta.values import Object
+from quotaapi.meter.pricing.built_in import LARGE_POD_BYTES
 from quotaapi.meter.pricing.pricer import Pricer
 from tests.builders import a_meter
 from tests.prices import lookup_in, nanos
@@ -35,6 +36,34 @@ def test_a_pod_spends_from_its_start_until_it_has_finished(status: Object, runs:
     found = Pricer(PRICED).price(pod(container(cpu="2/4"), status=status), 0, lookup_in())
 
     assert found.running == (running(cpu="2/4") | COUNT | nanos({"cost": 3}) if runs else {})
+
+
+@pytest.mark.parametrize(
+    ("metadata", "node", "phase", "runs"),
+    [
+        ({"annotations": {"padding": "x" * LARGE_POD_BYTES}}, "node", "Pending", True),
+        ({"annotations": {"padding": "x" * LARGE_POD_BYTES}}, "", "Pending", False),
+        ({"annotations": {"padding": "x" * LARGE_POD_BYTES}}, "node", "Failed", False),
+        ({"managedFields": [{"manager": "x" * LARGE_POD_BYTES}]}, "node", "Pending", False),
+        ({}, "node", "Pending", False),
+    ],
+)
+def test_a_pod_that_may_be_too_large_for_a_status_spends_once_it_has_a_node(
+    metadata: Object, node: str, phase: str, runs: bool
+) -> None:
+    obj = pod(container(dongle=8), nodeName=node, status={"phase": phase})
+    obj["metadata"] |= metadata
+
+    assert price("pods", obj).running == (running(dongle=8) | COUNT if runs else {})
+
+
+def test_a_large_pod_spends_a_resize_that_its_status_does_not_show() -> None:
+    status = STARTED | {"containerStatuses": [container(cpu=1)]}
+    padded = container(cpu=64) | {"args": ["x" * LARGE_POD_BYTES]}
+
+    found = price("pods", pod(padded, nodeName="node", status=status))
+
+    assert found.running == running(cpu=64) | COUNT
 
 
 @pytest.mark.parametrize(
