@@ -130,6 +130,11 @@ def test_the_bill_is_read_and_corrected_as_documented(
     assert tried.splitlines()[-1].split()[-3:] == ["65.76", "-20.00", "45.76"]
     assert server.request("GET", "corrections").json()["items"] == []
     assert_as_documented(quota, "bill-correct")
+    again = "correct -n speech --date 2026-11-20 --metric cost=-20 --reason Test --name broken-node"
+    assert main([*again.split(), kubeconfig]) == 1
+    assert "kubectl get correction broken-node" in capsys.readouterr().err
+    assert main(["report", "--month=2026-11", "--quota=platform/misspelt", kubeconfig]) == 0
+    assert "--by quota" in capsys.readouterr().err
 
     assert total_cost(quota, "-n platform") == Decimal("6303.40")
     assert server.request("DELETE", "namespaces/platform/quotas/research").status_code == 200

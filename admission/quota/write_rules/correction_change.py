@@ -97,7 +97,7 @@ class CorrectionChange(ObjectChange):
                 return day
             detail = (
                 f"namespace {self._namespace} has no spending on that day; "
-                "`kubectl quota report` shows which days and namespaces have some"
+                f"to see which namespaces do, run `kubectl quota report -A --from {self._date} --to {self._date}`"
             )
         else:
             detail = f"must be between {oldest}, the oldest day that is kept, and today, {today}"
@@ -114,6 +114,11 @@ class CorrectionChange(ObjectChange):
                     f"would take the spending of namespace {self._namespace} on {self._date} below zero; "
                     f"including earlier corrections, you can subtract at most {decimal_text(available)}"
                 )
+                if metric not in spent:
+                    detail = (
+                        f"namespace {self._namespace} has no spending of {metric} to subtract from on {self._date}; "
+                        "name the metric as the bill does, for example requests.nvidia.com/gpu for the GPUs of pods"
+                    )
                 yield field_errors.invalid(f"spec.metrics[{name}]", written, detail)
 
     def _correct_budget(self, balances: Balances, owner: OwningQuota) -> None:

@@ -9,12 +9,12 @@ from apis.garden.v1beta1.correction import CORRECTION, amounts_of
 from apis.meta.values import Object
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import BillQuery, read_bill
-from quotaapi.console.calls import if_allowed, new_object, path_of
+from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
 from quotaapi.console.periods import DayRange
 from quotaapi.console.plugin.report import amount_text, metric_heading
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import Row, View, note
-from quotaapi.kube.errors import KubeError
+from quotaapi.kube.errors import AlreadyExists, KubeError
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,11 +44,23 @@ class CorrectionRequest:
 
 
 async def create(session: Session, request: CorrectionRequest, *, dry_run: bool) -> Object:
-    """Returns the Correction as the server has stored it, or would store it. Raises KubeError."""
+    """Returns the Correction as the server has stored it, or would store it.
+
+    Raises ConsoleError if a correction with the requested name exists, and KubeError for other failures.
+    """
     query = {"dryRun": "All"} if dry_run else {}
-    return await session.request(
-        "POST", path_of(CORRECTION.plural), request.manifest(), query=query
-    )
+    try:
+        return await session.request(
+            "POST", path_of(CORRECTION.plural), request.manifest(), query=query
+        )
+    except AlreadyExists as error:
+        if not request.name:
+            raise
+        raise ConsoleError(
+            f"The correction {request.name} already exists, so the bill was not changed again. "
+            f"To see it, run `kubectl get correction {request.name}`. "
+            "To add another correction, choose a different --name."
+        ) from error
 
 
 async def create_and_show(

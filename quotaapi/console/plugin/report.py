@@ -61,9 +61,24 @@ def _print_notes(bills: Sequence[Bill], period: DayRange) -> None:
     for warning in dict.fromkeys(warning for bill in bills for warning in bill.warnings):
         note(f"Warning: {warning}")
     if not first.rows:
-        note(f"Nothing was spent in {period.name} by {_subject(first)}.")
+        note(f"Nothing was spent in {period.name} by {_subject(first)}.{_empty_bill_hint(first)}")
     elif period.last >= first.today:
         note(f"{period.name} has not ended: this is what was spent until {now}.")
+
+
+def _empty_bill_hint(bill: Bill) -> str:
+    """Returns the next step after an empty bill.
+
+    The bill outlives namespaces and quotas, so a misspelt name gives an empty bill instead of an error.
+    """
+    if bill.quota:
+        return (
+            " If the quota is new or was renamed, earlier days are under other names."
+            " To list them, use -A --by quota."
+        )
+    if bill.namespace:
+        return " Choose another namespace with -n NAMESPACE, or all with -A."
+    return ""
 
 
 def only_bill(bills: Sequence[Bill]) -> Bill:

@@ -73,6 +73,15 @@ async def test_concurrent_credits_cannot_take_a_day_below_zero(
     assert bills.body["items"][0]["total"]["spent"]["cost"] == "10"
 
 
+async def test_a_credit_for_a_metric_that_was_not_spent_is_refused(
+    apis: tuple[Api, Api], day: str
+) -> None:
+    answer = await apis[0].create(a_correction("misnamed", NAMESPACE, day, {"gpu": "-8"}))
+
+    assert fields_of(answer) == ["spec.metrics[gpu]"]
+    assert "requests.nvidia.com/gpu" in answer.body["message"]
+
+
 async def test_a_correction_names_its_author_and_can_be_neither_changed_nor_deleted(
     apis: tuple[Api, Api], day: str
 ) -> None:
