@@ -18,17 +18,19 @@ from pathlib import Path
 from hack.bench import existing_pods, servers, workloads
 from hack.bench.claims import ClaimComparison, ClaimScale
 from hack.bench.cluster import Installation
+from hack.bench.company import Company
 from hack.bench.comparison import Comparison, Scale
 from hack.bench.meter import MeterComparison, MeterScale
 from hack.bench.report import Table
 from hack.bench.servers import BenchError
+from hack.bench.size_and_age import SizeAndAge
 
 _ROOT = Path(__file__).resolve().parents[2]
 
 
 def main() -> None:
     options = _parser().parse_args()
-    if shutil.which("wrk") is None:
+    if not options.history and shutil.which("wrk") is None:
         raise BenchError("wrk is not installed (Debian: apt-get install wrk)")
     # Every watcher needs a file descriptor, here and in the servers, which inherit the limit.
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -43,6 +45,9 @@ def main() -> None:
 def _tables(options: argparse.Namespace, running: ExitStack) -> Iterator[Table]:
     if options.existing:
         return existing_pods.tables(_ROOT, options.existing, options.replicas)
+    if options.history:
+        company = Company(options.namespaces, options.quotas, options.claims_per_namespace)
+        return SizeAndAge(_ROOT, options.against, company, options.history, options.rounds).tables()
     start = _of_meter if options.meter else _of_claims if options.claims else _of_servers
     return start(options, running).tables()
 
@@ -116,7 +121,7 @@ def _parser() -> argparse.ArgumentParser:
         "--namespaces",
         type=int,
         default=2000,
-        help="with --claims: namespaces that this quota selects (default %(default)s)",
+        help="with --claims or --history: the number of namespaces (default %(default)s)",
     )
     variant(
         "--meter",
@@ -141,6 +146,23 @@ def _parser() -> argparse.ArgumentParser:
         metavar="N",
         help="measure a meter that starts beside N running pods instead: time and memory",
     )
+    variant(
+        "--history",
+        type=int,
+        nargs="?",
+        const=400,
+        metavar="DAYS",
+        help="measure reports and background work instead, in a large company with DAYS of history "
+        "(default %(const)s, at least 31)",
+    )
+    add("--quotas", type=int, default=500, help="with --history: at least 12 (default %(default)s)")
+    add(
+        "--claims-per-namespace",
+        type=int,
+        default=1,
+        metavar="N",
+        help="with --history (default %(default)s)",
+    )
     add("--replicas", type=int, default=1, help="servers and meters in a cluster (default 1)")
     add("--rounds", type=int, default=3, help="turns of each server (default %(default)s)")
     add("--seconds", type=int, default=3, help="length of a turn (default %(default)s)")
@@ -152,7 +174,7 @@ def _environment(options: argparse.Namespace) -> str:
     versions = [_describe(_ROOT)]
     if options.against:
         versions.append(f"other checkout: {_describe(options.against)}")
-    if not options.claims:
+    if not (options.claims or options.history):
         versions.append(_first_line(str(servers.kube_apiserver_binary()), "--version"))
     versions.append(_first_line(servers.etcd_binary(), "--version").replace(" Version:", ""))
     cores = len(os.sched_getaffinity(0))

@@ -4,14 +4,18 @@ import asyncio
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from itertools import product
+from uuid import uuid4
 
 from hack.bench import clients, workloads, wrk
 from hack.bench.report import Table, say
 from hack.bench.servers import BenchError, Server
-from hack.bench.workloads import SHOOTS, Object, Workload
+from hack.bench.workloads import SHOOTS, Object, Workload, Write
 
 _CONNECTIONS = 100
 _RATE = f"creates/s, {_CONNECTIONS} connections"
+_CREATES = {1: 300, _CONNECTIONS: 1500}
+"""How many objects are created to measure their CPU time, by the number of connections."""
 _LABELS = {"team": "large"}
 _PREFIX = "team-"
 _LARGE = workloads.claims(f"{_PREFIX}0", _LABELS)
@@ -36,7 +40,7 @@ class ClaimComparison:
     """Measures servers that have no objects yet.
 
     `large` knows the labelled namespaces, and gets the large quota. `small` gets shoots, and an empty quota for
-    each round. `other` runs another checkout, and gets only shoots.
+    each round. `other` runs another checkout, and gets only the loads whose cost is compared with `small`.
     """
 
     def __init__(
@@ -52,11 +56,11 @@ class ClaimComparison:
     def tables(self) -> Iterator[Table]:
         """Runs all measurements. Raises BenchError if a create fails or a server miscounts."""
         self._fill()
+        if self._other is not None:
+            yield self._cost_of_creates(self._other)
         rounds = [self._round(number) for number in range(self._scale.rounds)]
         yield _rates("claims and shoots", rounds, {"claims": "claims", "shoots": "shoots"})
         yield _rates("size of the quota", rounds, {"large quota": "large", "empty quota": "claims"})
-        if self._other is not None:
-            yield _rates("shoots", rounds, {"this checkout": "shoots", self._other.name: "other"})
         name = self._large.name
         for rates in rounds:
             self._size.add(f"{_RATE}, spread over all namespaces", name, rates["spread"])
@@ -81,6 +85,43 @@ class ClaimComparison:
         self._size.add("from creating the quota until it is Ready, s", large.name, seconds)
         self._size.add("peak RSS until Ready, MB", large.name, large.peak_resident_mb())
 
+    def _cost_of_creates(self, other: Server) -> Table:
+        """Compares the CPU time of a create with the other checkout's, alone and in batches.
+
+        Both servers work at the same time, so that whatever else the machine does affects them equally.
+        """
+        contenders = [("this checkout", self._small), (other.name, other)]
+        table = Table("CPU time of a create, µs", [name for name, _ in contenders])
+        claims = workloads.claims("compared", {"kubernetes.io/metadata.name": "compared"})
+        for _, server in contenders:
+            asyncio.run(clients.seconds_until_ready(server, *claims.setup))
+        rounds = range(self._scale.rounds)
+        for number, workload, connections in product(rounds, (claims, SHOOTS), _CREATES):
+            row = f"{workload.name}, {connections} at a time"
+            say(f"{row}: round {number + 1} of {len(rounds)}")
+            with ThreadPoolExecutor() as threads:
+                loads = {
+                    name: threads.submit(
+                        self._cpu_seconds_per_create, server, workload, connections
+                    )
+                    for name, server in contenders
+                }
+            for name, load in loads.items():
+                table.add(row, name, load.result() * 1e6)
+        return table
+
+    def _cpu_seconds_per_create(
+        self, server: Server, workload: Workload, connections: int
+    ) -> float:
+        """Returns the time that the server and its etcd take together."""
+        count = _CREATES[connections]
+        writes = [
+            Write(workload.collection, workload.build(uuid4().hex[:10])) for _ in range(count)
+        ]
+        before = server.cpu_seconds() + server.etcd.cpu_seconds()
+        asyncio.run(clients.send(server, writes, connections))
+        return (server.cpu_seconds() + server.etcd.cpu_seconds() - before) / count
+
     def _round(self, number: int) -> dict[str, float]:
         """Returns the creates per second of each load. The order alternates, so that none always goes first."""
         say(f"creates: round {number + 1} of {self._scale.rounds}")
@@ -94,8 +135,6 @@ class ClaimComparison:
             ("claims", self._small, empty, empty),
             ("shoots", self._small, SHOOTS, SHOOTS),
         ]
-        if self._other is not None:
-            turns.append(("other", self._other, SHOOTS, SHOOTS))
         rates = {}
         for label, server, workload, counted in reversed(turns) if number % 2 else turns:
             load = wrk.create(

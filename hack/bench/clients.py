@@ -105,6 +105,12 @@ async def request(
         return await _request(session, method, path, body)
 
 
+async def read_text(server: Server, path: str) -> str:
+    """Returns the body of a response that isn't JSON."""
+    async with _session(server) as session, session.get(path, raise_for_status=True) as response:
+        return await response.text()
+
+
 async def list_ms(server: Server) -> float:
     """Returns how long an uncompressed list of all shoots takes, up to its last byte."""
     async with _session(server) as session:
@@ -227,10 +233,11 @@ async def _responses(
 
 
 def _session(server: Server | Etcd) -> aiohttp.ClientSession:
+    credentials = {"Authorization": f"Bearer {TOKEN}"} if isinstance(server, Server) else {}
     return aiohttp.ClientSession(
         server.url,
         connector=aiohttp.TCPConnector(ssl=False, limit=0),
-        headers={"Authorization": f"Bearer {TOKEN}", "Accept-Encoding": "identity"},
+        headers=credentials | {"Accept-Encoding": "identity"},
         timeout=aiohttp.ClientTimeout(connect=_TIMEOUT_SECONDS, sock_read=_TIMEOUT_SECONDS),
     )
 

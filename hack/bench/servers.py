@@ -45,7 +45,14 @@ class Process:
 
     def peak_resident_mb(self) -> float:
         """Returns the highest value that `resident_mb` has had."""
-        (kib,) = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.pid}/status").read_text())
+        return self._status_mb("VmHWM")
+
+    def anonymous_mb(self) -> float:
+        """Returns the resident memory without mapped files, whose pages the kernel can take back."""
+        return self._status_mb("RssAnon")
+
+    def _status_mb(self, field: str) -> float:
+        (kib,) = re.findall(rf"{field}:\s*(\d+)", Path(f"/proc/{self.pid}/status").read_text())
         return int(kib) * 1024 / 1e6
 
     def cpu_seconds(self) -> float:
@@ -100,22 +107,36 @@ def quotaapi(
     name: str, checkout: Path, namespaces: Sequence[Object] = (), workload: Workload = SHOOTS
 ) -> Iterator[Server]:
     """Runs a stand-alone quotaapi from a checkout that has a .venv. It knows the labels of `namespaces`."""
+    with etcd() as store, quotaapi_on(store, name, checkout, namespaces, workload) as server:
+        yield server
+
+
+@contextmanager
+def quotaapi_on(
+    store: Etcd,
+    name: str,
+    checkout: Path,
+    namespaces: Sequence[Object] = (),
+    workload: Workload = SHOOTS,
+    flags: Sequence[str] = (),
+) -> Iterator[Server]:
+    """Like `quotaapi`, but with an etcd that is already running, and with further flags."""
     program = str(checkout / ".venv/bin/quotaapi")
-    with etcd() as store:
-        directory, port = store.directory, reserved_port()
-        url = f"https://127.0.0.1:{port}"
-        command = [
-            *(program, "serve", "--stand-alone", *_shared_flags(store)),
-            *(f"--secure-port={port}", f"--data-dir={directory / 'server'}"),
-        ]
-        if namespaces:
-            manifests = directory / "manifests"
-            manifests.mkdir()
-            (manifests / "namespaces.yaml").write_text("\n---\n".join(map(json.dumps, namespaces)))
-            command.append(f"--admission-manifests-dir={manifests}")
-        with process(command, directory / "server.log", f"{url}/readyz") as pid:
-            verify = verify_command(program, store)
-            yield Server(name, pid, url, directory / "server", store, [workload], verify)
+    directory = store.directory
+    port = reserved_port()
+    url = f"https://127.0.0.1:{port}"
+    command = [
+        *(program, "serve", "--stand-alone", *_shared_flags(store), *flags),
+        *(f"--secure-port={port}", f"--data-dir={directory / 'server'}"),
+    ]
+    if namespaces:
+        manifests = directory / "manifests"
+        manifests.mkdir(exist_ok=True)
+        (manifests / "namespaces.yaml").write_text("\n---\n".join(map(json.dumps, namespaces)))
+        command.append(f"--admission-manifests-dir={manifests}")
+    with process(command, directory / "server.log", f"{url}/readyz") as pid:
+        verify = verify_command(program, store)
+        yield Server(name, pid, url, directory / "server", store, [workload], verify)
 
 
 def verify_command(program: str, store: Etcd) -> Sequence[str]:
@@ -193,7 +214,7 @@ def etcd_binary() -> str:
 
 
 @contextmanager
-def etcd() -> Iterator[Etcd]:
+def etcd(flags: Sequence[str] = ()) -> Iterator[Etcd]:
     """Runs an etcd in a temporary directory."""
     with tempfile.TemporaryDirectory(prefix="quotaapi-bench-") as name:
         directory = Path(name)
@@ -203,6 +224,7 @@ def etcd() -> Iterator[Etcd]:
             *(f"--listen-client-urls={url}", f"--advertise-client-urls={url}"),
             *(f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"),
             f"--initial-cluster=default={peer}",
+            *flags,
         ]
         with process(command, directory / "etcd.log", f"{url}/health") as pid:
             yield Etcd("etcd", pid, url, directory)

@@ -1,0 +1,229 @@
+"""One checkout's installation for the company, and the operations whose CPU time `--history` measures.
+
+Each measurement lasts until server and etcd are idle again, so it includes the background work that an operation causes.
+"""
+
+import asyncio
+import os
+import re
+import signal
+import subprocess
+import time
+import urllib.request
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from hack.bench import clients, past_days, servers
+from hack.bench.cluster import wait
+from hack.bench.company import FIRST_TEAM_PATH, Company
+from hack.bench.report import say
+from hack.bench.servers import TOKEN, BenchError, Server
+from hack.bench.workloads import Object
+
+_WAIT_SECONDS = 900
+_NO_HURRY = f"--request-timeout={_WAIT_SECONDS}s"
+_PATIENT_SERVER = (_NO_HURRY, f"--admission-timeout={_WAIT_SECONDS // 2}s")
+_QUIET_SECONDS = 1.5
+_QUIET_CORES = 0.03
+_RESYNC_SECONDS = 5
+
+
+class Site:
+    """Runs an etcd and a stand-alone server on `running`, and fills them with the company's quotas and claims.
+
+    `figures` collects the measurements by their name, with one value for each round.
+    """
+
+    def __init__(self, name: str, checkout: Path, company: Company, running: ExitStack) -> None:
+        self.name = name
+        self.company = company
+        self.figures: dict[str, list[float]] = defaultdict(list)
+        self.verify_peak_mb = 0.0
+        self._checkout = checkout
+        self.etcd = running.enter_context(servers.etcd(past_days.ETCD_FLAGS))
+        self._serving = running.enter_context(ExitStack())
+        say(f"{name}: creating {company.quotas:,} quotas")
+        # The namespaces appear afterwards, so that each of them joins its three quotas in one step.
+        self.server = self._serving.enter_context(
+            servers.quotaapi_on(self.etcd, name, checkout, flags=_PATIENT_SERVER)
+        )
+        company.create_quotas(self.server)
+        self.restart()
+        with self.measured("creating and starting all claims"):
+            company.create_claims(self.server)
+
+    def request(self, method: str, path: str, body: Object | None = None) -> Object:
+        return asyncio.run(clients.request(self.server, method, path, body))
+
+    @contextmanager
+    def measured(self, operation: str, repeats: int = 1) -> Iterator[None]:
+        """Records the CPU time that server and etcd spend on a block, which does the operation `repeats` times."""
+        server_before = self.server.cpu_seconds()
+        etcd_before = self.etcd.cpu_seconds()
+        yield
+        self._wait_quiet()
+        server_seconds = self.server.cpu_seconds() - server_before
+        etcd_seconds = self.etcd.cpu_seconds() - etcd_before
+        self._record(operation, server_seconds / repeats, etcd_seconds / repeats)
+
+    def _record(self, operation: str, seconds: float, etcd_seconds: float) -> None:
+        say(f"{self.name}: {operation}: {seconds:.3f} s, and etcd {etcd_seconds:.3f} s")
+        self.figures[f"{operation}: quotaapi"].append(seconds * 1e3)
+        self.figures[f"{operation}: etcd"].append(etcd_seconds * 1e3)
+
+    @contextmanager
+    def stopped(self) -> Iterator[None]:
+        """Stops the server for a block, and then starts another with empty caches."""
+        self._stop()
+        yield
+        self.server = self._serve()
+        self._wait_quiet()
+
+    def restart(self) -> None:
+        with self.stopped():
+            pass
+
+    def measure_start(self) -> None:
+        """Measures a start until the server has become the leader, and its controllers have nothing left to do."""
+        with self.stopped():
+            etcd_before = self.etcd.cpu_seconds()
+        self._record("start", self.server.cpu_seconds(), self.etcd.cpu_seconds() - etcd_before)
+        if not self._resyncs():
+            raise BenchError(f"{self.name} was idle before its controllers had run")
+
+    def measure_resync(self) -> None:
+        """Measures a server that does nothing but resync, and then replaces it with an ordinary one."""
+        self._stop()
+        self.server = self._serve(f"--resync-interval={_RESYNC_SECONDS}s")
+        wait("the first resync has ended", lambda: self._resyncs() > 0, _WAIT_SECONDS)
+        self._wait_quiet()
+        rounds_before = self._resyncs()
+        server_before = self.server.cpu_seconds()
+        etcd_before = self.etcd.cpu_seconds()
+        time.sleep(_RESYNC_SECONDS)
+        self._wait_quiet()
+        server_seconds = self.server.cpu_seconds() - server_before
+        etcd_seconds = self.etcd.cpu_seconds() - etcd_before
+        rounds = self._resyncs() - rounds_before
+        if not rounds:
+            raise BenchError(f"{self.name} was idle before its resync had ended")
+        self._record("resync", server_seconds / rounds, etcd_seconds / rounds)
+        self.restart()
+
+    def measure_verify(self) -> None:
+        """Measures `verify --continue` with no revisions to catch up on: the cost that each periodic run has."""
+        revision = self.etcd_request("maintenance/status", {})["header"]["revision"]
+        self.etcd_request("kv/compaction", {"revision": revision, "physical": True})
+        self._wait_quiet()
+        etcd_before = self.etcd.cpu_seconds()
+        command = [
+            self._program("quotaapi"),
+            "verify",
+            "--continue",
+            f"--etcd-servers={self.etcd.url}",
+        ]
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL) as child:
+            _, status, usage = os.wait4(child.pid, 0)
+        if status:
+            raise BenchError(f"the verification of {self.name} failed")
+        self._record(
+            "verify", usage.ru_utime + usage.ru_stime, self.etcd.cpu_seconds() - etcd_before
+        )
+        self.verify_peak_mb = usage.ru_maxrss * 1024 / 1e6
+
+    def measure_selector_edit(self) -> None:
+        """Measures an edit that takes one namespace out of a team's quota, and then undoes it."""
+        namespace = next(self.company.members()).namespace
+        excluded = {
+            "key": "kubernetes.io/metadata.name",
+            "operator": "NotIn",
+            "values": [namespace],
+        }
+        with self.measured("editing a selector", repeats=2):
+            for expressions in ([excluded], None):
+                patch = {"spec": {"namespaceSelector": {"matchExpressions": expressions}}}
+                self.request("PATCH", FIRST_TEAM_PATH, patch)
+                self._wait_quiet()
+
+    def measure_overview(self) -> None:
+        """Measures the first visit to the start page of this checkout's web UI."""
+        command = [self._program("quotaapi"), "ui", *self._connection_flags()]
+        browser = urllib.request.build_opener(
+            urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor()
+        )
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as web_ui:
+            try:
+                address = next(
+                    (line.strip() for line in web_ui.stdout or () if "token=" in line), ""
+                )
+                if not address:
+                    raise BenchError(f"the web UI of {self.name} did not start")
+                with (
+                    self.measured("overview"),
+                    browser.open(address, timeout=_WAIT_SECONDS) as page,
+                ):
+                    if b"team-" not in page.read():
+                        raise BenchError(f"the overview of {self.name} shows no team")
+            finally:
+                web_ui.kill()
+
+    def measure_report(self, month: str) -> str:
+        """Measures `kubectl quota report -A` for a month such as `2026-11`, and returns its output."""
+        command = [self._program("kubectl-quota"), "report", "-A", f"--month={month}"]
+        with self.measured("last month's report"):
+            done = subprocess.run(
+                [*command, *self._connection_flags()],
+                capture_output=True,
+                text=True,
+                timeout=_WAIT_SECONDS,
+                check=False,
+            )
+        if done.returncode:
+            raise BenchError(f"the report of {self.name} failed:\n{done.stderr}")
+        return done.stdout
+
+    def etcd_request(self, path: str, body: Object) -> Object:
+        return asyncio.run(clients.request(self.etcd, "POST", f"/v3/{path}", body))
+
+    def _serve(self, *flags: str) -> Server:
+        server = servers.quotaapi_on(
+            self.etcd,
+            self.name,
+            self._checkout,
+            self.company.manifests(),
+            flags=(*_PATIENT_SERVER, *flags),
+        )
+        return self._serving.enter_context(server)
+
+    def _stop(self) -> None:
+        """Lets the server shut down in order, so that the next one doesn't have to wait for the leader's lease."""
+        pid = self.server.pid
+        os.kill(pid, signal.SIGTERM)
+        without_reaping = os.WEXITED | os.WNOHANG | os.WNOWAIT
+        wait("the server has stopped", lambda: bool(os.waitid(os.P_PID, pid, without_reaping)))
+        self._serving.close()
+
+    def _wait_quiet(self) -> None:
+        def is_quiet() -> bool:
+            before = self.server.cpu_seconds() + self.etcd.cpu_seconds()
+            time.sleep(_QUIET_SECONDS)
+            spent = self.server.cpu_seconds() + self.etcd.cpu_seconds() - before
+            return spent < _QUIET_CORES * _QUIET_SECONDS
+
+        wait(f"{self.name} is idle", is_quiet, _WAIT_SECONDS)
+
+    def _resyncs(self) -> int:
+        metrics = asyncio.run(clients.read_text(self.server, "/metrics"))
+        (count,) = re.findall(r"^quotaapi_resync_rounds_total (\S+)", metrics, re.MULTILINE)
+        return int(float(count))
+
+    def _program(self, name: str) -> str:
+        return str(self._checkout / ".venv/bin" / name)
+
+    def _connection_flags(self) -> Sequence[str]:
+        return (
+            *(f"--server={self.server.url}", f"--token={TOKEN}"),
+            *("--insecure-skip-tls-verify", _NO_HURRY),
+        )

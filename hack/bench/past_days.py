@@ -1,0 +1,65 @@
+"""Writes the history of the company's spending straight into etcd, as the leader would have recorded it day by day.
+
+This is the only part of the benchmarks that imports the product, so that it always writes the present format.
+"""
+
+import asyncio
+import secrets
+from base64 import b64encode
+from collections.abc import Iterator, Mapping
+from datetime import date, timedelta
+from itertools import islice
+
+from admission.quota.books import Day, Owners, OwningQuota
+from admission.quota.history import encode_day
+from apis.garden.storage_keys import day_key, members_prefix
+from apis.meta.storage.record import NO_HEADER
+from apis.meta.types.quantity import nanos_of
+from hack.bench import clients
+from hack.bench.company import POD, Company, Member
+from hack.bench.servers import Etcd
+from hack.bench.workloads import Object
+from storage.etcd import records
+
+_RECORDS_PER_TXN = 900
+"""A record's position in its Txn has three digits."""
+
+ETCD_FLAGS = (f"--max-txn-ops={_RECORDS_PER_TXN}", f"--quota-backend-bytes={8 << 30}")
+
+
+def store(etcd: Etcd, company: Company, uids: Mapping[str, str], today: date, days: int) -> None:
+    """Stores spending for each namespace on each of the `days` before today. `uids` has the uid of each quota, by `namespace/name`."""
+    remaining = _records(company, uids, [today - timedelta(age) for age in range(days, 0, -1)])
+    while batch := list(islice(remaining, _RECORDS_PER_TXN)):
+        txn_id = secrets.token_hex(8).encode()
+        puts = [
+            _put(key, records.write_id(position, txn_id) + records.rest(NO_HEADER, body))
+            for position, (key, body) in enumerate(batch)
+        ]
+        asyncio.run(clients.request(etcd, "POST", "/v3/kv/txn", {"success": puts}))
+
+
+def _records(
+    company: Company, uids: Mapping[str, str], dates: list[date]
+) -> Iterator[tuple[str, bytes]]:
+    owners = {member.namespace: _owners(member, uids) for member in company.members()}
+    pod_hours = 24 * company.claims_per_namespace
+    daily = {metric: nanos_of(amount) * pod_hours for metric, amount in POD.items()}
+    for day in dates:
+        for number, (namespace, owner) in enumerate(owners.items()):
+            # No two records are equal, so that a reader can't gain from that.
+            spent = {metric: amount + number * day.toordinal() for metric, amount in daily.items()}
+            yield day_key(day, namespace), encode_day(Day(day, spent, owner))
+            if day.day == 1 or day == dates[0]:
+                for quota in owner.quotas:
+                    yield members_prefix(day, quota.name) + namespace, b"{}"
+
+
+def _owners(member: Member, uids: Mapping[str, str]) -> Owners:
+    quotas = tuple(OwningQuota(name, uids[name], parent) for name, parent in member.quotas)
+    return Owners(quotas, member.labels)
+
+
+def _put(key: str, value: bytes) -> Object:
+    pair = {"key": f"/registry/{key}".encode(), "value": value}
+    return {"request_put": {name: b64encode(data).decode() for name, data in pair.items()}}

@@ -1,0 +1,165 @@
+"""The measurements of `--history`: how the cost of reads and background work grows with a company's size and age."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import ExitStack
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+from hack.bench import past_days
+from hack.bench.company import FIRST_TEAM, FIRST_TEAM_PATH, Company
+from hack.bench.company_site import Site
+from hack.bench.report import Table, say
+from hack.bench.servers import BenchError
+from hack.bench.workloads import API_VERSION
+
+_SMALLER_BY = 4
+_TEAM_REPORTS = 20
+"""One team's report takes about as long as a tick of the clock that measures CPU time."""
+
+Figures = Mapping[str, Sequence[float]]
+
+
+class SizeAndAge:
+    """Measures the company with and without `days` of history, at a quarter of its size, and on another checkout.
+
+    The other checkout gets no history, because it may store that in another format. This favours the other checkout.
+    """
+
+    def __init__(
+        self, checkout: Path, other: Path | None, company: Company, days: int, rounds: int
+    ) -> None:
+        self._checkout = checkout
+        self._other = other
+        self._company = company
+        self._days = days
+        self._rounds = rounds
+        self._today = datetime.now(UTC).date()
+        self._end_of_last_month = self._today - timedelta(self._today.day)
+
+    def tables(self) -> Iterator[Table]:
+        """Runs all measurements. Raises BenchError if a report is incomplete or a verification fails.
+
+        The installations work at the same time. That shortens the run, and only their CPU time is compared.
+        """
+        company = self._company
+        smaller = replace(
+            company,
+            namespaces=company.namespaces // _SMALLER_BY,
+            quotas=company.quotas // _SMALLER_BY,
+        )
+        with ThreadPoolExecutor() as threads, ExitStack() as running:
+            small = threads.submit(self._of_smaller_company, smaller)
+            other = threads.submit(self._of_other_checkout, self._other) if self._other else None
+            for future in filter(None, (small, other)):
+                future.add_done_callback(_say_if_failed)
+            site = Site("this checkout", self._checkout, company, running)
+            filling = _take_figures(site)
+            young = self._background_work(site)
+            young_sizes = _sizes(site)
+            self._add_history(site)
+            old = self._background_work(site)
+            ages = (f"{self._days} days of history", "no history")
+            yield _table("CPU time, ms", ages, old, young)
+            reports = self._company_reports(site, has_history=True)
+            large = self._team_reports(site)
+            yield _table("size", ages, _sizes(site), young_sizes)
+            sizes = [f"{size.namespaces:,} namespaces" for size in (company, smaller)]
+            yield _table("CPU time, ms", sizes, large, small.result())
+            if other is not None:
+                checkouts = ("this checkout", "other checkout, no history")
+                yield _table("CPU time, ms", checkouts, filling | old | reports, other.result())
+
+    def _of_smaller_company(self, company: Company) -> Figures:
+        with ExitStack() as running:
+            site = Site("smaller company", self._checkout, company, running)
+            _take_figures(site)
+            self._add_history(site)
+            return self._team_reports(site)
+
+    def _of_other_checkout(self, checkout: Path) -> Figures:
+        with ExitStack() as running:
+            site = Site("other checkout", checkout, self._company, running)
+            reports = self._company_reports(site, has_history=False)
+            return reports | self._background_work(site)
+
+    def _add_history(self, site: Site) -> None:
+        say(f"{site.name}: storing {self._days} days of history")
+        quotas = site.request("GET", f"/apis/{API_VERSION}/quotas")["items"]
+        every_metadata = (quota["metadata"] for quota in quotas)
+        uids = {
+            f"{metadata['namespace']}/{metadata['name']}": metadata["uid"]
+            for metadata in every_metadata
+        }
+        with site.stopped():
+            past_days.store(site.etcd, site.company, uids, self._today, self._days)
+
+    def _background_work(self, site: Site) -> dict[str, list[float]]:
+        for _ in range(self._rounds):
+            site.measure_start()
+            site.measure_verify()
+            site.measure_selector_edit()
+            site.measure_resync()
+        return _take_figures(site)
+
+    def _company_reports(self, site: Site, *, has_history: bool) -> dict[str, list[float]]:
+        """Measures each report on a new server, so that it gains nothing from an earlier one."""
+        *_, last_member = site.company.members()
+        for _ in range(self._rounds):
+            site.restart()
+            site.measure_overview()
+            site.restart()
+            report = site.measure_report(f"{self._end_of_last_month:%Y-%m}")
+            if has_history and last_member.namespace not in report:
+                raise BenchError(f"last month's report lacks {last_member.namespace}")
+        return _take_figures(site)
+
+    def _team_reports(self, site: Site) -> dict[str, list[float]]:
+        """Measures last month's bill of one team, as its owner reads it and as finance does."""
+        period = f"from={self._end_of_last_month.replace(day=1)}&to={self._end_of_last_month}"
+        paths = {
+            "a team's usage and bill": f"{FIRST_TEAM_PATH}/usage?include=bill&{period}",
+            "the bill, for one team": f"/apis/{API_VERSION}/bills?quota={FIRST_TEAM}&{period}",
+        }
+        for _ in range(self._rounds):
+            for operation, path in paths.items():
+                with site.measured(operation, _TEAM_REPORTS):
+                    for _ in range(_TEAM_REPORTS):
+                        answer = site.request("GET", path)
+                        if not (answer.get("bill") or answer["items"][0])["rows"]:
+                            raise BenchError(f"{path} has no rows")
+        return _take_figures(site)
+
+
+def _say_if_failed(future: Future[Figures]) -> None:
+    """Reports a failure at once, because the result is only needed minutes later."""
+    if error := future.exception():
+        say(f"one installation has failed: {error!r}")
+
+
+def _take_figures(site: Site) -> dict[str, list[float]]:
+    """Returns the measurements since the previous call."""
+    figures = dict(site.figures)
+    site.figures.clear()
+    return figures
+
+
+def _sizes(site: Site) -> Figures:
+    status = site.etcd_request("maintenance/status", {})
+    return {
+        "etcd: database, MB": [int(status["dbSize"]) / 1e6],
+        "etcd: peak RSS, MB": [site.etcd.peak_resident_mb()],
+        "etcd: RSS without the mapped database, MB": [site.etcd.anonymous_mb()],
+        "server: peak RSS, MB": [site.server.peak_resident_mb()],
+        "verify: peak RSS, MB": [site.verify_peak_mb],
+    }
+
+
+def _table(title: str, columns: Sequence[str], *figures: Figures) -> Table:
+    table = Table(title, columns)
+    for column, rows in zip(columns, figures, strict=True):
+        for row, values in rows.items():
+            for value in values:
+                table.add(row, column, value)
+    return table
