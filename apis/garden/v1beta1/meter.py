@@ -104,7 +104,12 @@ _SPEC = Struct(
         "gpuWeights": MapOf(
             doc="For pods: how many GPUs one unit of an extended resource counts as, in `requests.nvidia.com/gpu`. "
             "By default, `nvidia.com/mig-Ng.*` counts as N/7, and `nvidia.com/gpu.shared` as 1.",
-            values=QuantityText(doc="The weight, such as `0.25`.", minimum="0", canonical=False),
+            values=QuantityText(
+                doc="The weight, such as `0.25`.",
+                minimum="0",
+                canonical=False,
+                instead_of_null="null is not a weight: leave the resource out to use its default",
+            ),
             max_properties=_MAX_GPU_WEIGHTS,
         ),
         "references": REFERENCES,

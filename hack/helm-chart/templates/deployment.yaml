@@ -47,11 +47,11 @@ spec:
         - --data-dir=/data
         - --tls-cert-file=/serving/tls.crt
         - --tls-private-key-file=/serving/tls.key
+        - --billing-labels={{ join "," .Values.billingLabels }}
         {{- include "quotaapi.etcdArgs" . | nindent 8 }}
         {{- with .Values.currency }}
         - --currency={{ . }}
         {{- end }}
-        - --billing-labels={{ join "," .Values.billingLabels }}
         {{- with .Values.extraArgs }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

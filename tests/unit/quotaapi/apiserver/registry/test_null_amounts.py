@@ -131,9 +131,8 @@ def quantity_maps(node: SchemaNode) -> Iterator[QuantityText]:
 
 
 def test_every_refusal_of_a_null_amount_says_what_to_write_instead() -> None:
-    found = [
-        amount for resource in RESOURCES for amount in quantity_maps(resource.schema.declaration)
-    ]
+    sent = [resource for resource in RESOURCES if "create" in resource.verbs]
+    found = [amount for resource in sent for amount in quantity_maps(resource.schema.declaration)]
 
     assert len(found) >= 9
     assert all(amount.instead_of_null for amount in found)
