@@ -14,7 +14,7 @@ A Meter withdraws `Ready` after each edit and during a backlog. That counts only
 not flap. A Meter that has never been ready gets no such credit: until `PATIENCE` is over, the status is Unknown.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final, NamedTuple
@@ -32,7 +32,7 @@ from apis.garden.v1beta1.meter_status import (
     ready_condition,
     shoot_of_cluster,
 )
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.metric_names import COST, canonical_metric, is_fixed_name
 from apis.garden.v1beta1.quota import selector_of
 from apis.meta.encoding import codec
 from apis.meta.types.selectors import LabelSelector
@@ -83,14 +83,25 @@ class MeterState:
         self.unready_since = min(map(parse_rfc3339, times), default=None)
         self.was_ready = parse_rfc3339(overall["lastTransitionTime"]) > parse_rfc3339(created)
 
+    def always_charges(self, metric: str) -> bool:
+        """Reports whether the Meter charges one of its canonical metrics even if no quota names it."""
+        priced = (canonical_metric(price["metric"]) for price in self.spec.get("prices") or ())
+        is_built_in = is_fixed_name(metric) or metric.startswith("count/")
+        return is_built_in or metric in self.metrics.named or metric in priced
+
 
 @dataclass(frozen=True, slots=True)
 class Metering:
-    """What can charge quotas at the time `now`: the Meters by name, and Shoots if there is a CloudProfile."""
+    """What can charge quotas at the time `now`: the Meters by name, and Shoots if there is a CloudProfile.
+
+    `ignored` returns the metrics that child quotas name in vain (`admission.meter_pricing.limited_metrics`). It reads
+    all quotas, so it is only called for a quota that has such a kind of metric.
+    """
 
     meters: Mapping[str, MeterState]
     has_profiles: bool
     now: datetime
+    ignored: Callable[[], Container[str]] = frozenset
 
     def charging(self, metric: str) -> list[MeterState]:
         """Returns the Meters that can charge a canonical metric."""
@@ -108,6 +119,7 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     meters = sorted({meter for each in charging.values() for meter in each}, key=lambda it: it.name)
     uncharged = [metric for metric, each in charging.items() if not each]
     found = list(_of_uncharged(uncharged, metering))
+    found += _of_ignored(charging, metering)
     for meter in meters:
         found += _of_meter(meter, metering.now)
         found += _of_namespaces(meter, namespaces) if meter.uses_selector else ()
@@ -149,6 +161,25 @@ def correction_of(metric: str, metering: Metering) -> str:
     if metric == COST and PODS in metering.meters:
         return "give the Meter pods prices with `kubectl edit meter pods`"
     return "create the Meter pods, and give it prices" if metric == COST else ""
+
+
+def _of_ignored(
+    charging: Mapping[str, Sequence[MeterState]], metering: Metering
+) -> Iterator[Verdict]:
+    """Yields a fault if the meter leaves out some metrics because child quotas name too many."""
+    ignored = [
+        metric
+        for metric, meters in charging.items()
+        if meters
+        and not any(meter.always_charges(metric) for meter in meters)
+        and metric in metering.ignored()
+    ]
+    if ignored:
+        message = (
+            f"{some_names(ignored)} is not charged, because the child quotas of one top-level quota name too many "
+            "metrics: ask an administrator to add a limit for it to the top-level quota"
+        )
+        yield Verdict("False", "TooManyMetrics", message)
 
 
 def _of_action(quota: Object) -> Iterator[Verdict]:

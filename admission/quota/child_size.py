@@ -3,7 +3,7 @@
 Each write of a claim stores the ledgers of up to 16 quotas in one etcd transaction, and a shared quota is its own
 ledger. Department admins write child quotas, so those must be small enough that the transaction always fits. Otherwise
 the meter couldn't record that the department's pods are running. `admission.quota.grants` and
-`quotaapi.meter.limited_metrics` bound the other parts of these ledgers.
+`admission.meter_pricing.limited_metrics` bound the other parts of these ledgers.
 """
 
 from typing import Final

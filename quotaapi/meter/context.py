@@ -4,6 +4,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
+from admission.meter_pricing.limited_metrics import Quota, limited_by, parse_quota
 from apis.garden.v1beta1.quota import MAX_DEPTH
 from apis.meta.clock import utc_now
 from apis.meta.unstructured import dict_at
@@ -15,7 +16,6 @@ from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.listing import list_all
 from quotaapi.meter.batches import Batcher
 from quotaapi.meter.keys import CLAIMS, METERS, ApiResource
-from quotaapi.meter.limited_metrics import Quota, limited_by, parse_quota
 from quotaapi.meter.live_reads import read
 from quotaapi.meter.settings import MeterSettings
 

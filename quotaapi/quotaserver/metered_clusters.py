@@ -3,11 +3,13 @@
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
+from functools import cache
 from typing import TYPE_CHECKING, Final
 
 from admission.enforcement import Metering, MeterState
+from admission.meter_pricing.limited_metrics import ignored_in, parse_quota
 from admission.parsed_records import ParsedRecords
-from apis.garden.storage_keys import object_key, resource_prefix
+from apis.garden.storage_keys import object_key, resource_prefix, split_object_key
 from apis.garden.v1beta1.meter import METER, group_and_resource
 from apis.garden.v1beta1.quota import QUOTA, Scope, parent_of
 from apis.garden.v1beta1.register import CLOUD_PROFILE
@@ -52,7 +54,12 @@ class MeteredClusterReader:
         )
         profiles = await self._reader.list(resource_prefix(CLOUD_PROFILE.plural), ListOptions(0))
         meters = {state.name: state for state in map(self._states.of_record, page.records)}
-        return Metering(meters, bool(profiles.records), self._clock())
+        return Metering(meters, bool(profiles.records), self._clock(), cache(self._ignored))
+
+    def _ignored(self) -> frozenset[str]:
+        records = self._reader.cached(resource_prefix(QUOTA.plural)) or ()
+        quotas = {split_object_key(record.key)[1:]: record.object() for record in records}
+        return ignored_in({key: parse_quota(quota) for key, quota in quotas.items()})
 
     async def selected_by(self, quota: Object) -> Mapping[str, Object] | None:
         selector = LabelSelector.of_object(quota["spec"]["namespaceSelector"])

@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import yaml
 
+from admission.meter_pricing.limited_metrics import MAX_ADDED_NAMES
 from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.quota import ready_condition
 from apis.meta.field_errors import go_quote
@@ -275,3 +276,30 @@ async def test_no_client_can_set_the_condition(api: Api) -> None:
     answer = await api.request("PATCH", f"{QUOTA}/status", patch, headers=MERGE)
 
     assert (enforced_condition(answer.body) or {})["status"] == "False"
+
+
+async def test_a_limit_that_older_siblings_have_displaced_is_not_enforced(
+    api: Api, clock: SetClock
+) -> None:
+    parent = a_quota(name="company", namespace="platform", scope="shared", selects={})
+    invented = [f"requests.x.io/m{number}" for number in range(MAX_ADDED_NAMES)]
+
+    def child(name: str, metrics: list[str], selects: dict[str, str]) -> Object:
+        limits = dict.fromkeys(metrics, "1")
+        return a_quota(
+            name=name, scope="shared", metrics=limits, selects=selects, parent="platform/company"
+        )
+
+    async def reason_is(expected: str) -> bool:
+        condition = enforced_condition((await api.request("GET", QUOTA)).body) or {}
+        return bool(condition.get("reason") == expected)
+
+    await api.have(a_meter(), parent, child("older", invented, {"team": "red"}))
+    await report(api, clock, "True")
+    await api.have(child("quota", ["requests.x.io/fpga"], BLUE))
+    await until(lambda: reason_is("TooManyMetrics"))
+
+    await api.patch(
+        "Quota", "platform", "company", {"spec": {"metrics": {"requests.x.io/fpga": "9"}}}
+    )
+    await until(lambda: reason_is("Metered"))

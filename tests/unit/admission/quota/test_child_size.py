@@ -6,12 +6,12 @@ from itertools import count
 
 import pytest
 
+from admission.meter_pricing.limited_metrics import MAX_ADDED_CHARACTERS, MAX_ADDED_NAMES
 from admission.quota.selection import MAX_QUOTAS
 from admission.quota.spending import MAX_IDLE_NAMES
 from apis.meta.encoding import codec
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
-from quotaapi.meter.limited_metrics import MAX_ADDED_CHARACTERS, MAX_ADDED_NAMES
 from tests.builders import a_claim, a_quota, a_request
 from tests.fakes.quota_simulator import QuotaSimulator
 from tests.unit.admission.plugins.test_child_quotas import Department

@@ -4,9 +4,9 @@ from collections.abc import Iterable
 
 import pytest
 
+from admission.meter_pricing.limited_metrics import limited_by, parse_quota
 from apis.meta.values import Object
 from quotaapi.kube.keys import key_of
-from quotaapi.meter.limited_metrics import limited_by, parse_quota
 from tests.builders import a_quota
 
 

@@ -7,11 +7,13 @@ its ledgers until etcd refuses those writes, and its pods would then spend nothi
 
 So the names of a top-level quota with a selector always count, because only administrators can create one. Its
 descendants together can add a bounded number. Any other quota selects no namespace, and its names are ignored.
+
+The server applies the same rule, so that a quota whose limit is ignored doesn't claim to be enforced.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
-from typing import Final
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final, TypeVar
 
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.metric_names import is_fixed_name
@@ -19,11 +21,13 @@ from apis.garden.v1beta1.quota import MAX_DEPTH, parent_of
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object, valueclass
-from quotaapi.kube.keys import Key
 
 MAX_ADDED_NAMES: Final = 64
 MAX_ADDED_CHARACTERS: Final = 2048
 """The bounds on the names that the descendants of one quota add. Built-in metrics don't count."""
+
+Key = TypeVar("Key", bound=tuple[str, str])
+"""The namespace and name of a quota."""
 
 
 @valueclass
@@ -33,7 +37,7 @@ class Quota:
     metrics: frozenset[str]
     selects: bool
     shared_by: LabelSelector | None
-    parent: Key | None
+    parent: tuple[str, str] | None
     created: str
 
 
@@ -44,26 +48,42 @@ def parse_quota(quota: Object) -> Quota:
         metrics=frozenset(limited_metrics(at(quota, "spec"))),
         selects=selector is not None,
         shared_by=LabelSelector.of_object(selector) if is_shared else None,
-        parent=Key(*parent) if (parent := parent_of(quota)) else None,
+        parent=parent_of(quota),
         created=text_at(quota, "metadata", "creationTimestamp"),
     )
 
 
 def limited_by(quotas: Mapping[Key, Quota]) -> frozenset[str]:
     """Returns the canonical metrics that count because the quotas name them."""
-    children: defaultdict[Key, list[Key]] = defaultdict(list)
-    for key in sorted(quotas, key=lambda key: (quotas[key].created, key)):
-        if parent := quotas[key].parent:
-            children[parent].append(key)
     limited: set[str] = set()
-    for key, root in quotas.items():
-        if root.selects and root.parent is None:
-            limited |= root.metrics
-            limited |= _added(root, (quotas[child] for child in _descendants(key, children)))
+    for root, descendants in _trees(quotas):
+        limited |= root.metrics | _added(root, descendants)
     return frozenset(limited)
 
 
-def _descendants(root: Key, children: Mapping[Key, list[Key]]) -> Iterator[Key]:
+def ignored_in(quotas: Mapping[Key, Quota]) -> frozenset[str]:
+    """Returns the canonical metrics that child quotas name, but that don't count because of the bounds."""
+    named = {
+        metric
+        for _, descendants in _trees(quotas)
+        for quota in descendants
+        for metric in quota.metrics
+    }
+    return frozenset(named - limited_by(quotas))
+
+
+def _trees(quotas: Mapping[Key, Quota]) -> Iterator[tuple[Quota, list[Quota]]]:
+    """Yields each top-level quota with a selector, and its descendants."""
+    children: defaultdict[tuple[str, str], list[Key]] = defaultdict(list)
+    for key in sorted(quotas, key=lambda key: (quotas[key].created, key)):
+        if parent := quotas[key].parent:
+            children[parent].append(key)
+    for key, root in quotas.items():
+        if root.selects and root.parent is None:
+            yield root, [quotas[child] for child in _descendants(key, children)]
+
+
+def _descendants(root: Key, children: Mapping[tuple[str, str], list[Key]]) -> Iterator[Key]:
     """Yields the descendants of a quota level by level, so that none can displace the names of its ancestors."""
     level = [root]
     for _ in range(MAX_DEPTH - 1):
@@ -71,7 +91,7 @@ def _descendants(root: Key, children: Mapping[Key, list[Key]]) -> Iterator[Key]:
         yield from level
 
 
-def _added(root: Quota, descendants: Iterator[Quota]) -> set[str]:
+def _added(root: Quota, descendants: Iterable[Quota]) -> set[str]:
     """Returns the names that descendants add to those of their root, in order, as far as the bounds allow."""
     built_in: set[str] = set()
     added: set[str] = set()
