@@ -125,7 +125,7 @@ class MeterContext:
                 return False
             if found.parent is None:
                 return True
-            quota = found.parent
+            quota = Key(*found.parent)
         return False
 
     def shares_any_quota(self, namespace: str, others: Iterable[str]) -> bool:
