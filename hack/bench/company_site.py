@@ -113,7 +113,10 @@ class Site:
         self.restart()
 
     def measure_verify(self) -> None:
-        """Measures `verify --continue` with no revisions to catch up on: the cost that each periodic run has."""
+        """Measures `verify --continue` with no revisions to catch up on: the cost that each periodic run has.
+
+        This compacts etcd first, so from the second time on, `verify` says that it has missed some revisions.
+        """
         revision = self.etcd_request("maintenance/status", {})["header"]["revision"]
         self.etcd_request("kv/compaction", {"revision": revision, "physical": True})
         self._wait_quiet()

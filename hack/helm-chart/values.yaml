@@ -22,7 +22,7 @@ etcd:
   members: 0
   # StorageClass of its volumes, which should be SSDs. Empty: the cluster's default. Cannot be changed later.
   storageClass: ""
-  # Size in GiB at which its database is [full](operations.md#etcd-is-full). A member's memory is limited to the same size. The default suffices for 80,000 pods.
+  # Size in GiB at which its database is [full](operations.md#etcd-is-full). A member's memory is limited to the same size. The default suffices for 80,000 pods, or for 40,000 pods in 2,000 namespaces. For [5,000 namespaces](operations.md#many-namespaces), set 4.
   quotaGiB: 2
   # Size of each volume in GiB: at least four times `quotaGiB`, so that a restore fits. Cannot be changed later.
   volumeGiB: 8
