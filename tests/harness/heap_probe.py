@@ -61,8 +61,8 @@ def _answer(path: Path) -> None:
     gc.unfreeze()
     holders: Counter[str] = Counter()
     for holder in gc.get_objects():
-        module = type(holder).__module__
-        if isinstance(module, str) and module.startswith(_PACKAGES):
+        module = str(type(holder).__module__)  # For some metaclasses, it is a descriptor.
+        if module.startswith(_PACKAGES):
             holders[f"{module}.{type(holder).__name__}"] += _count(holder, word, _DEPTH)
     written = path.with_suffix(".new")
     written.write_bytes(encode(dict(+holders)))
