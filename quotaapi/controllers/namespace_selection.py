@@ -107,6 +107,8 @@ class _Selections:
         """By namespace, the keys of the quotas that select it beyond `MAX_QUOTAS`."""
         self._selected: dict[str, Selection] = {}
         """The selection that each namespace should have."""
+        self._compared: dict[str, Object | None] = {}
+        """The Namespace that each of those selections follows from. It may have been looked up, and not be in the cache."""
 
     async def reconcile(self, _key: str) -> Again:
         """Updates the selections, and then the conditions."""
@@ -129,6 +131,7 @@ class _Selections:
         self._selected = {
             name: selection for name, selection in self._selected.items() if name in self._right
         }
+        self._compared = {name: self._compared[name] for name in self._right}
         changed = [name for name in seen if name not in self._right]
         behind: set[str] = set()
         try:
@@ -152,7 +155,7 @@ class _Selections:
         self._right = {
             name: seen
             for name, seen in self._right.items()
-            if not changes.affect(self._selected[name], seen.namespace)
+            if not changes.affect(self._selected[name], self._compared[name])
         }
 
     def _look(self, selectors: Selectors) -> Mapping[str, _Seen] | None:
@@ -184,6 +187,7 @@ class _Selections:
                     waiting = set()
                     return
             namespace = namespace or await self._namespaces.namespace(name)
+            self._compared[name] = namespace
             wanted = self._selected[name] = selectors.select(name, namespace, stored)
             if namespace is not None and wanted.excess:
                 self._left_out[name] = [q.key for q in selectors.matching(namespace)[MAX_QUOTAS:]]

@@ -386,3 +386,17 @@ async def test_a_changed_selector_is_compared_only_with_the_namespaces_it_can_af
         await platform.round()
 
     assert {call.args[1] for call in select.call_args_list} == {"red", "green"}
+
+
+async def test_a_new_selector_reaches_a_namespace_that_is_not_in_the_cache(
+    platform: Platform,
+) -> None:
+    """On a stand-alone server, that is every namespace without a manifest."""
+    platform.namespaces.cached = {}
+    await platform.fill("a")
+    await platform.round()
+
+    await platform.quota()
+    await platform.round()
+
+    assert platform.used() == 1
