@@ -83,7 +83,8 @@ class Chain:
     def _step(
         self, kind: str, attributes: Attributes, plugins: Sequence[object], runs: Sequence[_Run]
     ) -> "_Step":
-        resource, operation = attributes.resource, attributes.operation
+        resource = attributes.resource
+        operation = attributes.operation
         concerned = [
             (type(plugin).__name__, run)
             for plugin, run in zip(plugins, runs, strict=True)
@@ -113,7 +114,8 @@ class _Step:
         ]
 
     async def run(self, attributes: Attributes) -> None:
-        clock, name = time.monotonic, ""
+        clock = time.monotonic
+        name = ""
         started = before = clock()
         try:
             for name, run, seconds in self._plugins:  # noqa: B007 -- for the refusal
@@ -139,7 +141,8 @@ class MeasuredAdmission:
         self._inner = inner
 
     async def admit(self, write: ObjectWrite) -> Committed | None:
-        started, rejected = time.monotonic(), "false"
+        started = time.monotonic()
+        rejected = "false"
         try:
             return await self._inner.admit(write)
         except StatusError:

@@ -77,7 +77,8 @@ class MeterState:
         self.is_skipped = bool(clusters) and all(map(is_skipped, clusters))
         self.has_observer = any(each.get("reason") == OBSERVING for each in own)
         self.has_emergency = any(ready.get("reason") == EMERGENCY_SWITCH for ready in own)
-        created, overall = meter["metadata"]["creationTimestamp"], ready_condition(meter["status"])
+        created = meter["metadata"]["creationTimestamp"]
+        overall = ready_condition(meter["status"])
         behind = [each for each in (own if clusters else [overall]) if each.get("status") != "True"]
         times = (text_at(each, "lastTransitionTime") or created for each in behind)
         self.unready_since = min(map(parse_rfc3339, times), default=None)
@@ -207,7 +208,8 @@ def _of_uncharged(metrics: Sequence[str], metering: Metering) -> Iterator[Verdic
 
 def _of_meter(meter: MeterState, now: datetime) -> Iterator[Verdict]:
     """Yields what keeps a Meter from refusing in any namespace."""
-    subject, see = f"the Meter {meter.name}", f"`kubectl describe meter {meter.name}` says why"
+    subject = f"the Meter {meter.name}"
+    see = f"`kubectl describe meter {meter.name}` says why"
     if meter.has_emergency:
         undo = f"kubectl annotate validatingwebhookconfiguration quotaapi-meter {EMERGENCY_ANNOTATION}-"
         message = f"a cluster's emergency switch is on, so {subject} refuses nothing there: to turn it off, run `{undo}`"
@@ -242,7 +244,8 @@ def _of_namespaces(meter: MeterState, namespaces: Mapping[str, Object] | None) -
         and not meter.selector.matches(dict_at(namespace, "metadata", "labels"))
     )
     if left_out:
-        command, selector = f"kubectl edit meter {meter.name}", meter.spec["namespaceSelector"]
+        command = f"kubectl edit meter {meter.name}"
+        selector = meter.spec["namespaceSelector"]
         labels = [f"{key}={value}" for key, value in dict_at(selector, "matchLabels").items()]
         # The label with a namespace's name cannot be changed.
         if not selector.get("matchExpressions") and _NAME_LABEL not in dict_at(

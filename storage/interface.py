@@ -68,7 +68,8 @@ class Event:
     @property
     def shown_bytes(self) -> int:
         """The size of the largest value that a watcher can get for this event."""
-        size, previous = len(self.record.body), self.previous_record
+        size = len(self.record.body)
+        previous = self.previous_record
         return size if previous is None else max(size, len(previous.body))
 
 

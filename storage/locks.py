@@ -62,7 +62,9 @@ class LockTable(Generic[Ticket]):
 
     def try_lock(self, exclusive: Collection[str], shared: Collection[str]) -> bool:
         """Locks all keys or none. The collections must be disjoint and free of duplicates."""
-        held, shares, waiting = self._exclusive, self._shared, self._waiting
+        held = self._exclusive
+        shares = self._shared
+        waiting = self._waiting
         if any(key in held or key in shares or key in waiting for key in exclusive):
             return False
         if any(key in held or key in waiting for key in shared):
@@ -121,7 +123,8 @@ class BatchLock:
         self._shared = shared
 
     def release(self) -> None:
-        locks, self._locks = self._locks, None
+        locks = self._locks
+        self._locks = None
         if locks is not None:
             locks.release(self._exclusive, self._shared)
 

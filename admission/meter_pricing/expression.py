@@ -56,7 +56,10 @@ class Unpriceable(Exception):
         text = " ".join(expression.split())
         text = text if len(text) <= _SHOWN else f"{text[:_SHOWN]}..."
         super().__init__(f"{problem} (in the Meter's {field}: {text})" if field else problem)
-        self.problem, self.field, self.expression, self.read = problem, field, expression, read
+        self.problem = problem
+        self.field = field
+        self.expression = expression
+        self.read = read
 
 
 class InnerFailure(EvaluationError):

@@ -100,7 +100,8 @@ class Program:
         return resolve
 
     def _charge(self, path: str, entry: Object) -> Charge:
-        for_each, scope = self._optional(path, entry, "forEach", self._scope), dict(self._scope)
+        for_each = self._optional(path, entry, "forEach", self._scope)
+        scope = dict(self._scope)
         if for_each is not None:
             scope[ITEM] = lambda frame: frame.bound[ITEM]
         times = self._optional(path, entry, "times", scope)
@@ -112,7 +113,8 @@ class Program:
         return self._compile(path, entry, key, scope) if entry.get(key) else None
 
     def _compile(self, path: str, entry: Object, key: str, scope: Declarations) -> FieldExpression:
-        field, text = f"{path}.{key}", entry[key]
+        field = f"{path}.{key}"
+        text = entry[key]
         try:
             program = compile_expression(text, scope, DIALECT)
         except CompilationError as error:

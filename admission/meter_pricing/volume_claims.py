@@ -12,7 +12,8 @@ _BETA_CLASS: Final = "volume.beta.kubernetes.io/storage-class"
 
 def volume_claim_usage(claim: Object, *, in_shoot: bool) -> Usage:
     """Returns the usage of a volume claim. Raises ValueError for an invalid quantity."""
-    spec, status = claim.get("spec") or {}, claim.get("status") or {}
+    spec = claim.get("spec") or {}
+    status = claim.get("status") or {}
     size = amounts((spec.get("resources") or {}).get("requests")).get("storage", 0)
     size = max(size, amounts(status.get("allocatedResources")).get("storage", 0))
     return _usage(claim, size, in_shoot)

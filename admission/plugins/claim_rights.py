@@ -33,7 +33,8 @@ class ClaimRights:
     async def validate(self, attributes: Attributes) -> None:
         if attributes.subresource:
             return
-        obj, old = attributes.obj, attributes.old
+        obj = attributes.obj
+        old = attributes.old
         is_protected = attributes.name.startswith(METERED_PREFIX) or any(
             text_at(each, "spec", "objectRef", "cluster") for each in (obj, old)
         )

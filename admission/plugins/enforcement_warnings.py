@@ -55,7 +55,8 @@ class EnforcementWarnings:
                 attributes.warnings.append(_NO_SELECTOR)
 
     async def _of_meter(self, meter: Object) -> list[str]:
-        name, version = meter["metadata"]["name"], meter["spec"]["version"]
+        name = meter["metadata"]["name"]
+        version = meter["spec"]["version"]
         served = await self._clusters.served_versions(name)
         if not served or version in served:
             return []

@@ -42,7 +42,8 @@ class ExpirationAnnotation:
         if isinstance(attributes, CreateAttributes):
             verdict = await self._on_create(attributes)
         elif is_terminating(attributes.old):
-            after, before = annotations_of(attributes.obj), annotations_of(attributes.old)
+            after = annotations_of(attributes.obj)
+            before = annotations_of(attributes.old)
             verdict = on_terminating_update(after, before)
         else:
             verdict = await self._on_update(attributes)
@@ -57,7 +58,8 @@ class ExpirationAnnotation:
 
     async def _keep_deadlines(self, attributes: WriteAttributes) -> None:
         """Keeps the deadlines that spent budgets have set. Only their sponsors may postpone them."""
-        given, metadata = annotations_of(attributes.obj), attributes.obj["metadata"]
+        given = annotations_of(attributes.obj)
+        metadata = attributes.obj["metadata"]
         stored = annotations_of(attributes.old) if isinstance(attributes, UpdateAttributes) else {}
         annotations, postponed = with_deadlines(given, stored)
         if faults := await self._unsponsored(attributes, postponed):
@@ -77,7 +79,8 @@ class ExpirationAnnotation:
 
     async def _on_update(self, attributes: UpdateAttributes) -> ExpirationDecision:
         old = attributes.old
-        after, before = annotations_of(attributes.obj), annotations_of(old)
+        after = annotations_of(attributes.obj)
+        before = annotations_of(old)
         if all(after.get(name) == before.get(name) for name in (EXPIRATION, CREATION_TIME)):
             return ExpirationDecision()
         # The binding is immutable, so the stored shoot names the one that counts.

@@ -57,7 +57,8 @@ class LimitRanger:
         )
 
     async def validate(self, attributes: Attributes) -> None:
-        obj, old = attributes.obj, attributes.old
+        obj = attributes.obj
+        old = attributes.old
         if obj is None:
             return
         if attributes.resource is SHOOT_LIMIT_RANGE:
@@ -80,9 +81,11 @@ class LimitRanger:
         ranges = await self._of_namespace(attributes.namespace)
         if not ranges:
             return None
-        profile, stored = await self._profile(shoot), None
+        profile = await self._profile(shoot)
+        stored = None
         if attributes.old is not None:
-            namespace, name = attributes.namespace, attributes.name
+            namespace = attributes.namespace
+            name = attributes.name
             stored = await self._shoots.stored_prices(namespace, name)
         return ShootBounds(ranges, profile, stored)
 

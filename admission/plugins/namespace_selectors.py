@@ -28,9 +28,13 @@ class NamespaceSelectors:
     async def validate(self, attributes: Attributes) -> None:
         if attributes.obj is None or selector_of(attributes.obj) == selector_of(attributes.old):
             return
-        verb, target, what = "update", ("", ""), "quotas in all namespaces"
+        verb = "update"
+        target = ("", "")
+        what = "quotas in all namespaces"
         if (parent := parent_of(attributes.obj)) is not None:
-            verb, target, what = DIVIDE, parent, f"the quota {'/'.join(parent)}"
+            verb = DIVIDE
+            target = parent
+            what = f"the quota {'/'.join(parent)}"
         if not await self._rights.may(attributes.user, verb, QUOTA.group, QUOTA.plural, *target):
             raise attributes.forbidden(
                 f"User {go_quote(attributes.user.name)} cannot set spec.namespaceSelector: "

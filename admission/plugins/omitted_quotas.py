@@ -49,7 +49,8 @@ class OmittedQuotaWarnings:
         return resource.kind in BINDING_PLURALS
 
     async def validate(self, attributes: Attributes) -> None:
-        obj, old = attributes.obj, attributes.old
+        obj = attributes.obj
+        old = attributes.old
         if obj is None or (old is not None and quota_keys(old) == quota_keys(obj)):
             return
         key = object_key(attributes.resource.plural, attributes.namespace, attributes.name)

@@ -30,7 +30,8 @@ class ProtectedFinalizers:
         removed = [name for name in self._protected if name in before and name not in after]
         if not removed:
             return
-        user, resource = attributes.user, attributes.resource
+        user = attributes.user
+        resource = attributes.resource
         finalizers = f"{resource.plural}/finalizers"
         if not await self._rights.may(
             user, "update", resource.group, finalizers, attributes.namespace, attributes.name

@@ -83,7 +83,8 @@ class ReferenceManager:
 
     async def _shoot(self, attributes: Attributes, shoot: Object) -> None:
         """Checks the profile. A stored shoot may outlive it, since its prices are stored with it."""
-        cloud, old = shoot["spec"]["cloud"], attributes.old
+        cloud = shoot["spec"]["cloud"]
+        old = attributes.old
         provider = provider_of(cloud)
         if old is not None and provider_of(old["spec"]["cloud"]) == provider:
             return
@@ -109,7 +110,8 @@ class ReferenceManager:
                 raise
             return  # Only a warning depends on the answer.
         if exists is False:
-            name, secret = split_object_key(key)[2], "/".join(binding.secret)
+            name = split_object_key(key)[2]
+            secret = "/".join(binding.secret)
             why = f"its secret binding {name} names the secret {secret}, which does not exist"
             if binding.allows_missing:
                 raise attributes.forbidden(why)

@@ -25,7 +25,8 @@ class ResourceQuota:
         self._count = count
 
     async def validate(self, attributes: Attributes) -> None:
-        resource, namespace = attributes.resource, attributes.namespace
+        resource = attributes.resource
+        namespace = attributes.namespace
         if not isinstance(attributes, CreateAttributes) or not namespace:
             return
         if FOR_OBSERVATION in attributes.relied_on:

@@ -62,7 +62,9 @@ class StorageLimits:
 
     async def _check_size(self, attributes: Attributes, obj: Object) -> None:
         """Raises 413 for an object that is too large. One that already was may keep its size or shrink."""
-        resource, old, size = attributes.resource, attributes.old, _size(obj)
+        resource = attributes.resource
+        old = attributes.old
+        size = _size(obj)
         for_members = int(resource.max_bytes * _MEMBERS_SHARE)
         if size <= for_members or (old is not None and codec.json_equal(obj, old)):
             return
@@ -82,7 +84,8 @@ class StorageLimits:
 
     async def _check_labels(self, attributes: Attributes, obj: Object) -> None:
         """Raises 413 if a member adds labels beyond the limit."""
-        count, old = _label_count(obj), attributes.old
+        count = _label_count(obj)
+        old = attributes.old
         allowed = max(_MEMBERS_LABELS, 0 if old is None else _label_count(old))
         if count > allowed and await self._is_member(attributes):
             raise errors.entity_too_large(

@@ -38,7 +38,8 @@ class Enforcement:
             self._deny(_subject(policy, binding), f"failed to configure {what}: {error}", "Invalid")
 
     def failed(self, policy: AdmissionPolicy, binding: PolicyBinding, check: FailedCheck) -> None:
-        subject, actions = _subject(policy, binding), binding.actions
+        subject = _subject(policy, binding)
+        actions = binding.actions
         if check.error_type and policy.ignores_errors:
             actions = ["Allow"]
         elif check.index is None:

@@ -177,7 +177,8 @@ class Activation:
             namespaceObject=namespace,
             variables={},
         )
-        self._inputs.attributes, self._inputs.decisions = attributes, {}
+        self._inputs.attributes = attributes
+        self._inputs.decisions = {}
 
     async def evaluate(self, expression: Expression, *result_types: type) -> Any:
         """Returns the result, which has one of `result_types`. Raises ExpressionError with kube-apiserver's message."""
@@ -190,7 +191,8 @@ class Activation:
                 "out_of_budget",
             )
         limit = self._runtime.cost_limit
-        frame, problem = Frame(self._inputs, limit), ""
+        frame = Frame(self._inputs, limit)
+        problem = ""
         try:
             while True:
                 try:

@@ -51,7 +51,9 @@ class ValidatingAdmissionPolicy:
         runtime: Runtime,
     ) -> None:
         self._group = group
-        self._source, self._namespaces, self._runtime = source, namespaces, runtime
+        self._source = source
+        self._namespaces = namespaces
+        self._runtime = runtime
         self._policies: dict[str, _CompiledPolicy] | None = None
         self._bindings: dict[str, list[PolicyBinding]] | None = None
         source.follow(POLICIES, self._set_policies)
@@ -77,7 +79,8 @@ class ValidatingAdmissionPolicy:
             self._bindings.setdefault(binding.policy_name, []).append(binding)
 
     async def validate(self, attributes: Attributes) -> None:
-        policies, bindings = self._policies, self._bindings
+        policies = self._policies
+        bindings = self._bindings
         if policies is None or bindings is None:
             raise errors.forbidden(
                 attributes.resource, attributes.name, "not yet ready to handle request"
@@ -97,7 +100,8 @@ class ValidatingAdmissionPolicy:
     async def _apply(
         self, compiled: _CompiledPolicy, binding: PolicyBinding, enforcement: Enforcement
     ) -> None:
-        policy, attributes = compiled.policy, enforcement.attributes
+        policy = compiled.policy
+        attributes = enforcement.attributes
         selected: Sequence[Object | None] = (None,)
         try:
             if not await binding.matches(attributes, self._namespaces):

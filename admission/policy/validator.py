@@ -67,7 +67,8 @@ class PolicyValidator:
         for variable in spec.get("variables") or ():
             expression = Expression(variable["expression"], {**scope, **AUTHORIZER})
             scope[f"variables.{variable['name']}"] = lazy_variable(variable["name"], expression)
-        conditions, labels = spec.get("matchConditions"), (name, "policy", "validate")
+        conditions = spec.get("matchConditions")
+        labels = (name, "policy", "validate")
         self._conditions = MatchConditions(conditions, labels, scope) if conditions else None
         self._validations = [_Validation(each, scope) for each in spec.get("validations") or ()]
         self._annotations = {
@@ -89,7 +90,8 @@ class PolicyValidator:
             except ExpressionError as error:
                 return [self._failure(0, error, started)], {}
         activation = Activation(attributes, self._runtime, params, namespace)
-        failures, annotations = await self._check(activation), {}
+        failures = await self._check(activation)
+        annotations = {}
         for key, expression in self._annotations.items():
             started = time.monotonic()
             try:

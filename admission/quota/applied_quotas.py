@@ -81,7 +81,8 @@ class AppliedQuotas:
         """Yields the objects by name, without resourceVersion. `quotas` has the stored quotas by key."""
         targets = (charge_target(view, self._namespace) for view in self._in_force(quotas))
         for target in sorted(targets, key=lambda target: target.usage):
-            quota, usage = quotas[target.quota], self._usages.get(target.usage)
+            quota = quotas[target.quota]
+            usage = self._usages.get(target.usage)
             idle_key = idle_spending_key(target.usage)
             known = {
                 idle_key: Snapshot(idle_key, self._usages.get(idle_key)),
@@ -122,7 +123,9 @@ def _object(account: QuotaAccount, quota: Object, status: Object) -> Object:
 
 
 def _status(account: QuotaAccount, bindings: Sequence[str], kinds: ChargedKinds) -> Object:
-    limits, used, here = account.limits, account.used, account.usage.used
+    limits = account.limits
+    used = account.used
+    here = account.usage.used
     lifetime = account.lifetime
     # Of a limit of 0, everything is used as soon as anything is.
     percents = [
@@ -131,7 +134,8 @@ def _status(account: QuotaAccount, bindings: Sequence[str], kinds: ChargedKinds)
         else 100 * (used.get(limit.metric, 0) > 0)
         for limit in limits
     ]
-    budget, warn_at = account.budget, account.quota.warn_at
+    budget = account.budget
+    warn_at = account.quota.warn_at
     percents += (use.percent for use in budget_uses(budget, account.spending))
     return {
         "hard": dict(account.hard),

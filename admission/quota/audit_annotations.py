@@ -90,7 +90,8 @@ def _note_names(annotations: dict[str, str], key: str, names: Collection[str]) -
 
 
 def _note_grant(annotations: dict[str, str], write: ObjectWrite) -> None:
-    before, after = grant_of(write.attributes.old), grant_of(write.attributes.obj)
+    before = grant_of(write.attributes.old)
+    after = grant_of(write.attributes.obj)
     if before == after:
         return
     request: Object = write.attributes.obj or write.attributes.old or {}

@@ -104,7 +104,8 @@ class QuotaAccount:
         return self._shortages(asked, prolonged) if self.quota.action is Action.WARN else []
 
     def _shortages(self, asked: Usage, prolonged: Usage | None) -> list[Shortage]:
-        quota, recourse = (self.quota.namespace, self.quota.name), self.quota.recourse
+        quota = (self.quota.namespace, self.quota.name)
+        recourse = self.quota.recourse
         found: list[Shortage] = [
             *exceeded(quota, self.limits, self.used, asked, recourse, self.currency)
         ]
@@ -123,7 +124,8 @@ class QuotaAccount:
         name = self.quota.namespace, self.quota.name
         if own := [shortage for shortage in tolerated if shortage.quota == name]:
             return f"admitted only because the quota's action is Warn: {refusal_message(own)}"
-        used, percent = self.used, self.quota.warn_at
+        used = self.used
+        percent = self.quota.warn_at
         metrics: list[NearMetric | BudgetUse] = []
         if (budget := self.budget) is not None:
             growing = tuple(x for x in budget.limits if asked.get(x.metric, 0) > 0)

@@ -53,7 +53,8 @@ def outdated_at(quota: QuotaView, ledger: Header) -> int | None:
 
     It is in Unix milliseconds, or None for never. `ledger` is the header of the Quota or QuotaUsage that shows the budget.
     """
-    budget, spending = granted_budget(quota.budget, ledger.grants), spending_of(ledger)
+    budget = granted_budget(quota.budget, ledger.grants)
+    spending = spending_of(ledger)
     if budget is None or spending is None:
         return None
     reached = (

@@ -188,7 +188,8 @@ class QuotaEvaluator:
         """Decides a waiter, with a new selection for its namespace if it needs one (`selection.py`)."""
         if path is None:
             return await self._decided(waiter)
-        loop, attempt = asyncio.get_running_loop(), waiter
+        loop = asyncio.get_running_loop()
+        attempt = waiter
         while True:
             path.resolution = await self._dependencies.namespaces.for_write(
                 path.namespace, creates=path.creates, again=attempt is not waiter

@@ -32,7 +32,8 @@ class NearMetric:
 
     def __str__(self) -> str:
         """Returns text such as `cpu 25 of 30 (83%)`."""
-        metric, most = self.limit.metric, self.limit.nanos
+        metric = self.limit.metric
+        most = self.limit.nanos
         used, limited = (shown_amount(metric, n, self.limit.format) for n in (self.used, most))
         text = f"{self.limit.shown} {used} of {limited}"
         return f"{text} ({self.used * 100 // most}%)" if most else text
@@ -95,11 +96,13 @@ def _condition(
     percent: int,
     clock: Callable[[], datetime],
 ) -> Object:
-    value, reason = "False", BELOW_THRESHOLD
+    value = "False"
+    reason = BELOW_THRESHOLD
     message = f"less than {percent}% of every limit is used"
     if metrics:
         exhausted = any(metric.is_exhausted for metric in metrics)
-        value, reason = "True", EXHAUSTED if exhausted else NEAR_LIMIT
+        value = "True"
+        reason = EXHAUSTED if exhausted else NEAR_LIMIT
         message = describe(metrics)
     return {
         "type": NEAR_LIMIT,

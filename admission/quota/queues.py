@@ -121,7 +121,8 @@ class LedgerQueues:
     def connected(self, head: Waiter) -> list[LedgerSet]:
         """Returns the head's queue, then those that share a ledger with it, directly or through others."""
         own = head.required_keys.exclusive
-        found, seen = [own], {own}
+        found = [own]
+        seen = {own}
         for queue in found:  # grows meanwhile
             for key in queue:
                 joined = self._queues_by_ledger[key] - seen

@@ -48,7 +48,9 @@ class QuotaLedger(SpendingLedger):
         self._dependencies = dependencies
 
     def writes(self) -> Sequence[Write]:
-        obj, view, spending = self._quota.object(), self._view, self.spending
+        obj = self._quota.object()
+        view = self._view
+        spending = self.spending
         fill_status(obj, obj.get("status"), view, self.grants, spending, self._dependencies.clock)
         body = encode_body(obj)
         self._views.wrote(body, view)
@@ -85,7 +87,8 @@ def _show_limits(
     """Sets the limits, the budget and the condition NearLimit in `status`."""
     limits = granted_limits(quota.limits, grants)
     status["hard"] = granted_hard(quota.hard, limits, grants)
-    budget, percent = granted_budget(quota.budget, grants), quota.warn_at
+    budget = granted_budget(quota.budget, grants)
+    percent = quota.warn_at
     if budget is None:
         status.pop("budget", None)
     else:
@@ -175,6 +178,7 @@ def any_time() -> datetime:
 
 def shows_limits(usage: Record, quota: QuotaView) -> bool:
     """Returns whether a QuotaUsage's status agrees with its balance and with its quota's present limits."""
-    status, header = usage.object().get("status"), usage.header
+    status = usage.object().get("status")
+    header = usage.header
     spending = total_spending(header, quota.uid, 0).for_quota(quota.uid)
     return bool(status == usage_status(status, quota, header.grants or {}, spending, any_time))

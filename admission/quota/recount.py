@@ -103,7 +103,8 @@ class Recount:
                 )
 
     def _add_charge(self, record: Record, bindings: tuple[str, ...]) -> None:
-        charge, (_, namespace, _) = decode(record.header.charge), split_object_key(record.key)
+        charge = decode(record.header.charge)
+        (_, namespace, _) = split_object_key(record.key)
         self._namespace_totals.setdefault(namespace, _Total()).add(charge)
         for binding in bindings:
             self._totals.setdefault(binding, _Total()).add(charge)

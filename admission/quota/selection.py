@@ -137,7 +137,8 @@ class Selection:
     def exclusive(self) -> frozenset[str]:
         """The keys that a charge in the namespace writes."""
         targets = self.targets.values()
-        usages, totals = (t.usage for t in targets), (t.quota for t in targets if t.has_total)
+        usages = (t.usage for t in targets)
+        totals = (t.quota for t in targets if t.has_total)
         return frozenset((namespace_ledger_key(self.namespace), *usages, *totals))
 
     @cached_property

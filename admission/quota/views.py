@@ -77,7 +77,8 @@ class BindingView:
 
 def quota_view(key: str, obj: Object) -> QuotaView:
     """Decodes a quota. The view shares its map of metrics with `obj`."""
-    metadata, spec = obj["metadata"], obj["spec"]
+    metadata = obj["metadata"]
+    spec = obj["spec"]
     types = spec.get("machineTypes")
     hard = spec.get("metrics") or {}
     return QuotaView(

@@ -73,10 +73,13 @@ class ShootKind:
         return old is None or LIFETIMES in attributes.relied_on or not same_demand(shoot, old)
 
     def cost(self, attributes: Attributes, shoot: Object, stored: Header, read: Read) -> ShootCost:
-        old, profile, prices = attributes.old, read(profile_key(shoot)), stored.prices
+        old = attributes.old
+        profile = read(profile_key(shoot))
+        prices = stored.prices
         # An existing shoot may outlive its profile, since its prices are stored with it.
         if profile is None and old is None:
-            path, name = "spec.cloud.profile", shoot["spec"]["cloud"]["profile"]
+            path = "spec.cloud.profile"
+            name = shoot["spec"]["cloud"]["profile"]
             raise attributes.invalid(object_not_found(path, "CloudProfile", name))
         shrinks = old is not None and is_reduction(shoot, old)
         if is_terminating(old) and not shrinks:
@@ -98,7 +101,8 @@ class ShootKind:
     def prolonged(self, attributes: Attributes, shoot: Object, charge: Usage) -> Usage:
         if attributes.old is None or not attributes.relied_on.get(LIFETIMES):
             return {}
-        before, after = regular_expiration_of(attributes.old), regular_expiration_of(shoot)
+        before = regular_expiration_of(attributes.old)
+        after = regular_expiration_of(shoot)
         return charge if before is not None and after is not None and after > before else {}
 
     def objections(

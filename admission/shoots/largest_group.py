@@ -32,7 +32,9 @@ def search(
     numbers to try first. `admitted` is a number that is known to be admitted.
     """
     low = least - 1 if admitted is None else admitted
-    high, step, tried = most + 1, 1, iter(first())
+    high = most + 1
+    step = 1
+    tried = iter(first())
     yield admitted
     while high - low > 1:
         number = next((number for number in tried if low < number < high), None)
@@ -103,7 +105,8 @@ class WorkerGroup:
         return {**shoot, "spec": {**spec, "cloud": {**cloud, provider: section}}}
 
     def _is_within(self, machines: int) -> bool:
-        shoot, bounds = self.shoot_with(machines), self._upper_bounds
+        shoot = self.shoot_with(machines)
+        bounds = self._upper_bounds
         judgement = self._judge(shoot)
         if judgement is None or judgement.refusal is not None:
             return False
@@ -125,7 +128,8 @@ class WorkerGroup:
 
     def _guess(self) -> int:
         """Returns the number of machines that reaches the first limit."""
-        machines, judgement = self._machines, self._reviewed.judgement
+        machines = self._machines
+        judgement = self._reviewed.judgement
         if judgement.cost is None:
             # An update that leaves the demand as it is has no prices.
             machines += 1 if machines < MAX_MACHINES else -1

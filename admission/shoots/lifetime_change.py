@@ -116,5 +116,6 @@ def was_extended(shoot: Object, before: Object | None) -> bool:
     """
     if before is None or before["metadata"]["uid"] != shoot["metadata"]["uid"]:
         return True
-    expires, expired = regular_expiration_of(shoot), regular_expiration_of(before)
+    expires = regular_expiration_of(shoot)
+    expired = regular_expiration_of(before)
     return expires is not None and (expired is None or expires > expired)

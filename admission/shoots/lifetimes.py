@@ -86,7 +86,8 @@ def on_update(
     checked, so an unreadable or late one blocks nothing. Without a lifetime there are no rules.
     """
     errors: list[FieldError] = []
-    given, old = annotations.get(EXPIRATION), old_annotations.get(EXPIRATION)
+    given = annotations.get(EXPIRATION)
+    old = old_annotations.get(EXPIRATION)
     expires = None if given in (None, old) else _parsed(EXPIRATION, annotations, errors)
     if not lifetimes:
         return ExpirationDecision(errors=tuple(errors))
@@ -136,7 +137,8 @@ def with_deadlines(
     Clients can neither set nor remove a deadline. A changed expiration must be readable. If it postpones
     no deadline, it is the client's own choice, and stays after the budget has renewed.
     """
-    deadlines, given = deadlines_of(old_annotations), annotations.get(EXPIRATION)
+    deadlines = deadlines_of(old_annotations)
+    given = annotations.get(EXPIRATION)
     if not deadlines:
         return with_expiration(annotations, given, {}), ()
     regular = regular_expiration(old_annotations)

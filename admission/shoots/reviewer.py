@@ -58,7 +58,8 @@ class ShootReviewer:
         """Judges a write. Raises like `QuotaAdmission.admit`, but returns refusals."""
         change = ChargedChange(write, kind, self._views)
         check_size(write, change.size_bytes, self._max_object_bytes)
-        path, namespaces = change.path, self._dependencies.namespaces
+        path = change.path
+        namespaces = self._dependencies.namespaces
         for attempt in range(ATTEMPTS):
             path.resolution = await namespaces.for_write(
                 path.namespace, creates=path.creates, again=attempt > 0
@@ -127,7 +128,9 @@ def _budget(account: QuotaAccount, judgement: Judgement) -> Object:
 
 
 def _metrics(account: QuotaAccount, judgement: Judgement) -> Object:
-    limits, used, added = account.limits, account.used, judgement.added
+    limits = account.limits
+    used = account.used
+    added = judgement.added
     after = {
         limit.metric: used.get(limit.metric, 0) + added.get(limit.metric, 0) for limit in limits
     }

@@ -94,7 +94,8 @@ def write_ends(error: Exception | None) -> None:
         return
     trace.writes = False
     if trace.on_written is not None:
-        on_written, trace.on_written = trace.on_written, None
+        on_written = trace.on_written
+        trace.on_written = None
         on_written(error)
 
 

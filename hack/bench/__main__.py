@@ -93,7 +93,8 @@ def _of_meter(options: argparse.Namespace, running: ExitStack) -> MeterCompariso
 
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="hack/bench/run", description=__doc__)
-    add, variant = parser.add_argument, parser.add_mutually_exclusive_group().add_argument
+    add = parser.add_argument
+    variant = parser.add_mutually_exclusive_group().add_argument
     add("--against", type=Path, metavar="DIR", help="another checkout, with its own .venv")
     variant(
         "--budget", action="store_true", help="give the quota of this checkout's shoots a budget"

@@ -73,7 +73,8 @@ class ClaimComparison:
 
     def _fill(self) -> None:
         """Creates the claims first and the quota last, so that it has to take over all of them."""
-        scale, large = self._scale, self._large
+        scale = self._scale
+        large = self._large
         for server in filter(None, (self._small, self._other)):
             asyncio.run(clients.prepare(server))
         say(f"creating {scale.claims:,} claims")

@@ -97,7 +97,8 @@ class Installation(Cluster):
 
     def __init__(self, checkout: Path, replicas: int, running: ExitStack) -> None:
         super().__init__(running)
-        self._program, self._replicas = str(checkout / ".venv/bin/quotaapi"), replicas
+        self._program = str(checkout / ".venv/bin/quotaapi")
+        self._replicas = replicas
         self.etcd = running.enter_context(servers.etcd())
         self.parts["server's etcd"] = [self.etcd]
         ports, front = self._service()

@@ -57,7 +57,8 @@ class Comparison:
             asyncio.run(clients.fill(server, self._scale.shoots, [shoots.collection], shoots.build))
 
     def _reads(self) -> Table:
-        scale, table = self._scale, self._table("reads")
+        scale = self._scale
+        table = self._table("reads")
         for server in self._turns("reads"):
             load = wrk.get(
                 server,
@@ -74,7 +75,8 @@ class Comparison:
         return table
 
     def _memory(self) -> Table:
-        scale, table = self._scale, self._table("memory and watches")
+        scale = self._scale
+        table = self._table("memory and watches")
         for server in self._servers:
             say(f"{server.name}: watchers and unread lists")
             table.add(f"{scale.shoots:,} shoots: RSS, MB", server.name, server.resident_mb())
@@ -94,7 +96,8 @@ class Comparison:
         return table
 
     def _creates(self) -> Table:
-        scale, table = self._scale, self._table("creates under a quota")
+        scale = self._scale
+        table = self._table("creates under a quota")
         for connections in scale.connections:
             clients_text = f"{connections} connection{'s' if connections > 1 else ''}"
             for server in self._turns(f"creates, {clients_text}"):

@@ -36,7 +36,8 @@ def tables(checkout: Path, sizes: Sequence[int], replicas: int) -> Iterator[Tabl
 
 
 def _first_start(cluster: Installation, size: int) -> Iterator[tuple[str, float]]:
-    before, start = cluster.cpu_seconds(), time.perf_counter()
+    before = cluster.cpu_seconds()
+    start = time.perf_counter()
     cluster.start_meters()
     asyncio.run(clients.seconds_until_ready(cluster.api, pods.METER))
     seconds = time.perf_counter() - start
@@ -104,7 +105,8 @@ def _replica_set(cluster: Cluster, namespace: str, pod: Object) -> Object:
     labels = pod["metadata"]["labels"]
     template = {"metadata": {"labels": labels}, "spec": pod["spec"]}
     spec = {"selector": {"matchLabels": labels}, "template": template}
-    name, kind = f"web-{labels['pod-template-hash']}", "ReplicaSet"
+    name = f"web-{labels['pod-template-hash']}"
+    kind = "ReplicaSet"
     body = workloads.manifest(kind, name, api_version="apps/v1", spec=spec)
     stored = cluster.request("POST", f"/apis/apps/v1/namespaces/{namespace}/replicasets", body)
     uid = stored["metadata"]["uid"]

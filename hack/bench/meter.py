@@ -163,7 +163,8 @@ class MeterComparison:
         contender.cluster.wait_quiet()
         first = last = contender.cluster.cpu_seconds()
         for stage in contender.lives(count):
-            before, last = last, contender.cluster.cpu_seconds()
+            before = last
+            last = contender.cluster.cpu_seconds()
             table.add(stage, contender.name, _ms_each(before, last, count)["all"])
         spent = _ms_each(first, last, count)
         say(f"{contender.name}: {spent['all']:.1f} ms for a pod's life")
@@ -180,8 +181,10 @@ class MeterComparison:
             table.add(part, contender.name, ms)
 
     def _creates(self, contender: _Contender, table: Table) -> None:
-        cluster, workload = contender.cluster, contender.pods
-        existing, before = contender.existing(workload), cluster.cpu_seconds()
+        cluster = contender.cluster
+        workload = contender.pods
+        existing = contender.existing(workload)
+        before = cluster.cpu_seconds()
         load = wrk.create(
             cluster.api, workload, connections=_CONNECTIONS, seconds=self._scale.seconds
         )

@@ -29,7 +29,8 @@ def _small_pod(name: str) -> Object:
 
 def typical_pod(name: str) -> Object:
     """Returns a pod as a Deployment would have it: with labels, annotations, an environment, probes and limits."""
-    pod, probe = _small_pod(name), {"httpGet": {"path": "/healthz", "port": 8080}}
+    pod = _small_pod(name)
+    probe = {"httpGet": {"path": "/healthz", "port": 8080}}
     labels = {f"app.kubernetes.io/{key}": "web" for key in ("name", "instance", "component")}
     pod["metadata"]["labels"] = labels | {"pod-template-hash": "5d8f7c6b9d"}
     pod["metadata"]["annotations"] = {"checksum/config": "0" * 64, "prometheus.io/port": "8080"}
@@ -63,7 +64,8 @@ def _status(path: str, phase: str, state: Object) -> Write:
 
 def life(collection: str, build: Callable[[str], Object]) -> Mapping[str, Callable[[str], Write]]:
     """Returns the stages of a pod's life in their order. Each makes its write from the pod's name."""
-    running, ended = {"running": {"startedAt": _TIME}}, {"terminated": {"exitCode": 0}}
+    running = {"running": {"startedAt": _TIME}}
+    ended = {"terminated": {"exitCode": 0}}
     return {
         "create": lambda name: Write(collection, build(name)),
         "bind": lambda name: Write(
@@ -132,7 +134,8 @@ def under_webhook(client_config: Object) -> Workload:
         "admissionReviewVersions": ["v1"],
         "sideEffects": "None",
     }
-    version, kind = "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration"
+    version = "admissionregistration.k8s.io/v1"
+    kind = "ValidatingWebhookConfiguration"
     configuration = manifest(kind, "idle", api_version=version, webhooks=[webhook])
     path = f"/apis/{version}/validatingwebhookconfigurations"
     return in_namespace("idle", labels, Write(path, configuration))

@@ -173,8 +173,10 @@ def kube_apiserver(workloads: Sequence[Workload] = (CUSTOM_SHOOTS,)) -> Iterator
 @contextmanager
 def idle_webhook(cluster: Server) -> Iterator[tuple[Process, Object]]:
     """Runs a webhook that admits everything, with kube-apiserver's certificate. Yields it and its `clientConfig`."""
-    port, certificate = reserved_port(), cluster.directory / "apiserver.crt"
-    script, url = Path(__file__).with_name("idle_webhook.py"), f"https://127.0.0.1:{port}"
+    port = reserved_port()
+    certificate = cluster.directory / "apiserver.crt"
+    script = Path(__file__).with_name("idle_webhook.py")
+    url = f"https://127.0.0.1:{port}"
     files = map(str, (certificate, certificate.with_suffix(".key")))
     command = [sys.executable, str(script), str(port), *files]
     with process(command, cluster.directory / "webhook.log", url) as pid:

@@ -122,7 +122,8 @@ async def in_parts(
         if at > start and (at - start >= max_records or size > max_bytes):
             yield records[start:at]
             await asyncio.sleep(0)
-            start, size = at, len(record.body)
+            start = at
+            size = len(record.body)
     if start < len(records):
         yield records[start:]
 

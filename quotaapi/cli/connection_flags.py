@@ -67,7 +67,8 @@ def add_connection_flags(
 
     Set `again` for a subcommand whose parent has them too, so that they may precede or follow it.
     """
-    group, unset = parser.add_argument_group("connection, as in kubectl"), argparse.SUPPRESS
+    group = parser.add_argument_group("connection, as in kubectl")
+    unset = argparse.SUPPRESS
 
     def add(*flags: str, about: str = "", **options: Any) -> None:
         group.add_argument(

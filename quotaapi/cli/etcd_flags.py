@@ -63,7 +63,8 @@ async def etcd_client(options: argparse.Namespace) -> AsyncIterator[Client]:
 
     An embedded etcd is started for the block if no server runs it.
     """
-    directory, tls = (options.data_dir / "etcd").absolute(), None
+    directory = (options.data_dir / "etcd").absolute()
+    tls = None
     async with AsyncExitStack() as at_exit:
         if options.etcd_servers:
             endpoints = options.etcd_servers.split(",")

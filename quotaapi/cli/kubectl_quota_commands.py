@@ -166,7 +166,8 @@ async def _correct(session: Session, options: Options) -> int:
 
 async def _why(session: Session, options: Options) -> int:
     """Reviews each object of a file by itself."""
-    objects, default_namespace = _read(options.filename), session.namespace
+    objects = _read(options.filename)
+    default_namespace = session.namespace
     reviews = []
     for obj in objects:
         namespace = text_at(obj, "metadata", "namespace") if options.namespace is None else ""
@@ -218,7 +219,9 @@ async def _requests(session: Session, options: Options) -> int:
 
 
 async def _decide(session: Session, options: Options) -> int:
-    name, uid, message = options.name, options.uid, options.message
+    name = options.name
+    uid = options.uid
+    message = options.message
     if options.command == "approve":
         decided = await requests.approve(
             session,

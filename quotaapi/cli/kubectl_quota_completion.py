@@ -57,14 +57,18 @@ def slot_after(before: Sequence[str], typed: str) -> Slot:
     """Returns what may follow the words `before`, given the beginning of it."""
     parser, commands = parsers()
     connection = _flags(commands["options"])
-    flags, command, arguments, awaited = _flags(parser) | connection, "", 0, ""
+    flags = _flags(parser) | connection
+    command = ""
+    arguments = 0
+    awaited = ""
     for word in before:
         if awaited:
             awaited = ""
         elif word.startswith("-"):
             awaited = flags.get(word, "")
         elif not command and word in commands:
-            command, flags = word, _flags(commands[word]) | connection
+            command = word
+            flags = _flags(commands[word]) | connection
         else:
             arguments += 1
     if awaited.startswith("{"):

@@ -41,7 +41,8 @@ def parse(argv: Sequence[str] | None) -> argparse.Namespace:
     if "name" in options:
         namespace, options.name = options.name
         if namespace:
-            options.namespace, options.all_namespaces = namespace, False
+            options.namespace = namespace
+            options.all_namespaces = False
     if fault := _fault(options):
         parser.error(fault)
     options.quota = options.quota or options.selector

@@ -76,7 +76,8 @@ async def _mark_if_authenticated(request: web.Request, response: web.StreamRespo
 async def _login(options: argparse.Namespace, host: str, port: int) -> Login:
     overrides = overrides_of(options)
     if options.origin:
-        server, ca_file = overrides.cluster["server"], overrides.cluster["certificate-authority"]
+        server = overrides.cluster["server"]
+        ca_file = overrides.cluster["certificate-authority"]
         client = KubeClient.anonymous(server, Path(ca_file), time.monotonic)
         if options.trusted_proxy:
             return ProxyLogin(client, options.origin, options.trusted_proxy)

@@ -93,7 +93,8 @@ class ChargedObject:
 
 def of_report_item(item: Object) -> ChargedObject:
     """Converts an item of a UsageReport's `objects`."""
-    metadata, ref = item["metadata"], dict_at(item, "objectRef")
+    metadata = item["metadata"]
+    ref = dict_at(item, "objectRef")
     shoot = text_at(item, "shootRef", "name")
     namespace = ref.get("namespace") if ref.get("namespace") != metadata["namespace"] else ""
     return ChargedObject(
@@ -127,7 +128,8 @@ def nanos_by_metric(amounts: Mapping[str, str]) -> dict[str, int]:
 
 def _type_of(ref: Mapping[str, str]) -> str:
     """Returns the singular of a resource after its group: "pod", or "kubevirt.io virtualmachine"."""
-    group, resource = ref.get("group", ""), ref.get("resource", "")
+    group = ref.get("group", "")
+    resource = ref.get("resource", "")
     if known := _TYPES.get(meter_name(group, resource)):
         return known
     singular = re.sub(r"(?<=ss|ch|sh)es$|s$", "", re.sub("ies$", "y", resource))

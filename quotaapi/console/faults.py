@@ -85,7 +85,8 @@ def faults(error: KubeError, server: str, form: Mapping[str, str]) -> list[Fault
 
 def objections(review: Object) -> list[Fault]:
     """Returns the reasons in a QuotaReview's status other than limits and budgets, which callers show themselves."""
-    reason, causes = review.get("reason", ""), review.get("causes", ())
+    reason = review.get("reason", "")
+    causes = review.get("causes", ())
     if shortages_of(causes):
         return list(map(Fault, objections_of(causes)))
     return (_of_fields(causes) or [Fault(reason)]) if reason else []

@@ -65,13 +65,15 @@ def increases(request: Object, terms: Object, applied: Sequence[Object]) -> list
         (applied_limits, ("metrics",)),
         (_budgets_as_limits, ("budget", "metrics")),
     ):
-        asked, replaced = _nanos(terms, path), _nanos(earlier, path)
+        asked = _nanos(terms, path)
+        replaced = _nanos(earlier, path)
         for own in limits_of([quota]):
             if more := asked.get(own.metric):
                 before = own.limit.nanos - replaced.get(own.metric, 0)
                 same = [each for each in limits_of(others) if each.metric == own.metric]
                 found.append(_increase(own, before, more, same, is_budget="budget" in path))
-    days, now = terms.get("additionalLifetimeDays"), quota["status"].get("clusterLifetimeDays")
+    days = terms.get("additionalLifetimeDays")
+    now = quota["status"].get("clusterLifetimeDays")
     if days and now:
         before = now - earlier.get("additionalLifetimeDays", 0)
         rooms = list(_shorter_lifetimes(others, before + days))
@@ -94,7 +96,8 @@ def companions(quota: Object, applied: Sequence[Object]) -> list[Object]:
 
 def more_text(terms: Object, currency: str = "") -> str:
     """Formats what is requested or granted as increases: "2 more GPUs, 14 more days of lifetime"."""
-    metrics, budget = dict_at(terms, "metrics"), dict_at(terms, "budget", "metrics")
+    metrics = dict_at(terms, "metrics")
+    budget = dict_at(terms, "budget", "metrics")
     parts = []
     for name, amount in sorted(metrics.items()):
         noun = metric_noun(name, metrics)

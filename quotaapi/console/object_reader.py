@@ -93,7 +93,9 @@ async def charged(
     clusters may lack theirs. Even if some objects are cut off, it includes the largest of each quota by the metric
     `largest_by`, if that is given. Raises KubeError.
     """
-    items, cut, unlisted = list[Object](), [], []
+    items = list[Object]()
+    cut = []
+    unlisted = []
     parameters = {"include": "objects", "project": project}
     if until is not None:
         parameters["expiresBefore"] = f"{until}T23:59:59.999999Z"
@@ -110,7 +112,8 @@ async def charged(
         if not all(each.complete for each in found):
             cut.append(query.noun)
             if largest_by:
-                few, ranked = replace(query, limit=LARGEST), {**parameters, "sortBy": largest_by}
+                few = replace(query, limit=LARGEST)
+                ranked = {**parameters, "sortBy": largest_by}
                 found.append(await _reported(asker, few, quotas, ranked, ""))
         items += (item for each in found for item in each.items)
     return ChargedObjects(once_each(map(of_report_item, items)), cut, unlisted)

@@ -51,7 +51,8 @@ class DayRange:
 
 def presets(today: date) -> dict[str, DayRange]:
     """Returns the periods that reports and charts offer, by their titles."""
-    month, quarter = DayRange.month(today), DayRange.quarter(today)
+    month = DayRange.month(today)
+    quarter = DayRange.quarter(today)
     return {
         "This month": month,
         "Last month": month.neighbours()[0],

@@ -142,7 +142,8 @@ async def quotas_of_project(asker: Asker, project: str) -> ProjectQuotas:
 
 async def quotas_for_decision(asker: Asker, request: Object) -> ProjectQuotas:
     """Returns the AppliedQuotas of a request's project, or at least those that share a binding with its quota."""
-    project, asked = own_namespace(request), quota_of(request)
+    project = own_namespace(request)
+    asked = quota_of(request)
     if (listed := await if_allowed(asker.items("appliedquotas", project))) is not None:
         return ProjectQuotas(listed, complete=True)
     named = await reports(asker, [asked], include="bindings", project=project)

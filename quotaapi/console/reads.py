@@ -70,7 +70,8 @@ class ListRead:
         query |= {"limit": str(self.limit)} if self.limit else {}
         accept = _METADATA_LIST if self.plural in CORE else "application/json"
         found = (await call(self.visitor.client, "GET", self.path, query=query, accept=accept)).body
-        items, metadata = found["items"] or [], found["metadata"]
+        items = found["items"] or []
+        metadata = found["metadata"]
         return Listing(items, not metadata.get("continue"), metadata["resourceVersion"])
 
 
@@ -94,7 +95,8 @@ class ReportsRead:
     async def send(self) -> Listing:
         """Raises KubeError."""
         reports: list[Object] = []
-        paths, limit = self.paths[: self.most], int(dict(self.parameters).get("limit", 0))
+        paths = self.paths[: self.most]
+        limit = int(dict(self.parameters).get("limit", 0))
         may_stop = limit and "sortBy" not in dict(self.parameters)
         for start in range(0, len(paths), _CONCURRENT_REPORTS):
             if may_stop and sum(len(each["objects"]) for each in reports) >= limit * _REPETITIONS:

@@ -81,7 +81,8 @@ async def update_deadlines(
     """
 
     async def propose(record: Record, shoot: Object) -> Proposal:
-        now, views = context.clock(), context.evaluator.views
+        now = context.clock()
+        views = context.evaluator.views
         change = DeadlineChange(record, shoot, quotas, views, now=now, deadline=now + grace)
         return await propose_expiration(context, change)
 

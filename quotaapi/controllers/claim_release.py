@@ -64,7 +64,8 @@ def _deleted_owner(event: Event) -> Iterator[str]:
 
 
 async def _reconcile(context: ControllerContext, key: str) -> None:
-    owner, reader = Owner.parse(key), context.reader
+    owner = Owner.parse(key)
+    reader = context.reader
     if _is_owner(await context.get(owner.key), owner):
         return
     claims = reader.by_index(QUOTA_CLAIM.plural, OWNER_INDEX, key)

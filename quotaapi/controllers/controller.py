@@ -57,7 +57,8 @@ class Watch:
 
 def indexes_changed(event: Event) -> bool:
     """Reports whether an event creates or removes its object, or changes a value by which the cache indexes it."""
-    before, after = event.previous_facts, event.facts
+    before = event.previous_facts
+    after = event.facts
     return before is None or after is None or before.indexes != after.indexes
 
 

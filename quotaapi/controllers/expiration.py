@@ -38,7 +38,8 @@ def shoot_expiration(context: ControllerContext, recorder: EventRecorder | None)
 async def _expire(
     context: ControllerContext, recorder: EventRecorder | None, record: Record
 ) -> Again:
-    shoot, now = record.object(), context.clock()
+    shoot = record.object()
+    now = context.clock()
     if (expires := _expires_at(shoot)) is None:
         return None
     if expires > now:

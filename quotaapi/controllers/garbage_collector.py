@@ -68,7 +68,8 @@ class _GarbageCollector:
 
     async def load(self) -> Iterable[str]:
         """Builds the graph anew from one state of the watch cache, and returns the uids of all its nodes."""
-        graph, cached = OwnerGraph(), self._context.cached
+        graph = OwnerGraph()
+        cached = self._context.cached
         records = [record for plural in self.plurals for record in cached(resource_prefix(plural))]
         self._graph = OwnerGraph()  # Nothing is decided from an outdated or incomplete graph.
         async for some in in_parts(records):

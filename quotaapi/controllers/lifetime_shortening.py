@@ -153,7 +153,8 @@ class _Shortening:
     ) -> Proposal:
         if await self._was_extended(record, work):
             return None, _leave_alone
-        now, views = self._context.clock(), self._context.evaluator.views
+        now = self._context.clock()
+        views = self._context.evaluator.views
         change = LifetimeChange(
             record, shoot, quota_key, views, now=now, not_before=now + self._grace
         )

@@ -62,14 +62,13 @@ async def run_controllers(server: QuotaServer) -> None:
         jitter=random.random,
         unfit=lambda: stack.reflector.fault,
     )
-    context, recorder = _context(server, leader.fencing_token), None
+    context = _context(server, leader.fencing_token)
+    recorder = None
     tasks: list[LeaderTask] = []
     if (cluster := server.generic.serving.delegated) is not None:
         recorder = EventRecorder(cluster.client, server.generic.clock, monotonic=time.monotonic)
-        namespaces, seconds = (
-            server.generic.serving.access.namespaces,
-            server.config.resync_interval_seconds,
-        )
+        namespaces = server.generic.serving.access.namespaces
+        seconds = server.config.resync_interval_seconds
         tasks += recorder.run, partial(report_orphaned_objects, context, namespaces, seconds)
     tasks += (partial(each.run, context) for each in _controllers(server, context, recorder))
     await leader.run(tasks)

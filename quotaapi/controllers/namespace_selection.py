@@ -217,16 +217,19 @@ class _Selections:
                 crowded.setdefault(key, []).append(namespace)
         faults = {key: readiness.too_many_quotas(names) for key, names in crowded.items()}
         faults |= {key: readiness.detached(reason) for key, reason in selectors.detached.items()}
-        metering, members = await self._metered.metering(cached=True), self._members(seen)
+        metering = await self._metered.metering(cached=True)
+        members = self._members(seen)
         for record in quotas:
             quota = record.object()
             if record.key in faults:
                 ready = enforced = faults[record.key]
             elif record.key in behind and at(ready_condition(quota), "status") != "True":
-                ready, enforced = readiness.PROGRESSING, readiness.NOT_JUDGED
+                ready = readiness.PROGRESSING
+                enforced = readiness.NOT_JUDGED
             else:
                 verdict = judge(quota, members.get(record.key, {}), metering)
-                ready, enforced = readiness.APPLIED, verdict._asdict()
+                ready = readiness.APPLIED
+                enforced = verdict._asdict()
             if (change := readiness.ReadinessChange(record.key, quota, ready, enforced)).is_needed:
                 await self._write(change)
                 has_reported = True

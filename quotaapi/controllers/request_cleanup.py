@@ -33,7 +33,8 @@ async def _clean_up(context: ControllerContext, request: Record) -> Again:
 
 def _kept_until(request: Object) -> datetime | None:
     """Returns when a request is to be deleted; None if it has not ended, or is being deleted already."""
-    metadata, phase = request["metadata"], text_at(request, "status", "phase")
+    metadata = request["metadata"]
+    phase = text_at(request, "status", "phase")
     if phase not in (DENIED, EXPIRED) or "deletionTimestamp" in metadata:
         return None
     times = (

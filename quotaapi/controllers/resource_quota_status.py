@@ -59,7 +59,8 @@ async def _reconcile(
     for quota in quotas.informer.in_namespace(namespace):
         if not (used := _corrections(context, quota)):
             continue
-        name, version = quota["metadata"]["name"], quota["metadata"]["resourceVersion"]
+        name = quota["metadata"]["name"]
+        version = quota["metadata"]["resourceVersion"]
         path = f"/api/v1/namespaces/{namespace}/resourcequotas/{name}/status"
         patch = {"metadata": {"resourceVersion": version}, "status": {"used": used}}
         try:
@@ -78,7 +79,8 @@ def _corrections(context: ControllerContext, quota: Object) -> dict[str, str]:
     """Returns the right values for the wrong counts in a ResourceQuota's `status.used`."""
     used = {}
     for name in _counted_by(quota):
-        resource, shown = _COUNTED[name], quota["status"].get("used", {}).get(name)
+        resource = _COUNTED[name]
+        shown = quota["status"].get("used", {}).get(name)
         if hard_count(quota, resource) is not None:
             prefix = resource_prefix(resource.plural, quota["metadata"]["namespace"])
             count = len(context.cached(prefix))

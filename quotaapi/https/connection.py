@@ -98,7 +98,8 @@ class ServerConnection(web.RequestHandler):
         # A cast, since uvloop's transports do not derive from asyncio's.
         outgoing = cast("asyncio.WriteTransport", transport)
         outgoing.set_write_buffer_limits(high=WRITE_BUFFER_BYTES)
-        self._max_msg_queue_size, self._msg_queue_resume_size = READ_AHEAD, 1
+        self._max_msg_queue_size = READ_AHEAD
+        self._msg_queue_resume_size = 1
         self._start_head_timer()
         self._unauthenticated.add(self)
 

@@ -24,7 +24,8 @@ def current_or_new_files(
     if pki.needs_renewal(authority.cert, now):
         authority = pki.renew_authority(authority, now)
     files = {**found, "ca.crt": authority.cert_pem, "ca.key": authority.key_pem}
-    cert, key = found.get("tls.crt", b""), found.get("tls.key", b"")
+    cert = found.get("tls.crt", b"")
+    key = found.get("tls.key", b"")
     if is_usable(ServiceCertificate(cert, key, authority.cert_pem), names, now):
         return files
     usages = (ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH)

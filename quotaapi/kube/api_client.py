@@ -218,7 +218,8 @@ class KubeClient:
             request.unanswered -= 1
             raise
         try:
-            warnings, data = warning_texts(response.headers.getall("Warning", ())), b""
+            warnings = warning_texts(response.headers.getall("Warning", ()))
+            data = b""
             if request.on_line and response.status == 200:
                 await _read_lines(response, request.on_line)
             else:
@@ -268,7 +269,8 @@ class KubeClient:
             except ClusterAccessError as error:
                 _log.warning("%s", error)
                 return False
-            old, self._client = self._client, fresh
+            old = self._client
+            self._client = fresh
             await _close(old)
             return True
 

@@ -29,7 +29,8 @@ class KubeApiserverHealth:
         return self._cause
 
     def succeeded(self) -> None:
-        self._responded, self._failures = True, 0
+        self._responded = True
+        self._failures = 0
 
     def failed(self, cause: str) -> None:
         self._failures += 1

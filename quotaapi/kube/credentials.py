@@ -32,7 +32,8 @@ async def credentials(context: Context) -> Object:
     if not context.cluster["server"].startswith("https://"):
         return {}  # like kubectl, which sends no credentials in the clear
     user = dict(context.user)
-    path, plugin = user.pop("tokenFile", ""), user.pop("exec", None)
+    path = user.pop("tokenFile", "")
+    plugin = user.pop("exec", None)
     if path:
         user["token"] = _read(path).decode().strip()
     if plugin and not user.keys() & _STATIC:
@@ -51,7 +52,8 @@ def _read(path: str) -> bytes:
 
 async def _run(plugin: Object, cluster: Object) -> Object:
     """Runs an exec plugin, and returns the status of its ExecCredential. Its standard error is ours."""
-    name, mode = f"the exec plugin {plugin['command']}", plugin.get("interactiveMode")
+    name = f"the exec plugin {plugin['command']}"
+    mode = plugin.get("interactiveMode")
     interactive = mode != "Never" and sys.stdin is not None and sys.stdin.isatty()
     if mode == "Always" and not interactive:
         raise ClusterAccessError(f"{name} needs a terminal")

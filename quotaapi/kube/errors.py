@@ -108,7 +108,8 @@ _BY_STATUS: Final[Mapping[int, type[KubeError]]] = {
 
 def error_of(response: KubeResponse) -> KubeError:
     """Returns the error for an unsuccessful response."""
-    status, body = response.status, response.body
+    status = response.status
+    body = response.body
     kind = _BY_STATUS.get(status, KubeUnavailable if status >= 500 else Refused)
     if kind is NotFound and not text_at(body, "details", "name"):
         kind = NotServed

@@ -103,11 +103,17 @@ class Informer(Generic[T]):
         watch_query: Mapping[str, str] | None = None,
         expected: tuple[type[Exception], ...] = (),
     ) -> None:
-        self._client, self.path = client, path
-        self._convert, self._key = convert, key
-        self._changed, self._listed, self._updated = changed, listed, updated
+        self._client = client
+        self.path = path
+        self._convert = convert
+        self._key = key
+        self._changed = changed
+        self._listed = listed
+        self._updated = updated
         self._selection = {"fieldSelector": selector} if selector else {}
-        self._optional, self._relist_seconds, self._watches = optional, relist_seconds, watch
+        self._optional = optional
+        self._relist_seconds = relist_seconds
+        self._watches = watch
         self._watch_query = {**self._selection, **(watch_query or {})}
         self._retry = RetryPauses(path, expected)
         self.values: dict[Key, T] = {}
@@ -146,7 +152,8 @@ class Informer(Generic[T]):
 
     def put(self, obj: Object) -> None:
         if (key := self._key(obj)) is not None:
-            before, self.values[key] = self.values.get(key), self._convert(obj)
+            before = self.values.get(key)
+            self.values[key] = self._convert(obj)
             if before != self.values[key]:
                 self._changed(key, before)
 
@@ -156,7 +163,8 @@ class Informer(Generic[T]):
 
     def replace(self, values: dict[Key, T]) -> None:
         """Replaces all values: by those of a list, or by none if the resource is known to be gone."""
-        before, self.values = self.values, values
+        before = self.values
+        self.values = values
         self.synced.set()
         for key in before.keys() | values.keys():
             if before.get(key) != values.get(key):
@@ -166,7 +174,8 @@ class Informer(Generic[T]):
         items, version = await list_all(
             self._client, self.path, self._selection, lambda it: (self._key(it), self._convert(it))
         )
-        self._optional, self.error = False, None
+        self._optional = False
+        self.error = None
         self.has_expired = False
         self.replace({key: value for key, value in items if key is not None})
         self.tried.set()

@@ -33,7 +33,8 @@ async def list_all(
 ) -> tuple[list[T], str]:
     """Returns what `reduce` makes of each object, and the list's resourceVersion. Raises KubeError."""
     items: list[T] = []
-    query, limit = dict(selection), FIRST_PAGE_OBJECTS
+    query = dict(selection)
+    limit = FIRST_PAGE_OBJECTS
     while True:
         query["limit"], max_bytes = str(limit), MAX_PAGE_BYTES if limit > 1 else None
         try:

@@ -13,10 +13,12 @@ def proxy_for(server: str, proxy_url: str, environ: Mapping[str, str]) -> str | 
     `proxy_url` is that of the kubeconfig. It takes precedence over the environment, also over NO_PROXY.
     """
     url = urlsplit(server)
-    source, proxy = "proxy-url", proxy_url
+    source = "proxy-url"
+    proxy = proxy_url
     if not proxy:
         source = f"{url.scheme.upper()}_PROXY"
-        host, port = url.hostname or "", url.port or (443 if url.scheme == "https" else 80)
+        host = url.hostname or ""
+        port = url.port or (443 if url.scheme == "https" else 80)
         exempt = f"localhost,127.0.0.0/8,::1,{_variable(environ, 'NO_PROXY')}".lower().split(",")
         if not any(_matches(entry.strip(), host, port) for entry in exempt):
             proxy = _variable(environ, source)

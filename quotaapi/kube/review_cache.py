@@ -102,7 +102,8 @@ class ReviewCache(Generic[K, V]):
             del self._reviews[key]
 
     def _store(self, key: K, value: V) -> None:
-        ttl_seconds, instant = self._ttl_of(key), self._monotonic()
+        ttl_seconds = self._ttl_of(key)
+        instant = self._monotonic()
         if ttl_seconds > 0:
             self._entries[key] = _CachedDecision(
                 value,

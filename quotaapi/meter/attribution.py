@@ -38,7 +38,8 @@ def attribution_of(obj: Object, keys: Iterable[str]) -> Attribution:
     # A Deployment appends this label's value to its own name.
     suffix = f"-{text_at(labels, 'pod-template-hash')}"
     if kind == "ReplicaSet" and suffix != "-" and name.endswith(suffix):
-        kind, name = "Deployment", name.removesuffix(suffix)
+        kind = "Deployment"
+        name = name.removesuffix(suffix)
     workload = f"{_plain(kind, 63)}/{_plain(name, 253)}" if kind else ""
     values = ((key, _plain(text_at(labels, key), 63)) for key in sorted(keys))
     return Attribution(sys.intern(workload), tuple(pair for pair in values if pair[1]))

@@ -94,7 +94,8 @@ class Batcher:
                     await asyncio.wait([sending], timeout=PATIENCE_SECONDS)
 
     def _take(self) -> list[_Item]:
-        batch, size = list[_Item](), 0
+        batch = list[_Item]()
+        size = 0
         while self._queue and size < _FULL_CHARACTERS:
             item = self._queue.popleft()
             if not item.outcome.cancelled():
@@ -105,7 +106,8 @@ class Batcher:
         return batch
 
     async def _send(self, batch: Sequence[_Item]) -> None:
-        requests, on_line = [item.request for item in batch], partial(_answer, batch)
+        requests = [item.request for item in batch]
+        on_line = partial(_answer, batch)
         failure: Exception = KubeUnavailable("the response is incomplete", response_lost=True)
         try:
             await self._client.request("POST", self._path, requests, on_line=on_line)
@@ -116,7 +118,8 @@ class Batcher:
 
 
 def _answer(batch: Sequence[_Item], line: Any) -> None:
-    index, code = at(line, "index"), at(line, "code")
+    index = at(line, "index")
+    code = at(line, "code")
     if index in range(len(batch)) and isinstance(code, int):
         warnings = warning_texts(list_at(line, "warnings"))
         batch[index].end(KubeResponse(code, at(line, "body"), warnings))

@@ -63,7 +63,9 @@ class ClaimStore:
         resource: ApiResource,
         shoot: Object | None,
     ) -> None:
-        self._server, self._settings, self._resource = server, settings, resource
+        self._server = server
+        self._settings = settings
+        self._resource = resource
         self._shoot = shoot
         self._ref = {
             "cluster": settings.cluster,
@@ -108,7 +110,8 @@ class ClaimStore:
         before = claim.holding if claim else NOTHING
         if claim and claim.is_released and any(new not in before.writes for new in holding.writes):
             await self._refuse_unprotected(key, claim)
-        version, warnings = claim.resource_version if claim else "", tuple[str, ...]()
+        version = claim.resource_version if claim else ""
+        warnings = tuple[str, ...]()
         is_same = _in_spec(before) == _in_spec(holding)
         if claim is None or not (
             is_same and claim.is_protected and claim.attribution == attribution

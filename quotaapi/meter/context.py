@@ -61,7 +61,9 @@ class MeterContext:
         limits_changed: Callable[[], None],
         shoot_changed: Callable[[], None],
     ) -> None:
-        self.cluster, self.server, self.settings = cluster, server, settings
+        self.cluster = cluster
+        self.server = server
+        self.settings = settings
         self.limited: frozenset[str] = frozenset()
         self.is_emergency = False
         self.events = EventRecorder(cluster, utc_now, monotonic=time.monotonic)

@@ -97,7 +97,8 @@ class ClaimController:
         inventory = self._inventory
         if key in inventory.backlog:
             return None
-        differs, is_waiting = inventory.differs(key), inventory.is_waiting(key)
+        differs = inventory.differs(key)
+        is_waiting = inventory.is_waiting(key)
         if not differs and not is_waiting:
             return self._forget(key)
         holds = self._follow(key, inventory.claims.values.get(key))
@@ -149,7 +150,8 @@ class ClaimController:
         The caches mostly suffice for an object's start, for its end, and for a backlog.
         """
         inventory = self._inventory
-        claim, after = inventory.claims.values.get(key), inventory.without_read(key)
+        claim = inventory.claims.values.get(key)
+        after = inventory.without_read(key)
         if claim and after and after != claim.holding:
             return await self._store(key, claim, after, claim.attribution)
         if key in self._retries:
@@ -157,7 +159,8 @@ class ClaimController:
         elif found := inventory.unclaimed(key):
             after = inventory.settle(None, found, (), self._context.limited, is_selected=True)
             return await self._store(key, None, after, found.attribution)
-        holds, landed = self._follow(key, claim), inventory.landed(key, claim)
+        holds = self._follow(key, claim)
+        landed = inventory.landed(key, claim)
         async with self._reading:
             obj, now_seconds = await self._read(key, holds)
         over = landed | holds.passed
@@ -193,7 +196,8 @@ class ClaimController:
         return "written"
 
     async def _read(self, key: Key, holds: rule.Holds) -> Reading:
-        cluster, resource = self._context.cluster, self._inventory.resource
+        cluster = self._context.cluster
+        resource = self._inventory.resource
         sent = time.monotonic()
         try:
             try:
@@ -212,7 +216,8 @@ class ClaimController:
         self, key: Key, obj: Object, now_seconds: float, claim: Claim, over: set[str]
     ) -> rule.Holding:
         """Returns what a claim should hold, from live reads alone. Until its object ends, only this lowers a claim."""
-        inventory, context = self._inventory, self._context
+        inventory = self._inventory
+        context = self._context
         present = await context.read_meter(inventory.name), await context.read_shoot()
         if present != (inventory.meter, inventory.shoot):
             raise Outdated

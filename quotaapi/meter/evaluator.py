@@ -99,7 +99,9 @@ class Evaluator:
         changed: Callable[[ObjectKey], None],
     ) -> None:
         self._context, self._cluster = context, context.cluster
-        self._pricer, self._labels, self._changed = pricer, labels, changed
+        self._pricer = pricer
+        self._labels = labels
+        self._changed = changed
         self._nodes = nodes
         self.informers = {resource: self._informer(resource) for resource in pricer.resources}
 

@@ -46,11 +46,13 @@ class Inventory:
     """
 
     def __init__(self, meter: Object, context: MeterContext) -> None:
-        self.meter, self.context = meter, context
+        self.meter = meter
+        self.context = context
         self.shoot = context.shoot
         self.is_emergency = context.is_emergency
         self.name: str = meter["metadata"]["name"]
-        settings, spec = context.settings, meter["spec"]
+        settings = context.settings
+        spec = meter["spec"]
         group, plural = group_and_resource(self.name)
         self.resource = ApiResource(group, spec["version"], plural)
         self.action: str = OBSERVE if context.only_observes else spec["action"]
@@ -177,7 +179,8 @@ class Inventory:
         version = found.version if found else None
         if found is None or not is_selected:
             return rule.settle(holding, version, {}, {}, over)
-        cost, running = self.cost(found, claim, limited), self.running(found, claim, limited)
+        cost = self.cost(found, claim, limited)
+        running = self.running(found, claim, limited)
         after = rule.settle(holding, version, cost, running, over)
         node = self.node_prices.record(found, claim)
         return after if after.node == node else replace(after, node=node)
@@ -189,7 +192,8 @@ class Inventory:
         again, it must not keep lowering a claim that another one raises.
         """
         uid = self._news.pop(key, "")
-        claim, found = self.claims.values.get(key), self.objects.values.get(key)
+        claim = self.claims.values.get(key)
+        found = self.objects.values.get(key)
         if not (uid and claim and self.objects.is_watching):
             return None
         if found is None:
@@ -217,19 +221,22 @@ class Inventory:
 
     def is_waiting(self, key: Key) -> bool:
         """Reports whether the claim has writes that may still land."""
-        claim, found = self.claims.values.get(key), self.objects.values.get(key)
+        claim = self.claims.values.get(key)
+        found = self.objects.values.get(key)
         version = found.version if found else None
         return bool(claim and rule.pending(claim.holding, version, self.landed(key, claim)))
 
     def differs(self, key: Key) -> bool:
         """Reports whether the claim seems to need a write, or the object a new price."""
-        claim, found = self.claims.values.get(key), self.objects.values.get(key)
+        claim = self.claims.values.get(key)
+        found = self.objects.values.get(key)
         cost = self.cached_cost(key)
         if found and cost and self._is_stale(found):
             return True
         if claim is None:
             return bool(cost)
-        landed, limited = self.landed(key, claim), self.context.limited
+        landed = self.landed(key, claim)
+        limited = self.context.limited
         holding = self.settle(claim, found, landed, limited, is_selected=bool(cost))
         if not holding.charged:
             return not claim.is_released
@@ -338,7 +345,8 @@ class Inventory:
 
     def _remember(self, uid: str) -> None:
         """Remembers the uid of a deleted object for one hold, since the watch of claims may show its create later."""
-        instant, departed = time.monotonic(), self._departed
+        instant = time.monotonic()
+        departed = self._departed
         while departed and next(iter(departed.values())) < instant:
             departed.popitem(last=False)
         departed[uid] = instant + self.context.settings.hold_seconds

@@ -99,7 +99,8 @@ def explained(
     inventory: Inventory, key: Key, refusal: ClaimRefused, inventories: Iterable[Inventory]
 ) -> StatusError:
     """Returns the server's refusal, with a note if the object would fit but for pending writes."""
-    why, others = str(refusal), tuple(inventories)
+    why = str(refusal)
+    others = tuple(inventories)
     pending = [it for it in shortages_of(refusal.causes) if _is_pending(it, inventory, key, others)]
     if pending and len(pending) == len(refusal.causes):
         why += (

@@ -88,7 +88,9 @@ class Reporter:
     def __init__(
         self, inventory: Inventory, refused: Mapping[Key, str], stored: Callable[[], Object]
     ) -> None:
-        self._inventory, self._refused, self._stored = inventory, refused, stored
+        self._inventory = inventory
+        self._refused = refused
+        self._stored = stored
         self._settings = inventory.context.settings
         self._generation: int = inventory.meter["metadata"]["generation"]
         self._ready = (
@@ -109,7 +111,8 @@ class Reporter:
         self._in_force_since = since if generation == self._generation else math.inf
 
     async def run(self) -> None:
-        last, quiet_until = None, 0.0
+        last = None
+        quiet_until = 0.0
         try:
             while True:
                 await asyncio.sleep(ROUND_SECONDS)
@@ -172,7 +175,8 @@ class Reporter:
         return is_current and ready_condition(stored).get("reason") == self._ready.reason
 
     async def _entry(self, readiness: Readiness) -> Object:
-        status, before = str(readiness.ready), ready_condition(self._stored())
+        status = str(readiness.ready)
+        before = ready_condition(self._stored())
         since = before.get("lastTransitionTime") if before.get("status") == status else None
         condition = {
             "type": READY,

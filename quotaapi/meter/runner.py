@@ -65,7 +65,8 @@ class MeterRunner:
 
     async def _absence(self) -> Readiness | None:
         """Finds out why the objects cannot be listed, and returns the result of `absence`."""
-        objects, resource = self._inventory.objects, self._inventory.resource
+        objects = self._inventory.objects
+        resource = self._inventory.resource
         # RBAC answers first, also for a resource that does not exist.
         if not objects.missing and not objects.forbidden:
             return None

@@ -70,7 +70,8 @@ class MeterService:
         changed: Callable[[], None] = lambda: None,
     ) -> None:
         """Calls `changed` whenever `resources` or `synced` may have changed."""
-        self._settings, self._changed = settings, changed
+        self._settings = settings
+        self._changed = changed
         self._outdated = asyncio.Event()
         self._context = MeterContext(
             cluster,

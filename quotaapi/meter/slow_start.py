@@ -43,9 +43,11 @@ def workload_of(obj: Object) -> Workload | None:
     """Returns an object's controller, or None if it has none. The Jobs of one CronJob count as one."""
     for reference in list_at(obj, "metadata", "ownerReferences"):
         if at(reference, "controller"):
-            kind, name = text_at(reference, "kind")[:63], text_at(reference, "name")[:253]
+            kind = text_at(reference, "kind")[:63]
+            name = text_at(reference, "name")[:253]
             if kind == "Job" and (job := _JOB_OF_CRON_JOB.fullmatch(name)):
-                kind, name = "CronJob", job[1]
+                kind = "CronJob"
+                name = job[1]
             namespace = text_at(obj, "metadata", "namespace")
             return Workload(*map(sys.intern, (namespace, kind, name)))
     return None
@@ -111,7 +113,8 @@ class SlowStart:
 
     def _window(self, workload: Workload, instant: float) -> _Window:
         """Returns a workload's window without its old landings, and drops the windows of idle workloads."""
-        windows, expired = self._windows, instant - self._seconds
+        windows = self._windows
+        expired = instant - self._seconds
         while windows and next(iter(windows.values())).used_at <= expired:
             windows.popitem(last=False)
         window = windows.setdefault(workload, _Window())

@@ -62,7 +62,8 @@ class Webhook:
     """Answers the requests of AdmissionReviews. `inventories` has the present Meters by name."""
 
     def __init__(self, context: MeterContext, inventories: Mapping[str, Inventory]) -> None:
-        self._context, self._inventories = context, inventories
+        self._context = context
+        self._inventories = inventories
         self._locks: WeakValueDictionary[tuple[str, Key | Workload], asyncio.Lock] = (
             WeakValueDictionary()
         )
@@ -76,10 +77,8 @@ class Webhook:
             return await self._respond_for_unknown(name)
         with _REVIEW_SECONDS.labels(name).time():
             try:
-                response, result = (
-                    _admitted(await self._judge_in_time(inventory, request)),
-                    "admitted",
-                )
+                response = _admitted(await self._judge_in_time(inventory, request))
+                result = "admitted"
             except StatusError as error:
                 response, result = _after_refusal(inventory, error)
         _REVIEWS.labels(name, result).inc()
@@ -121,7 +120,8 @@ class Webhook:
 
         It does not check the Meter's selector: kube-apiserver has done that, with newer labels than the meter has.
         """
-        new, old = request.get("object"), request.get("oldObject")
+        new = request.get("object")
+        old = request.get("oldObject")
         settings = self._context.settings
         if request["operation"] not in ("CREATE", "UPDATE") or not new:
             return ()
@@ -156,7 +156,8 @@ class Webhook:
 
         It also returns if a list is merely slow, since a large cluster must not stop all writes for that long.
         """
-        began, claims = time.monotonic(), inventory.claims
+        began = time.monotonic()
+        claims = inventory.claims
         while True:
             behind = self._meter_with_backlog(key.namespace, amounts)
             # A server that was away may be back with a restored store. If it has only moved, as in an
@@ -209,7 +210,8 @@ class Webhook:
         self, inventory: Inventory, new: Object, old: Object | None, *, shrinks: bool
     ) -> rule.AdmittedWrite | None:
         """Returns the write to record in the claim, or None if the write costs no more than the old version."""
-        evaluator, limited = inventory.evaluator, self._context.limited
+        evaluator = inventory.evaluator
+        limited = self._context.limited
         now_seconds = self._context.settings.unix_time()
         priced = await evaluator.confirmed(new, now_seconds, trust_cache=True)
         before = None
@@ -267,7 +269,8 @@ async def _record(
     outage every write in the cluster would wait. Sending again is safe, since every write compares.
     """
     claim = inventory.claims.values.get(key)
-    is_outdated, pauses = False, Backoff(_FIRST_RESEND_SECONDS, DEADLINE_SECONDS)
+    is_outdated = False
+    pauses = Backoff(_FIRST_RESEND_SECONDS, DEADLINE_SECONDS)
     conflict_pauses = Backoff(_POLL_SECONDS, 1, jitter=random.random)
     while True:
         try:
@@ -293,7 +296,8 @@ async def _record(
 
 async def _quote(inventory: Inventory, obj: Object) -> list[str]:
     """Returns the warning that tells what an object is charged, or nothing if it has no price."""
-    context, claim = inventory.context, inventory.claims.values.get(key_of(obj))
+    context = inventory.context
+    claim = inventory.claims.values.get(key_of(obj))
     try:
         found = await inventory.evaluator.current(obj, context.settings.unix_time())
     except KubeError:

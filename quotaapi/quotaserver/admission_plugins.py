@@ -106,7 +106,9 @@ def build_plugins(
     resource_quotas: ClusterResourceQuotas | None,
 ) -> AdmissionPlugins:
     """Returns the chains of the plugins that `config` enables."""
-    access, sources, caller = server.serving.access, server.sources, server.registry.webhooks
+    access = server.serving.access
+    sources = server.sources
+    caller = server.registry.webhooks
     ranges = LimitRanger(newest, newest, newest)
     mutating: list[MutatingPlugin] = _enabled(
         config, CreatedBy(), ranges, ExpirationAnnotation(newest, access.references, server.clock)

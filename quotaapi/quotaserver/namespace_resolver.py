@@ -78,7 +78,8 @@ class SelectionResolver:
         return cached is not None and cached["metadata"].get("uid", "") not in ("", stored.uid)
 
     async def _resolve(self, name: str, stored: Selection | None) -> Resolution:
-        selectors, source = await self.selectors(), self._namespaces
+        selectors = await self.selectors()
+        source = self._namespaces
         look_up = source.live_namespace if selectors.quotas else source.namespace
         namespace = await look_up(name)
         return Resolution(selectors.select(name, namespace, stored), stored, selectors.marker)

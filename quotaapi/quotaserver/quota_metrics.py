@@ -138,7 +138,10 @@ def _families(
     quotas: Sequence[Record], usages: Sequence[Record], max_project_quotas: int, now: datetime
 ) -> Iterator[Metric]:
     statuses: dict[tuple[str, str, str], Object] = {}
-    ratios, ready, enforced, per_project = {}, {}, {}, []
+    ratios = {}
+    ready = {}
+    enforced = {}
+    per_project = []
     infos = {}
     periods = {}
     for record in quotas:

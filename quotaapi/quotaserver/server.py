@@ -91,8 +91,10 @@ async def serve(
 
 
 def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -> Implementation:
-    reader, transactor = server.storage.stack.reader, server.storage.stack.transactor
-    newest, resource_quotas = NewestRecords(reader, transactor), _resource_quotas(server)
+    reader = server.storage.stack.reader
+    transactor = server.storage.stack.transactor
+    newest = NewestRecords(reader, transactor)
+    resource_quotas = _resource_quotas(server)
     views = ViewCache(config.quota_cache_size * _VIEWS_PER_QUOTA)
     resolver = SelectionResolver(
         reader, transactor, server.sources.namespaces, views, config.billing_labels
@@ -168,13 +170,15 @@ def _biller(config: QuotaConfig, server: Server, metered: MeteredClusterReader) 
 
 
 def _metered_clusters(server: Server, resolver: SelectionResolver) -> MeteredClusterReader:
-    reader, delegated = server.storage.stack.reader, server.serving.delegated
+    reader = server.storage.stack.reader
+    delegated = server.serving.delegated
     cluster = delegated.client if delegated else None
     return MeteredClusterReader(reader, resolver, server.sources.namespaces, server.clock, cluster)
 
 
 def _resource_quotas(server: Server) -> ClusterResourceQuotas | None:
-    source, delegated = server.sources.cluster, server.serving.delegated
+    source = server.sources.cluster
+    delegated = server.serving.delegated
     if source is None or delegated is None or not server.config.enables("ResourceQuota"):
         return None
     return ClusterResourceQuotas(source.require(RESOURCE_QUOTAS), delegated.health.check)

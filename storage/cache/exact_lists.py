@@ -37,7 +37,8 @@ class ExactLists:
 
         Raises Expired, TooLargeResourceVersion, Unavailable.
         """
-        version, revision = at.version, revision_of(at.version)
+        version = at.version
+        revision = revision_of(at.version)
         if not revision:
             raise Expired("etcd's first revision is 1")
         page = await self._at_revision(prefix, options, at.start_after, revision)

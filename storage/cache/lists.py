@@ -70,7 +70,8 @@ class CachedLists:
                 page = self._whole[prefix] = Page(records, version)
             return _count_cached_list(prefix, page, len(page.records))
         entries = self._cache.entries(prefix, start_after)
-        limit, predicate = options.limit, options.predicate
+        limit = options.limit
+        predicate = options.predicate
         total = len(entries)
         if predicate is None:
             records = [entry.record for entry in entries[: limit or None]]
@@ -104,7 +105,8 @@ class EtcdLists:
     ) -> Page:
         """Returns a page at `revision`, or at the newest if it is 0. Raises the errors of
         `Backend.range`."""
-        limit, predicate = options.limit, options.predicate
+        limit = options.limit
+        predicate = options.predicate
         found: list[Record] = []
         fetched = evaluated = 0
         page_keys = FIRST_PAGE_KEYS
@@ -145,7 +147,8 @@ class EtcdLists:
         self, found: list[Record], records: Iterable[Record], options: ListOptions
     ) -> int:
         """Appends matching records to `found`, up to the limit. Returns how many records it has read."""
-        limit, predicate = options.limit, options.predicate
+        limit = options.limit
+        predicate = options.predicate
         seen = 0
         for record in records:
             seen += 1

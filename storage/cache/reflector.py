@@ -224,7 +224,9 @@ class Reflector:
         stream = self._backend.events(self._cache.revision)
         try:
             async with asyncio.timeout(silence_seconds) as self._watchdog:
-                renewed, applied, size = monotonic(), 0, 0
+                renewed = monotonic()
+                applied = 0
+                size = 0
                 async for revision, raw_events in stream:
                     self._apply(revision, raw_events)
                     applied += len(raw_events)

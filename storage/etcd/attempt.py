@@ -298,7 +298,8 @@ class Attempt:
         except (TransactionError, StorageError) as error:
             self._fail_unknown(error)
             return
-        compared, self._epoch.revision = self._epoch.revision, mod_revision_in(epoch)
+        compared = self._epoch.revision
+        self._epoch.revision = mod_revision_in(epoch)
         state = GuardState(self._group, epoch, ranges, compared_epoch=compared)
         applied_at = state.applied_at(self._txn_id)
         if applied_at:

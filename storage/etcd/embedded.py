@@ -186,7 +186,8 @@ class EmbeddedEtcd:
 
     def _arguments(self) -> list[str]:
         # Relative to etcd's working directory, because a socket's path is limited to about 100 bytes.
-        client, peer = f"unix://{_CLIENT_SOCKET}", f"unix://{_PEER_SOCKET}"
+        client = f"unix://{_CLIENT_SOCKET}"
+        peer = f"unix://{_PEER_SOCKET}"
         return [
             *membership_arguments(),
             f"--data-dir={data_directory(self._directory)}",

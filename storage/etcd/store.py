@@ -124,7 +124,8 @@ class EtcdStore:
     def _record(self, kv: wire.Message, *, is_cached: bool = False) -> Record:
         """Decodes one of etcd's key-value pairs, and remembers its write ID."""
         key = self.relative_key(wire.unb64(kv["key"]))
-        revision, value = wire.number(kv, "mod_revision"), wire.value_of(kv)
+        revision = wire.number(kv, "mod_revision")
+        value = wire.value_of(kv)
         # Uncached keys are always read anew, so their write IDs would only displace the ones that matter.
         if is_cached or not key.startswith(UNCACHED):
             write = SeenWrite(key, revision, records.write_id_of(value))

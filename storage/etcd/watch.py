@@ -171,7 +171,8 @@ def decode_history_event(
     etcd silently omits `prev_kv` if it is compacted. `version` counts the changes of a key since
     its creation: only the first has no previous value.
     """
-    kv, prev_kv = raw["kv"], raw.get("prev_kv")
+    kv = raw["kv"]
+    prev_kv = raw.get("prev_kv")
     key = relative_key(wire.unb64(kv["key"]))
     revision = wire.number(kv, "mod_revision")
     is_delete = raw.get("type") == "DELETE"

@@ -95,8 +95,10 @@ def _select(node: Expr, scope: _Scope) -> Evaluate:
         raise CompilationError(
             f"undeclared reference to '{name}'", undeclared=node.operands[0].value
         )
-    operand, field = _compile(node.operands[0], scope), node.value
-    cost, path = 1 + len(field) // 64, name if scope.dialect.full_paths else ""
+    operand = _compile(node.operands[0], scope)
+    field = node.value
+    cost = 1 + len(field) // 64
+    path = name if scope.dialect.full_paths else ""
 
     def select(frame: Frame) -> Any:
         frame.charge(cost)
@@ -117,7 +119,8 @@ def _has(node: Expr, scope: _Scope) -> Evaluate:
         raise CompilationError("invalid argument to has() macro")
     if selection.dotted_name() in scope.names:
         return _constant(True)
-    operand, field = _compile(selection.operands[0], scope), selection.value
+    operand = _compile(selection.operands[0], scope)
+    field = selection.value
 
     def has(frame: Frame) -> bool:
         frame.charge(2)
@@ -128,7 +131,8 @@ def _has(node: Expr, scope: _Scope) -> Evaluate:
 
 def _logical(node: Expr, scope: _Scope) -> Evaluate:
     operands = [_compile(operand, scope) for operand in node.operands]
-    decisive, cost = node.kind == "any_of", 2 + len(operands)
+    decisive = node.kind == "any_of"
+    cost = 2 + len(operands)
 
     def logical(frame: Frame) -> bool:
         frame.charge(cost)
@@ -195,7 +199,8 @@ def _map(node: Expr, scope: _Scope) -> Evaluate:
         frame.charge(2 + 3 * len(entries))
         built = {}
         for key_of, marked, value_of in entries:
-            key, value = datatypes.map_key(frame, key_of(frame)), value_of(frame)
+            key = datatypes.map_key(frame, key_of(frame))
+            value = value_of(frame)
             if not marked or optional(value) is not ABSENT:
                 built[key] = value.value if marked else value
         return built
@@ -204,14 +209,16 @@ def _map(node: Expr, scope: _Scope) -> Evaluate:
 
 
 def _macro(node: Expr, scope: _Scope) -> Evaluate:
-    target, arguments = _compile(node.operands[0], scope), node.operands[1:]
+    target = _compile(node.operands[0], scope)
+    arguments = node.operands[1:]
     count, steps, macro = MACROS[node.value, len(arguments)]
     keys = {each.value: object() for each in arguments[:count] if each.kind == "name"}
     if len(keys) != count:
         raise CompilationError(f"the variables of {node.value[1:]}() must be distinct simple names")
     names = {name: read for name, read in scope.names.items() if name.partition(".")[0] not in keys}
     inner = replace(scope, names=names | {name: _bound(key) for name, key in keys.items()})
-    variables, bodies = list(keys.values()), [_compile(each, inner) for each in arguments[count:]]
+    variables = list(keys.values())
+    bodies = [_compile(each, inner) for each in arguments[count:]]
 
     def expand(frame: Frame) -> Any:
         frame.charge(14)
@@ -225,13 +232,16 @@ def _bound(key: object) -> Evaluate:
 
 
 def _call(node: Expr, scope: _Scope) -> Evaluate:
-    name, operands, functions = node.value, node.operands, scope.dialect.functions
+    name = node.value
+    operands = node.operands
+    functions = scope.dialect.functions
     if special := _SPECIAL_CALLS.get((name, len(operands))):
         return special(node, scope)
     if name.startswith(".") and (prefix := operands[0].dotted_name()):
         qualified = prefix + name  # Such as `sets.contains`.
         if (qualified, len(operands) - 1) in functions:
-            name, operands = qualified, operands[1:]
+            name = qualified
+            operands = operands[1:]
     if (name, len(operands)) not in functions:
         raise CompilationError(
             f"undeclared reference to '{name.lstrip('.')}' with this number of arguments"
@@ -255,7 +265,8 @@ def _apply(call: Callable[..., Any], arguments: list[Evaluate]) -> Evaluate:
     def apply_to_two(frame: Frame) -> Any:
         """Does the same for two arguments. That is the most common case, and it is twice as fast without loops."""
         frame.charge(4)
-        left, right = first(frame), second(frame)
+        left = first(frame)
+        right = second(frame)
         return call(frame, (type(left), type(right)), (left, right))
 
     return apply_to_two

@@ -14,7 +14,8 @@ class CompilationError(Exception):
 
     def __init__(self, message: str, *, undeclared: str = "", unexpected: str = "") -> None:
         super().__init__(message)
-        self.undeclared, self.unexpected = undeclared, unexpected
+        self.undeclared = undeclared
+        self.unexpected = unexpected
 
 
 class EvaluationError(Exception):

@@ -25,7 +25,9 @@ def _each_element(frame: Frame, target: Any, variables: Sequence[object]) -> Ite
     """Binds one variable to each list item or map key, or two variables to each index and item, or key and value."""
     if type(target) not in (list, dict):
         raise EvaluationError(f"got '{type_name(target)}', expected iterable type")
-    bound, first, last = frame.bound, variables[0], variables[-1]
+    bound = frame.bound
+    first = variables[0]
+    last = variables[-1]
     pairs = target.items() if type(target) is dict else enumerate(target)
     for key, value in pairs:
         frame.charge(3)

@@ -83,7 +83,8 @@ def _binding_errors(spec: Object) -> Iterator[FieldError]:
 
 
 def _webhook_errors(path: str, webhook: Object) -> Iterator[FieldError]:
-    versions, client = webhook["admissionReviewVersions"], webhook["clientConfig"]
+    versions = webhook["admissionReviewVersions"]
+    client = webhook["clientConfig"]
     if not {"v1", "v1beta1"}.intersection(versions):
         why = "must include v1 or v1beta1"
         yield field_errors.invalid(f"{path}.admissionReviewVersions", versions, why)

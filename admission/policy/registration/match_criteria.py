@@ -126,7 +126,8 @@ def _rules(listed: Iterable[Object] | None) -> tuple[RuleWithOperations, ...]:
 
 
 def _selectors(fields: Object) -> tuple[LabelSelector, LabelSelector]:
-    namespaces, objects = fields.get("namespaceSelector"), fields.get("objectSelector")
+    namespaces = fields.get("namespaceSelector")
+    objects = fields.get("objectSelector")
     return LabelSelector.of_object(namespaces or {}), LabelSelector.of_object(objects or {})
 
 

@@ -79,7 +79,8 @@ class BindingChange(ObjectChange):
         self._views = views
         self._kinds = kinds
         self._ledger = binding_ledger_of(write.key)
-        before, after = quota_keys(self._old), quota_keys(self._obj)
+        before = quota_keys(self._old)
+        after = quota_keys(self._obj)
         self._added = tuple(key for key in after if key not in before)
         self._removed = tuple(key for key in before if key not in after)
         self._must_be_unused = ends_protection(write.attributes)
@@ -121,7 +122,8 @@ class BindingChange(ObjectChange):
             self._store(balances, self._header)
 
     def _refuse_if_used(self, balances: Balances) -> None:
-        ledger, index = balances.count_ledger(self._ledger), balances.dependencies.references
+        ledger = balances.count_ledger(self._ledger)
+        index = balances.dependencies.references
         if not ledger.count:
             return
         kinds = [kind.resource for kind in self._kinds.values() if kind.count_metric in ledger.used]
@@ -165,9 +167,12 @@ class BindingChange(ObjectChange):
 
     def _check_quotas(self, balances: Balances) -> None:
         """Refuses quotas that the binding may not name, and warns of those that it has to wait for."""
-        found, causes, warnings = [], [], []
+        found = []
+        causes = []
+        warnings = []
         for index, key in enumerate(self._checked):
-            path, quota = f"quotas[{index}]", balances.quota(key)
+            path = f"quotas[{index}]"
+            quota = balances.quota(key)
             _, namespace, name = split_object_key(key)
             if quota is not None:
                 found.append(quota)

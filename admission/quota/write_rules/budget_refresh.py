@@ -26,7 +26,8 @@ class BudgetRefresh:
         return RequiredKeys(own, frozenset((self._quota_key,)) - own)
 
     def apply(self, balances: Balances, *, enter: bool) -> None:
-        ledger, quota = balances.read(self.key), balances.quota(self._quota_key)
+        ledger = balances.read(self.key)
+        quota = balances.quota(self._quota_key)
         if not enter or ledger is None or quota is None:
             return
         if (due := outdated_at(quota, ledger.header)) is None or due > balances.now_millis:

@@ -74,7 +74,8 @@ def check_size(write: ObjectWrite, size_bytes: int, max_bytes: int) -> None:
     The server could neither mark such an object for deletion nor shorten its life, since both add
     fields. An object that is too large already may keep its size.
     """
-    obj, stored = write.attributes.obj, write.stored
+    obj = write.attributes.obj
+    stored = write.stored
     most = max_bytes
     if not (obj is None or is_terminating(obj)):
         before = len(stored.body) if stored is not None else 0

@@ -51,7 +51,8 @@ class ChargePath:
         if missing := [key for key in (self._ledger, *self._bindings) if key not in known]:
             return RequiredKeys(missing=frozenset(missing))
         selected = self._namespace_keys(known[self._ledger])
-        exclusive, shared = selected.exclusive, selected.shared | self._reads
+        exclusive = selected.exclusive
+        shared = selected.shared | self._reads
         for key in self._bindings:
             record = known[key].record
             if record is None:
@@ -109,7 +110,8 @@ class ChargePath:
 
     def _open_namespace(self, balances: Balances) -> NamespaceLedger:
         """Returns the namespace's ledger. Resolves it first if it is new, or that of an earlier namespace."""
-        ledger, resolution = balances.namespace_ledger(self.namespace), self.resolution
+        ledger = balances.namespace_ledger(self.namespace)
+        resolution = self.resolution
         uid = resolution.selection.uid if resolution is not None else ""
         if ledger.selection is not None and uid in ("", ledger.selection.uid):
             return ledger

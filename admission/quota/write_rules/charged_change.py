@@ -63,10 +63,12 @@ class ChargedChange(ObjectChange):
 
     def __init__(self, write: ObjectWrite, kind: ChargedKind, views: ViewCache) -> None:
         super().__init__(write)
-        attributes, obj = write.attributes, write.attributes.obj
+        attributes = write.attributes
+        obj = write.attributes.obj
         self._kind = kind
         self._bindings = kind.bindings(attributes.old if attributes.obj is None else attributes.obj)
-        reads, creates = frozenset[str]() if obj is None else kind.reads(obj), self._old is None
+        reads = frozenset[str]() if obj is None else kind.reads(obj)
+        creates = self._old is None
         self.path = ChargePath(attributes.namespace, self._bindings, reads, views, creates=creates)
         self.uses_ledgers = obj is None or self._needs_check(obj)
 
@@ -94,7 +96,8 @@ class ChargedChange(ObjectChange):
         If a `variant` of the written object is given, it is judged instead; it must have the same
         bindings and reads. Raises StatusError if a binding is missing or the object has no cost.
         """
-        obj, stored = variant or self._obj, decode(self._header.charge)
+        obj = variant or self._obj
+        stored = decode(self._header.charge)
         if obj is None:
             return Judgement(None, self.path.accounts(balances), {}, difference({}, stored))
         if not (self.uses_ledgers if variant is None else self._needs_check(variant)):
@@ -139,7 +142,8 @@ class ChargedChange(ObjectChange):
             binding = balances.binding(key)
             plural, namespace, name = split_object_key(key)
             if binding is None:
-                path, kind = self._kind.binding_field, _BINDING_KINDS[plural]
+                path = self._kind.binding_field
+                kind = _BINDING_KINDS[plural]
                 cause = field_errors.object_not_found(path, kind, name, namespace)
                 raise self._attributes.invalid(cause)
             checked = self._attributes.relied_on.get(CHECKED_BINDINGS)
@@ -151,7 +155,8 @@ class ChargedChange(ObjectChange):
     def _blocked(self, balances: Balances, *, needs_room: bool) -> str:
         """Returns why a binding or the namespace refuses the write regardless of limits; otherwise ""."""
         for key in self._bindings:
-            binding, why = balances.binding(key), balances.targets(key).fault
+            binding = balances.binding(key)
+            why = balances.targets(key).fault
             if needs_room and binding and binding.terminating:
                 why = "is being deleted, and admits no growth"
             if why:

@@ -35,7 +35,8 @@ def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount])
         )
     for account in accounts:
         if account.total is not None and _beyond(MAX_PER_QUOTA, account.used, names):
-            quota, limited = account.quota, {limit.metric for limit in account.limits}
+            quota = account.quota
+            limited = {limit.metric for limit in account.limits}
             if new := _beyond(MAX_PER_QUOTA, account.used, set(names) - limited):
                 yield (
                     f"quota {quota.namespace}/{quota.name} counts at most {MAX_PER_QUOTA} different "

@@ -56,7 +56,8 @@ def _move(balances: Balances, ledger: NamespaceLedger, new: Selection) -> None:
                 for changed in account.ledgers:
                     add(changed.used, delta)
                     changed.prepared = True
-    ledger.selection, ledger.prepared = new, True
+    ledger.selection = new
+    ledger.prepared = True
 
 
 class NamespaceChange:
@@ -104,4 +105,5 @@ class NamespaceRemoval:
         if self.applied:
             _move(balances, ledger, Selection(self._stored.namespace))
             # A write later in this batch must not take the empty selection for the namespace's.
-            ledger.selection, ledger.touched = None, True
+            ledger.selection = None
+            ledger.touched = True

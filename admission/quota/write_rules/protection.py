@@ -38,7 +38,8 @@ GRANTS: Final = "quotarequests"
 
 def ends_protection(attributes: Attributes) -> bool:
     """Returns whether a write removes an object or its finalizer, which requires that the object has no users."""
-    obj, old = attributes.obj, attributes.old
+    obj = attributes.obj
+    old = attributes.old
     if obj is None:
         return True
     if old is None or not is_terminating(obj) or is_protected(obj):

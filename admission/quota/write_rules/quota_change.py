@@ -60,7 +60,8 @@ class QuotaChange(ObjectChange):
         shown_fields = ("metrics", "budget", "warnAtPercent")
         if all(self._obj["spec"].get(f) == self._old["spec"].get(f) for f in shown_fields):
             return frozenset()
-        namespace, name = self._attributes.namespace, self._attributes.name
+        namespace = self._attributes.namespace
+        name = self._attributes.name
         return frozenset(self._reference_index.usages_of(namespace, name, REFRESHED_USAGES))
 
     @property
@@ -104,7 +105,8 @@ class QuotaChange(ObjectChange):
         count = references.used.get(GRANTS, 0) // NANOS if selects else references.count
         if not count:
             return
-        namespace, name = self._attributes.namespace, self._attributes.name
+        namespace = self._attributes.namespace
+        name = self._attributes.name
         bindings = (
             () if selects else self._reference_index.bindings_of(namespace, name, MAX_NAMED_USERS)
         )
@@ -151,6 +153,7 @@ class UsageRefresh:
         return RequiredKeys(frozenset((self.key,)), frozenset((self._quota_key,)))
 
     def apply(self, balances: Balances, *, enter: bool) -> None:
-        usage, quota = balances.read(self.key), balances.quota(self._quota_key)
+        usage = balances.read(self.key)
+        quota = balances.quota(self._quota_key)
         if enter and usage is not None and quota is not None and not shows_limits(usage, quota):
             balances.usage_ledger(self.key, quota).touched = True

@@ -83,7 +83,8 @@ class LedgerRepair:
             own.selection = own.selection or Selection(namespace)
         elif finding.kind is LedgerKind.QUOTA:
             quota_ledger = balances.quota_ledger(self.key)
-            quota_ledger.used, quota_ledger.touched = dict(finding.used), True
+            quota_ledger.used = dict(finding.used)
+            quota_ledger.touched = True
             quota_ledger.grants = finding.grants
         else:
             self._repair_usage(balances)
@@ -94,7 +95,8 @@ class LedgerRepair:
             return  # A quota with a selector can be deleted or replaced without a write of its QuotaUsages.
         if quota is not None:
             usage = balances.usage_ledger(self.key, quota)
-            usage.used, usage.touched = dict(self._finding.used), True
+            usage.used = dict(self._finding.used)
+            usage.touched = True
             usage.grants = self._finding.grants
         elif self._finding.used or self._finding.grants:
             raise InconsistentRecord(f"{self.key} counts on a quota that does not exist")

@@ -40,7 +40,8 @@ class LimitRange:
 
 def parse_limit_range(obj: Object) -> LimitRange:
     """Reads a valid ShootLimitRange."""
-    spec, metadata = obj.get("spec") or {}, obj["metadata"]
+    spec = obj.get("spec") or {}
+    metadata = obj["metadata"]
     return LimitRange(
         name=f"{metadata['namespace']}/{metadata['name']}",
         default_machine_type=spec.get("defaultMachineType"),
@@ -76,7 +77,8 @@ def _disorder(mine: LimitRangeItem, theirs: LimitRangeItem) -> Iterator[str]:
             ((mine, "its"), (theirs, "the other's")),
             ((theirs, "the other's"), (mine, "its")),
         ):
-            lows, highs = lesser.amounts[low], greater.amounts[high]
+            lows = lesser.amounts[low]
+            highs = greater.amounts[high]
             for metric in lows:
                 if metric in highs and lows[metric] > highs[metric]:
                     least = shown_amount(metric, lows[metric])

@@ -106,19 +106,22 @@ def _violations(
     """
     before = old or ResourceUsage({}, {})
     for metric, amount in limit.amounts["min"].items():
-        request, was = usage.requests.get(metric), before.requests.get(metric)
+        request = usage.requests.get(metric)
+        was = before.requests.get(metric)
         if request is not None and request < amount and (was is None or request < was):
             bounded = shown_amount(metric, amount)
             asked = shown_amount(metric, request)
             yield f"minimum {metric} usage per {limit.type} is {bounded}, but request is {asked}"
     for metric, amount in limit.amounts["max"].items():
-        used, was = usage.limits.get(metric), before.limits.get(metric)
+        used = usage.limits.get(metric)
+        was = before.limits.get(metric)
         if used is not None and used > amount and (was is None or used > was):
             bounded = shown_amount(metric, amount)
             asked = shown_amount(metric, used)
             yield f"maximum {metric} usage per {limit.type} is {bounded}, but limit is {asked}"
     for metric, amount in limit.amounts["maxLimitRequestRatio"].items():
-        request, used = usage.requests.get(metric), usage.limits.get(metric)
+        request = usage.requests.get(metric)
+        used = usage.limits.get(metric)
         # Both sides in nanos squared: nothing is divided, nothing rounded.
         if (
             request is not None
@@ -134,10 +137,12 @@ def _violations(
 
 def _is_steeper(metric: str, usage: ResourceUsage, before: ResourceUsage) -> bool:
     """Returns whether the ratio of limit to request has grown; without requests, whether the limit has."""
-    old_request, old_limit = before.requests.get(metric), before.limits.get(metric)
+    old_request = before.requests.get(metric)
+    old_limit = before.limits.get(metric)
     if old_request is None or old_limit is None:
         return True
-    request, limit = usage.requests[metric], usage.limits[metric]
+    request = usage.requests[metric]
+    limit = usage.limits[metric]
     if not request and not old_request:
         return limit > old_limit
     return limit * old_request > old_limit * request

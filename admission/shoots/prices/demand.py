@@ -84,7 +84,8 @@ def same_demand(new: Object, old: Object) -> bool:
     """Returns whether both are charged the same at the same prices. Both must be valid."""
     if _charged_fields(new) == _charged_fields(old):
         return True
-    a, b = demand_of(new), demand_of(old)
+    a = demand_of(new)
+    b = demand_of(old)
     if (a.provider, a.load_balancers) != (b.provider, b.load_balancers):
         return False
     return _by_type(a) == _by_type(b)
@@ -96,7 +97,8 @@ def is_reduction(new: Object, old: Object) -> bool:
     A charge is linear in the number of machines per machine type and the storage per volume type, so
     if none of these grows, no metric does. A type that `old` does not use is never a reduction.
     """
-    a, b = demand_of(new), demand_of(old)
+    a = demand_of(new)
+    b = demand_of(old)
     if a.provider != b.provider or a.load_balancers > b.load_balancers:
         return False
     machines, storage = _totals(a)

@@ -79,10 +79,12 @@ class Pricing:
         machine = self._machine(pool)
         cost = machine.per_hour or 0
         if self._provider in OWN_VOLUMES:
-            volume_class, size = machine.volume_class, machine.volume_size
+            volume_class = machine.volume_class
+            size = machine.volume_size
         else:
             volume = self._volume(pool)
-            volume_class, size = volume.storage_class, pool.volume_size or 0
+            volume_class = volume.storage_class
+            size = pool.volume_size or 0
             cost += size * (volume.per_gibi_hour or 0) // _GIBI  # exact: sizes are whole Gi
         return Machine(machine.cpu, machine.gpu, machine.memory, volume_class, size, cost)
 

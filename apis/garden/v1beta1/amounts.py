@@ -237,20 +237,25 @@ def parsed_nanos(value: object) -> int | None:
 
 def _money(nanos: int) -> str:
     """Formats money with two to six decimals. A finer amount is rounded to cents, unless it is less than a cent."""
-    sign, nanos, tilde = "-" if nanos < 0 else "", abs(nanos), ""
+    sign = "-" if nanos < 0 else ""
+    nanos = abs(nanos)
+    tilde = ""
     if nanos % _FINEST_PRICE and nanos > _CENT:
-        nanos, tilde = round(nanos, -7), "~"
+        nanos = round(nanos, -7)
+        tilde = "~"
     return f"{tilde}{sign}{decimal_text(nanos, is_money=True)}"
 
 
 def _readable_size(text: str) -> str:
     if (nanos := parsed_nanos(text)) is None:
         return text
-    step, unit = 0, 1024 * NANOS
+    step = 0
+    unit = 1024 * NANOS
     if abs(nanos) < unit * 1024:
         return text
     while step + 1 < len(_BINARY) and abs(nanos) >= unit * 1024:
-        step, unit = step + 1, unit * 1024
+        step = step + 1
+        unit = unit * 1024
     scaled, rest = divmod(nanos * 10**_DECIMALS, unit)
     whole, decimals = divmod(scaled, 10**_DECIMALS)
     digits = f"{whole}.{decimals:0{_DECIMALS}d}".rstrip("0").rstrip(".")

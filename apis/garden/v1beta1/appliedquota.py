@@ -123,7 +123,8 @@ def currency_of(*objects: Object) -> str:
 
 
 def _used(obj: Object, _header: Header) -> object:
-    used, hard = dict_at(obj, "status", "used"), dict_at(obj, "status", "hard")
+    used = dict_at(obj, "status", "used")
+    hard = dict_at(obj, "status", "hard")
     return usage_text(used, hard, currency_of(obj))
 
 

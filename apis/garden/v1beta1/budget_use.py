@@ -75,7 +75,8 @@ class BudgetUse:
 
     def amounts(self, separator: str) -> str:
         """Returns text such as `410.5/500 hours` or `99.50/1000.00 EUR`."""
-        spent, hard = self.unit.quantity(self._rounded()), self.unit.quantity(self.hard)
+        spent = self.unit.quantity(self._rounded())
+        hard = self.unit.quantity(self.hard)
         return f"{spent}{separator}{hard}{unit_of(self.name, self.currency)}"
 
     def __str__(self) -> str:

@@ -68,7 +68,8 @@ def label_errors(path: str, labels: Mapping[str, object]) -> Iterator[FieldError
 
 
 def _requirement_errors(path: str, requirement: object) -> Iterator[FieldError]:
-    key, values = text_at(requirement, "key"), list_at(requirement, "values")
+    key = text_at(requirement, "key")
+    values = list_at(requirement, "values")
     yield from _invalid(f"{path}.key", key, names.label_key(key))
     needs_values = _NEEDS_VALUES.get(text_at(requirement, "operator"))
     if needs_values and not values:

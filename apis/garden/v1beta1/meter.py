@@ -121,7 +121,8 @@ _SPEC = Struct(
 
 
 def _defaults(meter: Object) -> None:
-    name, spec = text_at(meter, "metadata", "name"), meter.get("spec")
+    name = text_at(meter, "metadata", "name")
+    spec = meter.get("spec")
     if type(spec) is dict:
         if not group_and_resource(name)[0]:
             spec.setdefault("version", "v1")
@@ -163,7 +164,8 @@ def _gpu_weight_errors(weights: Mapping[str, object], *, of_pods: bool) -> Itera
 
 
 def _warnings(new: Object, old: Object | None) -> list[str]:
-    name, spec = new["metadata"]["name"], new["spec"]
+    name = new["metadata"]["name"]
+    spec = new["spec"]
     if old is not None and spec == old["spec"]:
         return []
     warnings = [*name_warnings(group_and_resource(name)[0]), *price_warnings(spec)]
@@ -177,7 +179,8 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 def _ready(meter: Object, _header: Header) -> object:
     """Shows in how many clusters the present spec is in force: `2/3`, or `3/3 (1 skipped)`."""
-    clusters, generation = clusters_of(meter), meter["metadata"].get("generation")
+    clusters = clusters_of(meter)
+    generation = meter["metadata"].get("generation")
     ready = sum(
         ready_condition(each).get("status") == "True"
         and each.get("observedGeneration") == generation

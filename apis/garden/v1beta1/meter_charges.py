@@ -109,7 +109,8 @@ def charge_errors(meter: Object) -> Iterator[FieldError]:
             yield field_errors.required("spec.charges", f"only charges can use the {key}")
         yield from _duplicates(f"spec.{key}", entries, "name")
     for index, reference in enumerate(list_at(meter, "spec", "references")):
-        path, resources = f"spec.references[{index}]", list_at(reference, "resources")
+        path = f"spec.references[{index}]"
+        resources = list_at(reference, "resources")
         if text_at(reference, "objectKind"):
             yield from _duplicates(f"{path}.resources", resources, "kind")
             for position, resource in enumerate(resources):

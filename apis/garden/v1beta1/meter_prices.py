@@ -72,8 +72,10 @@ def price_errors(prices: list[Object], *, of_pods: bool) -> Iterator[FieldError]
     """Yields the errors in `spec.prices` that its schema does not find."""
     last = {canonical_metric(text_at(each, "metric")): i for i, each in enumerate(prices)}
     for index, price in enumerate(prices):
-        path, name = f"spec.prices[{index}]", text_at(price, "metric")
-        metric, labels = canonical_metric(name), dict_at(price, "nodeLabels")
+        path = f"spec.prices[{index}]"
+        name = text_at(price, "metric")
+        metric = canonical_metric(name)
+        labels = dict_at(price, "nodeLabels")
         if name and metric in (None, COST):
             detail = "must be a metric other than cost, such as requests.cpu or example.com/seats"
             yield field_errors.invalid(f"{path}.metric", name, detail)
@@ -151,7 +153,8 @@ def price_warnings(spec: Object) -> Iterator[str]:
     prices = list_at(spec, "prices")
     metrics = [canonical_metric(each["metric"]) for each in prices]
     for index, price in enumerate(prices):
-        path, labels = f"spec.prices[{index}]", dict_at(price, "nodeLabels").items()
+        path = f"spec.prices[{index}]"
+        labels = dict_at(price, "nodeLabels").items()
         if is_size(price["metric"]) and 0 < (nanos_in(price, "per") or 0) < _MEGABYTE:
             yield f"{path}.per: {price['per']} is less than a megabyte: did you mean `1Gi`?"
         for earlier, other in enumerate(prices[:index]):

@@ -144,7 +144,8 @@ def is_skipped(cluster: object) -> bool:
 
 def derive_ready(meter: Object) -> None:
     """Sets `status.conditions` and `status.observedGeneration` from the entries of the clusters, in place."""
-    status, clusters = dict_at(meter, "status"), clusters_of(meter)
+    status = dict_at(meter, "status")
+    clusters = clusters_of(meter)
     verdict, reason, message = _verdict(clusters)
     before = ready_condition(status)
     # There is no clock here. The status changes with the latest transition that a cluster reports.

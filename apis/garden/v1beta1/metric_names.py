@@ -202,7 +202,8 @@ def format_of_limit(metric: str, limit: str) -> Format:
 
     It is that of the limit. The metrics of Shoots keep their own, which is that of CloudProfiles.
     """
-    found, quantity = _resolve(metric), Quantity.parse(limit)
+    found = _resolve(metric)
+    quantity = Quantity.parse(limit)
     if not quantity.nanos or (found is not None and found[0] in METRICS):
         return format_of(metric)
     return "BinarySI" if quantity.format == "BinarySI" else "DecimalSI"

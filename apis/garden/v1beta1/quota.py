@@ -225,7 +225,8 @@ def _parent_rules(quota: Object) -> Iterator[FieldError]:
 
 
 def _selector_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
-    selector, scope = selector_of(new), text_at(new, "spec", "scope")
+    selector = selector_of(new)
+    scope = text_at(new, "spec", "scope")
     if old is not None and (selector is None) != (selector_of(old) is None):
         why = "can be changed, but neither added nor removed: create another quota"
         yield field_errors.forbidden(_SELECTOR, why)
@@ -288,7 +289,8 @@ def _unlimited_budgets(new: Object, old: Object | None) -> Iterator[str]:
 
 
 def _limit_warnings(new: Object, old: Object | None) -> Iterable[str]:
-    metrics, before = new["spec"]["metrics"], dict_at(old, "spec", "metrics")
+    metrics = new["spec"]["metrics"]
+    before = dict_at(old, "spec", "metrics")
     if old is not None and metrics == before:
         return []
     if not metrics and "budget" not in new["spec"]:

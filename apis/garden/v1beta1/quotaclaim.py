@@ -35,7 +35,9 @@ MAX_AMOUNT: Final = 2**63 - 1
 """The largest quantity that Kubernetes represents exactly."""
 
 COUNTED_BY_THE_SERVER = ("shoots", CLAIM_COUNT)
-_ASKED, _OBSERVED, _RUNNING = ("spec", "metrics"), ("status", "observed"), ("status", "running")
+_ASKED = ("spec", "metrics")
+_OBSERVED = ("status", "observed")
+_RUNNING = ("status", "running")
 _POD_COUNTS: Final = ("count/pods", "pods")
 
 RUNNING: Final = "Running"
@@ -77,7 +79,8 @@ def _largest(claim: Object, *paths: tuple[str, str]) -> dict[str, str]:
     largest: dict[str, tuple[int, str]] = {}
     for path in paths:
         for name, amount in dict_at(claim, *path).items():
-            metric, nanos = canonical_metric(name), parsed_nanos(amount)
+            metric = canonical_metric(name)
+            nanos = parsed_nanos(amount)
             if metric and nanos and largest.get(metric, (0, ""))[0] < nanos <= MAX_AMOUNT * NANOS:
                 largest[metric] = nanos, amount
     return {metric: largest[metric][1] for metric in sorted(largest)}

@@ -63,14 +63,17 @@ def check(decision: Object, request: Object, now: datetime) -> list[FieldError]:
 
 def status_of(decision: Object, request: Object, *, by: str, now: datetime) -> Object:
     """Returns the status of `request` after a decision that `check` has accepted."""
-    before, time = dict_at(request, "status"), format_rfc3339(now)
+    before = dict_at(request, "status")
+    time = format_rfc3339(now)
     status: Object = {"decidedBy": by, "decidedAt": time}
     if "requestedBy" in before:
         status["requestedBy"] = before["requestedBy"]
-    phase, summary = DENIED, f"Denied by {by}"
+    phase = DENIED
+    summary = f"Denied by {by}"
     if decision["decision"] == GRANT:
         status["granted"] = granted_terms(decision, request)
-        phase, summary = GRANTED, f"Granted by {by} ({terms_text(status, 'granted')})"
+        phase = GRANTED
+        summary = f"Granted by {by} ({terms_text(status, 'granted')})"
     if message := decision.get("message"):
         status["message"] = message
         summary += f": {message}"
@@ -104,7 +107,8 @@ def _decision_errors(decision: Object, spec: Object, now: datetime) -> Iterator[
     budget = budget_metrics(decision)
     yield from budget_errors("budget.metrics", budget, instead="leave the metric out")
     yield from _excess("budget.metrics", budget, budget_metrics(spec))
-    days, most = decision.get("additionalLifetimeDays", 0), spec.get("additionalLifetimeDays", 0)
+    days = decision.get("additionalLifetimeDays", 0)
+    most = spec.get("additionalLifetimeDays", 0)
     if days > most:
         detail = f"must not be more than requested ({most})"
         yield field_errors.invalid("additionalLifetimeDays", days, detail)
@@ -112,7 +116,8 @@ def _decision_errors(decision: Object, spec: Object, now: datetime) -> Iterator[
         yield field_errors.required(
             "metrics", "this would grant nothing; to refuse, deny the request"
         )
-    until, latest = _term(decision, spec, "until"), spec.get("until")
+    until = _term(decision, spec, "until")
+    latest = spec.get("until")
     if until is not None and parse_rfc3339(until) <= now:
         yield field_errors.invalid("until", until, "must be in the future")
     elif until is not None and latest is not None and parse_rfc3339(until) > parse_rfc3339(latest):

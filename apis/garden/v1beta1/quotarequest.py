@@ -125,7 +125,8 @@ def raises_nothing(terms: Mapping[str, Any]) -> bool:
 def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     if old is not None:
         return
-    metrics, budget = dict_at(new, "spec", "metrics"), budget_metrics(new, "spec")
+    metrics = dict_at(new, "spec", "metrics")
+    budget = budget_metrics(new, "spec")
     if raises_nothing(dict_at(new, "spec")):
         detail = "ask for more than 0 of a metric, for budget, or for days of lifetime"
         yield field_errors.required("spec.metrics", detail)
@@ -144,7 +145,8 @@ def unlimited_errors(terms: Object, quota: Object) -> Iterator[FieldError]:
 
     `terms` is the `spec` of a valid request, or its `status.granted`.
     """
-    metadata, spec = quota["metadata"], quota["spec"]
+    metadata = quota["metadata"]
+    spec = quota["spec"]
     where = f"quota {metadata['namespace']}/{metadata['name']}"
     limited = {canonical_metric(name) for name in spec.get("metrics") or ()}
     for name in terms.get("metrics") or ():

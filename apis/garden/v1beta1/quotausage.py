@@ -23,7 +23,8 @@ from apis.meta.values import Object
 
 
 def _used(obj: Object, _header: Header) -> object:
-    used, hard = dict_at(obj, "status", "used"), dict_at(obj, "status", "hard")
+    used = dict_at(obj, "status", "used")
+    hard = dict_at(obj, "status", "hard")
     rest = {name: amount for name, amount in used.items() if name not in hard}
     return ", ".join(filter(None, (usage_text(used, hard), amounts_text(rest))))
 

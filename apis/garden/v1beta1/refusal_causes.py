@@ -185,10 +185,12 @@ def objections_of(causes: Iterable[Mapping[str, Any]]) -> list[str]:
 
 
 def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
-    reason, field = text_at(cause, "reason"), _FIELD.fullmatch(text_at(cause, "field"))
+    reason = text_at(cause, "reason")
+    field = _FIELD.fullmatch(text_at(cause, "field"))
     if field is None:
         return
-    quota, name = (field[1], field[2]), field[3]
+    quota = (field[1], field[2])
+    name = field[3]
     pairs = dict(each.partition("=")[::2] for each in text_at(cause, "message").split(","))
     recourse = Recourse(pairs.get("requestable") == "true", unquote(pairs.get("contact", "")))
     currency = pairs.get("currency", "")
@@ -197,7 +199,8 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
         form = format_of_limit(name, pairs["limited"])
         yield ExceededLimit(quota, name, form, requested, used, limited, recourse, currency)
         return
-    form, budget = format_of_limit(name, pairs["budget"]), nanos_of(pairs["budget"])
+    form = format_of_limit(name, pairs["budget"])
+    budget = nanos_of(pairs["budget"])
     if reason == BUDGET_TOO_SMALL:
         yield TooFastForBudget(quota, name, form, nanos_of(pairs["requested"]), budget, currency)
     elif reason == BUDGET_SPENT:
@@ -230,7 +233,8 @@ def _ways_out(
     quota: tuple[str, str], shortages: Sequence[Shortage], namespace: str
 ) -> Iterator[str]:
     own = [it for it in shortages if it.quota == quota and not isinstance(it, TooFastForBudget)]
-    name, recourse = "/".join(quota), own[0].recourse
+    name = "/".join(quota)
+    recourse = own[0].recourse
     if recourse.contact:
         yield f"the contact for {name} is {go_quote(recourse.contact)}"
     if recourse.requestable:

@@ -151,7 +151,8 @@ def _binding_kind_errors(new: Object, old: Object) -> Iterator[FieldError]:
 
 def _worker_errors(new: Object) -> Iterator[FieldError]:
     for path, worker in workers_of(new):
-        least, most = worker.get("autoScalerMin"), worker.get("autoScalerMax")
+        least = worker.get("autoScalerMin")
+        most = worker.get("autoScalerMax")
         if type(least) is int and type(most) is int and 0 <= most < least:
             detail = f"must be greater than or equal to autoScalerMin ({least})"
             yield field_errors.invalid(f"{path}.autoScalerMax", most, detail)

@@ -86,7 +86,8 @@ _LIMIT = Struct(
 def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     stored = {text_at(limit, "type"): limit for limit in list_at(old, "spec", "limits")}
     for index, limit in enumerate(list_at(new, "spec", "limits")):
-        path, limited = f"spec.limits[{index}]", text_at(limit, "type")
+        path = f"spec.limits[{index}]"
+        limited = text_at(limit, "type")
         amounts = {name: dict_at(limit, name) for name in AMOUNTS}
         for name in AMOUNTS:
             yield from metric_name_errors(f"{path}.{name}", amounts[name], LIMITED)
@@ -108,7 +109,8 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 def _default_errors(path: str, limited: str, amounts: Mapping[str, Any]) -> Iterator[FieldError]:
     """Rejects defaults that no field of a worker group can take. They would have no effect."""
     for metric, text in amounts.items():
-        canonical, value = canonical_metric(metric), parsed_nanos(text)
+        canonical = canonical_metric(metric)
+        value = parsed_nanos(text)
         if canonical is None or not is_known(metric, LIMITED):
             continue
         if not is_known(canonical, _DEFAULTED[limited]):
@@ -155,7 +157,8 @@ def _order_errors(path: str, amounts: Mapping[str, Mapping[str, Any]]) -> Iterat
         values = {name: n for name, text in texts.items() if (n := parsed_nanos(text)) is not None}
         for (low, high), (at, detail) in ORDER.items():
             if low in values and high in values and values[low] > values[high]:
-                least, most = readable(metric, texts[low]), readable(metric, texts[high])
+                least = readable(metric, texts[low])
+                most = readable(metric, texts[high])
                 text = detail.format(low=least, high=most)
                 yield field_errors.invalid(f"{path}.{at}[{metric}]", texts[at], text)
         yield from _ratio_errors(path, metric, texts, values)
@@ -188,10 +191,12 @@ def _ratio_errors(
     ratio = values.get("maxLimitRequestRatio")
     if ratio is None:
         return []
-    at, text = f"{path}.maxLimitRequestRatio[{metric}]", texts["maxLimitRequestRatio"]
+    at = f"{path}.maxLimitRequestRatio[{metric}]"
+    text = texts["maxLimitRequestRatio"]
     if ratio < NANOS:
         return [field_errors.invalid(at, text, f"ratio {text} is less than 1")]
-    least, most = values.get("min"), values.get("max")
+    least = values.get("min")
+    most = values.get("max")
     if least and most is not None and most >= least and ratio * least > most * NANOS:
         detail = f"ratio {text} is greater than max/min = {texts['max']}/{texts['min']}"
         return [field_errors.invalid(at, text, detail)]
@@ -204,7 +209,8 @@ def _limits_cell(obj: Object, _header: Header) -> object:
 
 
 def _limit_text(limit: object) -> str:
-    least, most = dict_at(limit, "min"), dict_at(limit, "max")
+    least = dict_at(limit, "min")
+    most = dict_at(limit, "max")
     bounds = []
     for metric in sorted({*least, *most}):
         low, high = (readable(metric, bound.get(metric, "")) for bound in (least, most))

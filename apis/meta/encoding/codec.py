@@ -109,7 +109,9 @@ def decode_leniently(data: bytes) -> Any:
 
 def _shallow(data: bytes) -> bytes:
     """Replaces the lists and objects at the depth `_KEPT_DEPTH` with null."""
-    kept, depth, start = [], 0, 0
+    kept = []
+    depth = 0
+    start = 0
     for token in _STRING_OR_BRACKET.finditer(data):
         if token[0] in (b"[", b"{") and (depth := depth + 1) == _KEPT_DEPTH:
             kept.append(data[start : token.start()])

@@ -14,7 +14,8 @@ MAX_REPORTED_DUPLICATES = 100
 MAX_PATH = 1024
 """The most characters of a path in a message. A long key would otherwise be copied for each value below it."""
 
-INT_MIN, INT_MAX = -(2**63), 2**64 - 1
+INT_MIN = -(2**63)
+INT_MAX = 2**64 - 1
 """The range of integers that can be stored. Others would silently become floats."""
 
 

@@ -16,7 +16,10 @@ Fields = Mapping[int, tuple[str, Union["Fields", None]]]
 _MAGIC: Final = b"k8s\x00"
 _TYPE_META: Final[Fields] = {1: ("apiVersion", None), 2: ("kind", None)}
 
-_VARINT, _FIXED64, _BYTES, _FIXED32 = 0, 1, 2, 5
+_VARINT = 0
+_FIXED64 = 1
+_BYTES = 2
+_FIXED32 = 5
 _MAX_VARINT_BYTES: Final = 10
 
 

@@ -147,7 +147,8 @@ def _decode_entry(item: Any) -> Entry:
     given = {key: value for key, value in item.items() if value is not None}
     if any(key in _TYPES and type(value) is not _TYPES[key] for key, value in given.items()):
         raise ValueError("a field has the wrong type")
-    manager, subresource = given.get("manager", ""), given.get("subresource", "")
+    manager = given.get("manager", "")
+    subresource = given.get("subresource", "")
     if (
         given.get("operation") not in (APPLY, UPDATE)
         or not given.get("apiVersion")

@@ -151,7 +151,8 @@ def keep_times(new: Object, old: Object) -> None:
 
     This happens when the server reverts the changes of an apply.
     """
-    before, after = old["metadata"].get("managedFields"), new["metadata"].get("managedFields")
+    before = old["metadata"].get("managedFields")
+    after = new["metadata"].get("managedFields")
     if before is after or not before or not after or timeless(before) != timeless(after):
         return
     if same(untracked(new), untracked(old)):

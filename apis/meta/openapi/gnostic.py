@@ -64,7 +64,8 @@ def _named(encoder: Encoder) -> Encoder:
 
 
 def _fields(message: str, value: Object) -> bytes:
-    known, encoded = _FIELDS[message], []
+    known = _FIELDS[message]
+    encoded = []
     for name, content in value.items():
         if name in known:
             number, encoder = known[name]

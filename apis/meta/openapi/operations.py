@@ -84,7 +84,8 @@ def operations_of(resource: Resource, patch_types: Sequence[str]) -> Iterator[Op
         if "list" in resource.verbs:
             path = f"{root}/{collection}"
             yield _operation(resource, "list", path, id_suffix="{}ForAllNamespaces")
-        collection, scope = f"namespaces/{{namespace}}/{collection}", "Namespaced"
+        collection = f"namespaces/{{namespace}}/{collection}"
+        scope = "Namespaced"
     patches = tuple(patch_types)
     for action in ("list", "post", "deletecollection"):
         if _ACTIONS[action].verb in resource.verbs:

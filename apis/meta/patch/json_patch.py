@@ -86,7 +86,8 @@ class _Application:
         _take(parent, key)
 
     def replace(self, operation: Operation) -> None:
-        path, value = _pointer(operation, "path"), operation.get("value")
+        path = _pointer(operation, "path")
+        value = operation.get("value")
         if not path:
             if not isinstance(value, dict | list):
                 raise _FailedError("the whole object can only be replaced by an object or an array")
@@ -116,7 +117,8 @@ class _Application:
         Python's comparison comes first, since it stops at the first difference. Thousands of failing tests of
         a large object are then as fast as those of a small one.
         """
-        path, wanted = _pointer(operation, "path"), operation.get("value")
+        path = _pointer(operation, "path")
+        wanted = operation.get("value")
         found = self._get(path) if path else self.document
         if found != wanted or codec.encode_sorted(found) != codec.encode_sorted(wanted):
             raise _FailedError(f"the value is {_told(found)}, not {_told(wanted)}")

@@ -146,7 +146,8 @@ def _sorted(merged: Items, order: Items, current: Items, key: str) -> Items:
     interleaved: Items = []
     left = right = 0
     while left < len(others) and right < len(named):
-        one, other = _identity(others[left], key), _identity(named[right], key)
+        one = _identity(others[left], key)
+        other = _identity(named[right], key)
         if one in before and other in before and before[one] < before[other]:
             interleaved.append(others[left])
             left += 1

@@ -127,7 +127,8 @@ def _merge_ordered_lists(result: Json, patch: Json, node: SchemaNode | None) -> 
         if not isinstance(order, list):
             raise unexpected([], order)
         key = _listed(directive, ORDER, "setElementOrder list")
-        original, changes = result.get(key), patch.get(key)
+        original = result.get(key)
+        changes = patch.get(key)
         for items in (original, changes):
             if items is not None and not isinstance(items, list):
                 raise unexpected([], items)

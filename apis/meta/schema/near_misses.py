@@ -93,7 +93,8 @@ def _within(a: str, b: str, edits: int, *, replace: bool) -> bool:
         if x != y:
             break
         at += 1
-    a, b = a[at:], b[at:]
+    a = a[at:]
+    b = b[at:]
     if not edits or not (a or b):
         return a == b
     rest = edits - 1
@@ -134,7 +135,8 @@ def compile_finder(node: SchemaNode, matcher: Matcher, *, root: bool = False) ->
 
 
 def _find_in_struct(node: Struct, matcher: Matcher, *, root: bool) -> Finder | None:
-    known, meant = frozenset(node.fields), matcher(node)
+    known = frozenset(node.fields)
+    meant = matcher(node)
     dot = "" if root else "."
     compiled = ((name, compile_finder(child, matcher)) for name, child in node.fields.items())
     children = tuple((name, f"{dot}{name}", child) for name, child in compiled if child is not None)

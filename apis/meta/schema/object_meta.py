@@ -170,7 +170,8 @@ def _validate_owners(owners: Sequence[Mapping[str, Any]], path: str) -> list[Fie
 
 def _validate_owner(owner: Mapping[str, Any], path: str) -> list[FieldError]:
     errors = []
-    api_version, kind = owner.get("apiVersion", ""), owner.get("kind", "")
+    api_version = owner.get("apiVersion", "")
+    kind = owner.get("kind", "")
     group, _, version = api_version.rpartition("/")
     if not version or "/" in group:
         detail = "version must not be empty"

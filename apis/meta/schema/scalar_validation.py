@@ -145,7 +145,8 @@ _FORMAT_CHECKS: dict[Format, _StringCheck] = {
 
 
 def _check_integer(node: Integer) -> Check:
-    minimum, maximum = node.minimum, node.maximum
+    minimum = node.minimum
+    maximum = node.maximum
 
     def check(value: Any, parent: str, step: str, errors: list[FieldError]) -> None:
         if type(value) is not int:

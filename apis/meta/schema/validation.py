@@ -87,7 +87,8 @@ def _check_map(node: MapOf) -> Check:
 def _check_list(node: ListOf) -> Check:
     child = compile_check(node.items)
     identify = _identifier(node)
-    minimum, maximum = node.min_items, node.max_items
+    minimum = node.min_items
+    maximum = node.max_items
 
     def check(value: Any, parent: str, step: str, errors: list[FieldError]) -> None:
         path = parent + step

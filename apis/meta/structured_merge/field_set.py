@@ -62,7 +62,8 @@ def union(one: FieldSet, other: FieldSet) -> FieldSet:
     for key, theirs in other.items():
         mine = one.get(key)
         if mine is None:
-            joint, added = theirs, True
+            joint = theirs
+            added = True
         elif mine is theirs or (not mine and not theirs):
             continue
         else:
@@ -96,7 +97,8 @@ def difference(one: FieldSet, other: FieldSet) -> FieldSet:
     """Returns the members of `one` that are not in `other`. The children of removed members remain."""
     result = None
     for key in one if len(one) <= len(other) else other:
-        mine, theirs = one.get(key), other.get(key)
+        mine = one.get(key)
+        theirs = other.get(key)
         if mine is None or theirs is None:
             continue
         if not mine and not theirs:
@@ -156,7 +158,8 @@ def sorted_elements(elements: Iterable[str]) -> list[str]:
 
 
 def _rank(element: str) -> tuple[Any, ...]:
-    kind, rest = element[:2], element[2:]
+    kind = element[:2]
+    rest = element[2:]
     match kind:
         case "f:":
             return (1, rest)
@@ -201,7 +204,8 @@ def parse(value: Any) -> FieldSet:
 
 
 def _canonical(element: str) -> str:
-    kind, rest = element[:2], element[2:]
+    kind = element[:2]
+    rest = element[2:]
     if kind == "f:":
         return element
     if kind == "i:":
@@ -232,7 +236,8 @@ def _paths(level: FieldSet, path: str) -> Iterator[str]:
 
 def element_text(element: str) -> str:
     """Formats an element for a path: `.name`, `[name="a"]`, `[="a"]`."""
-    kind, rest = element[:2], element[2:]
+    kind = element[:2]
+    rest = element[2:]
     if kind == "f:":
         return f".{rest}"
     if kind == "i:":

@@ -86,7 +86,8 @@ class AssociativeListType:
             if not same(old, new):  # [] and null
                 changed[at] = LEAF
             return
-        before, after = self._indexed(old), self._indexed(new)
+        before = self._indexed(old)
+        after = self._indexed(new)
         changes: FieldSet = {}
         for key, item in after.items():
             if key not in before:
@@ -103,7 +104,8 @@ class AssociativeListType:
             removed[at] = removals
 
     def merge(self, live: Any, config: Any) -> Any:
-        before, over = self._indexed(live), self._indexed(config)
+        before = self._indexed(live)
+        over = self._indexed(config)
         if not before and not over:
             return config
         return [
@@ -216,7 +218,8 @@ def _interleaved(live: Sequence[str], config: Sequence[str]) -> Iterator[str]:
     2. Skip a live item that the configuration has too, unless it is the next one that both have.
     3. Take live items that are not in the configuration, then the configuration's next item.
     """
-    on_both_sides, configured = set(live), set(config)
+    on_both_sides = set(live)
+    configured = set(config)
     shared = deque(key for key in config if key in on_both_sides)
     done: set[str] = set()
     left = right = 0
@@ -227,7 +230,8 @@ def _interleaved(live: Sequence[str], config: Sequence[str]) -> Iterator[str]:
                 done.add(key)
                 yield key
                 shared.popleft()
-                left, right = left + 1, right + 1
+                left = left + 1
+                right = right + 1
                 continue
             if key in configured and shared and shared[0] != key:
                 left += 1

@@ -98,7 +98,8 @@ class ObjectType:
         changed: FieldSet,
         removed: FieldSet,
     ) -> None:
-        owners, others = self._owners, self._others
+        owners = self._owners
+        others = self._others
         for name, after in new.items():
             owner = owners.get(name, others)
             if owner is None:

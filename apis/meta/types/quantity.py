@@ -106,7 +106,8 @@ def text_of(nanos: int, form: Format) -> str:
 
 
 def _scaled(number: int, base: int, suffixes: tuple[str, ...]) -> str:
-    step, last = 0, len(suffixes) - 1
+    step = 0
+    last = len(suffixes) - 1
     while step < last and number % base == 0:
         number //= base
         step += 1

@@ -111,7 +111,8 @@ class _LabelSelectorParser:
         return self._word
 
     def _next(self) -> str:
-        word, self._word = self._word, next(self._words, _END)
+        word = self._word
+        self._word = next(self._words, _END)
         return word
 
     def requirements(self) -> list[Requirement]:

@@ -149,7 +149,8 @@ class ManifestFolder:
 
     async def poll(self) -> None:
         content = await asyncio.to_thread(FolderContent.read, self._path)
-        settled, self._seen = content == self._seen, content
+        settled = content == self._seen
+        self._seen = content
         if not settled or content == self._tried:
             return
         self._tried = content
@@ -165,7 +166,8 @@ class ManifestFolder:
 
     def _load(self, content: FolderContent, manifests: Manifests) -> None:
         self._source.replace(manifests)
-        self._digest, self._valid = content.digest(), True
+        self._digest = content.digest()
+        self._valid = True
         for name in content.ignored:
             _log.warning("%s: %s is ignored: not a %s file", self._path, name, "/".join(SUFFIXES))
         for warning in manifests.warnings:

@@ -142,7 +142,8 @@ def _faults(obj: Object) -> list[str]:
 
 def _conflicts(obj: Object, manifests: Manifests, served: Sequence[Resource]) -> Iterator[str]:
     """Yields an object's conflicts with the other objects."""
-    kind, policies = _kind(obj), manifests.named(_POLICY)
+    kind = _kind(obj)
+    policies = manifests.named(_POLICY)
     namespaced = manifests.is_namespaced(kind)
     if bool(obj["metadata"].get("namespace")) != namespaced:
         yield f"metadata.namespace {'must' if namespaced else 'must not'} be set for this kind"

@@ -53,7 +53,9 @@ def parse(
     The client CAs and the front proxy's settings are independent: if one is malformed, it keeps its
     value from `before`. Without a requestheader CA, request headers do not authenticate anyone.
     """
-    client, proxy, headers = before.client, before.proxy, before.headers
+    client = before.client
+    proxy = before.proxy
+    headers = before.headers
     faults = []
     try:
         client = _authorities(data, "client-ca-file")
@@ -150,7 +152,8 @@ class ClusterAuthenticationWatcher:
 
     def _update(self, data: Mapping[str, str]) -> None:
         trust, faults = parse(data, self._trust)
-        self._data, self._trust = data, trust
+        self._data = data
+        self._trust = trust
         try:
             self._changed(trust)
         except OSError as error:

@@ -80,7 +80,8 @@ class DelegatedAuth:
         self._trust()
 
     def _access_control(self, api: MonitoredKubeApi, spawn: Spawn) -> AccessControl:
-        health, namespaces = self.health, self.namespaces
+        health = self.health
+        namespaces = self.namespaces
         timing: dict[str, Any] = {"monotonic": time.monotonic, "spawn": spawn}
         info = ClusterAuthenticationWatcher(self.client, health, self._set_cluster)
         authorizer = SubjectAccessReviewAuthorizer(api, **timing)

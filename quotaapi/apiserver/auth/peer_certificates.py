@@ -65,7 +65,8 @@ class PeerVerifier:
 
     def trust(self, *, client: Authorities, proxy: Authorities) -> None:
         """Replaces the authorities, for open connections too."""
-        self._client, self._proxy = client, proxy
+        self._client = client
+        self._proxy = proxy
         self._generation += 1
 
     def of_request(self, request: web.BaseRequest) -> PeerIdentity:
@@ -88,7 +89,8 @@ class PeerVerifier:
         certificate = connection.getpeercert()
         if not certificate:
             return _Verified(NO_CERTIFICATE, self._generation, _NEVER)
-        subject, chain = subject_of(certificate), _sent_chain(connection)
+        subject = subject_of(certificate)
+        chain = _sent_chain(connection)
         client, no_client = _expiry(self._client, chain, now)
         proxy, no_proxy = _expiry(self._proxy, chain, now)
         untrusted = client is None and proxy is None
@@ -106,7 +108,8 @@ class PeerVerifier:
 
 def subject_of(certificate: Mapping[str, Any]) -> Subject:
     """Returns the subject of a certificate that `ssl` has decoded. As in Go, the last CN counts."""
-    name, groups = "", []
+    name = ""
+    groups = []
     for relative_name in certificate.get("subject", ()):
         for key, value in relative_name:
             if key == "commonName":

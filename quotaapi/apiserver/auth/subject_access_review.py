@@ -58,9 +58,11 @@ class SubjectAccessReviewAuthorizer:
         )
 
     async def authorize(self, user: UserInfo, attributes: AuthorizationAttributes) -> Decision:
-        target, path = ("", "", "", "", "", ""), attributes.path
+        target = ("", "", "", "", "", "")
+        path = attributes.path
         if attributes.resource:
-            target, path = _target(attributes), ""
+            target = _target(attributes)
+            path = ""
         return await self._decide(user, attributes.verb, path, target)
 
     async def may(

@@ -51,7 +51,8 @@ class FileReloader:
                 _log.warning("the earlier %s stays in use: %s", self._name, error)
             self._failure = str(error)
             return False
-        self._contents, self._failure = contents, ""
+        self._contents = contents
+        self._failure = ""
         _log.info("the %s was reloaded", self._name)
         return True
 
@@ -71,7 +72,9 @@ class DynamicServingCertificate(ServingContext):
 
     def __init__(self, cert: Path, key: Path, client_cas: bytes = b"") -> None:
         """Raises OSError if the files cannot be used."""
-        self._cert, self._key, self._client_cas = cert, key, client_cas
+        self._cert = cert
+        self._key = key
+        self._client_cas = client_cas
         self.reload = FileReloader("serving certificate", (cert, key), self._load).reload
         super().__init__(self.current)
 

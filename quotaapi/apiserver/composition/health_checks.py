@@ -50,7 +50,8 @@ def health_checks(
     cluster: Mapping[str, Callable[[], str]],
     shutting_down: asyncio.Event,
 ) -> Groups:
-    stack, space = storage.stack, storage.store.space_alarm
+    stack = storage.stack
+    space = storage.store.space_alarm
 
     def shutdown() -> str:
         return "the server is shutting down" if shutting_down.is_set() else ""

@@ -50,7 +50,8 @@ async def serve(
     `implement` is called once, before the port opens. `clock` gives the time that objects state.
     """
     async with AsyncExitStack() as at_exit:
-        endpoints, etcd = config.etcd_servers, None
+        endpoints = config.etcd_servers
+        etcd = None
         if config.embedded_etcd:
             etcd = EmbeddedEtcd(config.data_dir / _ETCD_DIRECTORY)
             await etcd.start()
@@ -79,7 +80,8 @@ async def _run_server(
         listener = Listener(
             build_handler(server, implementation), server.serving.certificate.context
         )
-        background, hooks = _start_background(tasks, server, etcd), []
+        background = _start_background(tasks, server, etcd)
+        hooks = []
         admission = tasks.create_task(implementation.admission(), name="admission")
         try:
             port = await listener.start(config.bind_address, config.secure_port)
@@ -108,7 +110,9 @@ async def _run_server(
 def _start_background(
     tasks: asyncio.TaskGroup, server: Server, etcd: EmbeddedEtcd | None
 ) -> list["asyncio.Task[None]"]:
-    storage, serving, sources = server.storage, server.serving, server.sources
+    storage = server.storage
+    serving = server.serving
+    sources = server.sources
     running = {
         "group commit": storage.group_commit.run(),
         "reflector": storage.stack.reflector.run(),

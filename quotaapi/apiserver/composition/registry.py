@@ -61,7 +61,8 @@ def build_registry(
     clock: Callable[[], datetime],
 ) -> Registry:
     """Builds the shared parts. `at_exit` closes their threads and their connections to webhooks."""
-    offload, webhook_client = ThreadOffload(), WebhookClient()
+    offload = ThreadOffload()
+    webhook_client = WebhookClient()
     at_exit.callback(offload.close)
     at_exit.push_async_callback(webhook_client.close)
     max_calls = max(_WEBHOOK_CALLS, config.max_mutating_requests_inflight)

@@ -145,7 +145,8 @@ async def build(
 
 def build_handler(server: Server, implementation: Implementation) -> WebHandler:
     """Returns the handler of all requests: the filters, and behind them the endpoints."""
-    config, access = server.config, server.serving.access
+    config = server.config
+    access = server.serving.access
     checks = {**access.checks, **server.sources.checks}
     groups = health_checks(server.storage, server.etcd_health, checks, server.shutting_down)
     health = Health(groups, lambda why: _log.warning("%s", why))
@@ -167,7 +168,9 @@ def build_handler(server: Server, implementation: Implementation) -> WebHandler:
 
 
 def _filters(server: Server, health: Health, request_metrics: RequestMetrics) -> Filters:
-    config, access, recorders = server.config, server.serving.access, server.recorders
+    config = server.config
+    access = server.serving.access
+    recorders = server.recorders
     return Filters(
         health=health,
         authenticators=access.authenticators,
@@ -191,7 +194,8 @@ def _filters(server: Server, health: Health, request_metrics: RequestMetrics) ->
 
 
 def _collectors(server: Server, health: Health) -> CollectorRegistry:
-    collectors, storage = CollectorRegistry(), server.storage
+    collectors = CollectorRegistry()
+    storage = server.storage
     ready = partial(health.passes, "readyz")
     collectors.register(ServerCollector(server.mutations, ready))
     collectors.register(TlsCollector(server.serving, storage.certificate))

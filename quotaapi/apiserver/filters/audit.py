@@ -95,7 +95,8 @@ def _begin(exchange: Exchange, user: UserInfo, audit: Audit) -> AuditContext | N
     _LEVELS.labels(LEVEL_NAMES[recording.level]).inc()
     if recording.level is Level.NONE:
         return None
-    request, info = exchange.request, exchange.info
+    request = exchange.request
+    info = exchange.info
     uri = f"{info.path}?{info.query}".removesuffix("?") if exchange.item else request.raw_path
     fields: Object = {"requestURI": uri, "verb": info.verb}
     if addresses := source_ips(request.headers, request.remote):

@@ -29,7 +29,9 @@ def with_authentication(
     on_authenticated: Callable[[web.BaseRequest], None],
 ) -> Handler:
     async def handle(exchange: Exchange) -> web.StreamResponse:
-        started, user, result = time.monotonic(), None, "error"
+        started = time.monotonic()
+        user = None
+        result = "error"
         try:
             credentials = Credentials(exchange.request.headers, identify(exchange.request))
             for authenticator in authenticators:

@@ -44,8 +44,10 @@ def with_authorization(
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
         _refuse_impersonation(exchange)
-        decision, info = ALLOWED, exchange.info
-        started, result = time.monotonic(), "error"
+        decision = ALLOWED
+        info = exchange.info
+        started = time.monotonic()
+        result = "error"
         try:
             if MASTERS not in exchange.user.groups:
                 info = replace(info, name="") if exchange.item else _narrowed(info)

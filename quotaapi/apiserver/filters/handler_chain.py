@@ -59,7 +59,8 @@ def build_handler_chain(filters: Filters, endpoints: Handler) -> WebHandler:
 
     Filters that do nothing after the response are plain functions, which saves a coroutine for each request.
     """
-    handler, served = endpoints, filters.group.group_version
+    handler = endpoints
+    served = filters.group.group_version
     resources = {resource.plural: resource for resource in filters.group.resources}
     # The items of a batch pass the filters again, from behind authentication.
     handler = with_batches(handler, lambda item: serve_item(item))

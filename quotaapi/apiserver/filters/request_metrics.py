@@ -177,7 +177,8 @@ def with_request_metrics(inner: Handler, server: RequestMetrics) -> Handler:
     monotonic = server.monotonic
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
-        series, started = server.series_of(exchange), monotonic()
+        series = server.series_of(exchange)
+        started = monotonic()
         if exchange.info.long_running:
             return await _watch(inner, exchange, series, monotonic)
         requests = server.writes if exchange.info.mutating else server.reads

@@ -108,7 +108,8 @@ def new_attributes(
     owners: FieldOwners,
 ) -> CreateAttributes:
     """Sets the server's metadata on the object and returns its admission attributes, with the warnings of decoding."""
-    resource, sent = store.resource, metadata.shallow_copy(obj)
+    resource = store.resource
+    sent = metadata.shallow_copy(obj)
     if resource.has_status:
         obj.pop("status", None)
     suffix = store.random_suffix() if _generates_name(obj) else ""

@@ -116,7 +116,8 @@ async def _commit(
 async def _store(
     store: StoreOptions, record: Record, attributes: DeleteAttributes, finalizers: list[str]
 ) -> Written | None:
-    key, size = record.key, len(record.body)
+    key = record.key
+    size = len(record.body)
     new = await store.offload.run_if_large(size, _terminating, store, attributes.old, finalizers)
     if new is None:
         await store.final_admission.admit(ObjectWrite(attributes, key, record))
@@ -235,7 +236,8 @@ async def _delete_listed(
     """Deletes a listed object. Returns None if it is already gone; a newer one of that name is left alone."""
     obj = record.object()
     metadata = obj["metadata"]
-    name, namespace = metadata["name"], metadata.get("namespace", "")
+    name = metadata["name"]
+    namespace = metadata.get("namespace", "")
     try:
         return await delete(store, user, namespace, name, options, listed_uid=metadata["uid"])
     except StatusError as error:

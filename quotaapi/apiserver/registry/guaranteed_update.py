@@ -59,8 +59,11 @@ async def guaranteed_update(
     store: StoreOptions, namespace: str, name: str, admit: Admit[T]
 ) -> T | None:
     """Admits and commits a write of an existing object. Returns None if there is no such object."""
-    key, deadline = store.key(namespace, name), time.monotonic() + RETRY_SECONDS
-    admissions, conflicts, read_from_etcd = 0, 0, False
+    key = store.key(namespace, name)
+    deadline = time.monotonic() + RETRY_SECONDS
+    admissions = 0
+    conflicts = 0
+    read_from_etcd = False
     while conflicts < ATTEMPTS:
         async with store.retries.setdefault(key, asyncio.Lock()) if admissions else nullcontext():
             record = await store.newest(key)

@@ -30,7 +30,8 @@ class SchemaFindings:
 
 def before_admission(attributes: WriteAttributes) -> SchemaFindings:
     """Fills in the schema's defaults. Raises 422 for an object with fields of wrong types."""
-    resource, new = attributes.resource, attributes.obj
+    resource = attributes.resource
+    new = attributes.obj
     resource.schema.default(new)
     return SchemaFindings(
         object_validation.check_types(resource, new, attributes.old), _content(new)
@@ -39,9 +40,12 @@ def before_admission(attributes: WriteAttributes) -> SchemaFindings:
 
 def after_admission(attributes: WriteAttributes, findings: SchemaFindings) -> None:
     """Makes the object ready to be stored. Raises 422 with every fault."""
-    resource, new, old = attributes.resource, attributes.obj, attributes.old
+    resource = attributes.resource
+    new = attributes.obj
+    old = attributes.old
     resource.defaults(new)
-    schema_errors, content = findings.schema_errors, _content(new)
+    schema_errors = findings.schema_errors
+    content = _content(new)
     if content != findings.content:
         resource.schema.default(new)
         schema_errors = resource.schema.validate(new)

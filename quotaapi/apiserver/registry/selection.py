@@ -58,7 +58,8 @@ def extracts(resources: Iterable[Resource]) -> Mapping[str, Extract]:
 
 def predicate(query: ListQuery) -> Predicate | None:
     """Returns the query's selectors as a predicate, or None if everything matches."""
-    labels, fields = query.labels, query.fields
+    labels = query.labels
+    fields = query.fields
     if labels.empty and fields.empty:
         return None
     if fields.empty:

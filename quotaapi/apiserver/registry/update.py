@@ -189,7 +189,9 @@ def _begin(store: StoreOptions, target: Target, build: Build, record: Record) ->
 def _attributes(
     store: StoreOptions, target: Target, record: Record, desired: Desired
 ) -> UpdateAttributes:
-    resource, old, new = store.resource, record.object(), desired.obj
+    resource = store.resource
+    old = record.object()
+    new = desired.obj
     _check_version(resource, new, target.name, record)
     sent = metadata.shallow_copy(new)
     if target.subresource:
@@ -231,7 +233,8 @@ def _finish(revision: _Revision) -> bool:
     """Validates the final object and sets its managedFields. Returns whether it differs from the stored one."""
     attributes = revision.attributes
     prepare.after_admission(attributes, revision.findings)
-    new, old = attributes.obj, attributes.old
+    new = attributes.obj
+    old = attributes.old
     keep_times(new, old)
     return not json_equal(new, old)
 
@@ -240,7 +243,8 @@ async def _commit(
     store: StoreOptions, record: Record, attributes: UpdateAttributes, *, changed: bool
 ) -> Written | None:
     """Stores the object. Returns None if the record turns out to be outdated. Raises TransactionConflict."""
-    new, write = attributes.obj, admitted_write(attributes, record)
+    new = attributes.obj
+    write = admitted_write(attributes, record)
     if write.attributes.obj is None:
         await store.final_admission.admit(write)
         return removed(new, record)

@@ -92,7 +92,8 @@ class WebhookCaller:
         """Returns the patched object, or None if the webhook changes nothing. Raises StatusError to refuse the
         request.
         """
-        webhook, started = invocation.webhook, time.monotonic()
+        webhook = invocation.webhook
+        started = time.monotonic()
         try:
             response, size = await self._exchange(webhook, invocation.attributes)
             new = await self._apply(invocation, response, size)
@@ -120,7 +121,8 @@ class WebhookCaller:
         self, webhook: ConfiguredWebhook, attributes: Attributes
     ) -> tuple[AdmissionResponse, int]:
         """Posts the review, and returns the response and the size of the request in bytes."""
-        who, key = f"admission webhook {go_quote(webhook.name)}", (webhook.name, webhook.url)
+        who = f"admission webhook {go_quote(webhook.name)}"
+        key = (webhook.name, webhook.url)
         if attributes.dry_run and not webhook.supports_dry_run:
             raise errors.bad_request(f"{who} does not support dry run")
         if self._unanswered[key] >= self._max_calls:
@@ -143,7 +145,9 @@ class WebhookCaller:
     async def _apply(
         self, invocation: Invocation, response: AdmissionResponse, size: int
     ) -> Object | None:
-        name, attributes, patch = invocation.webhook.name, invocation.attributes, response.patch
+        name = invocation.webhook.name
+        attributes = invocation.attributes
+        patch = response.patch
         attributes.warnings.extend(response.warnings)
         for key, value in response.audit_annotations.items():
             if faults := label_key(f"{name}/{key:.100}"):
@@ -172,7 +176,8 @@ class WebhookCaller:
         """Records a call in the metrics. `error_type` is empty unless the request is refused."""
         webhook = invocation.webhook
         labels = webhook.name, _type_label(webhook), invocation.attributes.operation
-        rejected, shown_code = "true" if error_type else "false", str(min(code, 600))
+        rejected = "true" if error_type else "false"
+        shown_code = str(min(code, 600))
         _DURATION.labels(*labels, rejected).observe(time.monotonic() - started)
         _REQUESTS.labels(*labels, shown_code, rejected).inc()
         if error_type:

@@ -116,7 +116,8 @@ class ConfiguredWebhooks:
 
     def _parse(self, configuration: str, index: int, fields: Object) -> ConfiguredWebhook:
         try:
-            criteria, selector_error = MatchCriteria.of_webhook(fields), ""
+            criteria = MatchCriteria.of_webhook(fields)
+            selector_error = ""
         except ValueError as error:
             criteria, selector_error = (
                 MatchCriteria.of_webhook({"rules": fields["rules"]}),

@@ -40,10 +40,8 @@ class WebhookClient:
 
     async def post(self, webhook: ConfiguredWebhook, review: bytes) -> bytes:
         """Posts a review and returns the body of a successful response. Raises CallError."""
-        url, tls = (
-            f"{webhook.url}?timeout={webhook.timeout_seconds}s",
-            _tls_context(webhook.ca_bundle),
-        )
+        url = f"{webhook.url}?timeout={webhook.timeout_seconds}s"
+        tls = _tls_context(webhook.ca_bundle)
         failed = f"failed to call webhook: Post {go_quote(url)}"
         body = bytearray()
         try:

@@ -33,7 +33,8 @@ _INVALID_ENTRIES: Final = (
 
 def draft_of(attributes: WriteAttributes) -> WriteAttributes:
     """Returns the attributes as kube-apiserver would show them to a webhook, with a shallow copy of the object."""
-    obj, sent = metadata.shallow_copy(attributes.obj), attributes.sent or attributes.obj
+    obj = metadata.shallow_copy(attributes.obj)
+    sent = attributes.sent or attributes.obj
     shown = obj["metadata"]
     _restore(shown, sent["metadata"], ("uid", "creationTimestamp", "generation"))
     if attributes.resource.has_status:
@@ -86,7 +87,8 @@ def adopt(attributes: WriteAttributes, new: Object) -> None:
     Unknown fields, and changes to what only the server sets, are dropped. Raises StatusError for fields of wrong types,
     for another namespace, and for another resourceVersion. Validation refuses a new name of an existing object.
     """
-    resource, owners = attributes.resource, attributes.owners
+    resource = attributes.resource
+    owners = attributes.owners
     _check_identity(attributes, new)
     if owners is not None:
         given = new["metadata"].get("managedFields")
@@ -102,7 +104,8 @@ def _check_identity(attributes: WriteAttributes, new: Object) -> None:
     create.check_namespace(new, attributes.namespace)
     if attributes.old is None:
         return
-    resource, version = attributes.resource, attributes.old["metadata"].get("resourceVersion")
+    resource = attributes.resource
+    version = attributes.old["metadata"].get("resourceVersion")
     if new["metadata"].get("resourceVersion", version) != version:
         raise errors.conflict(resource, attributes.name)
 
@@ -117,7 +120,8 @@ def _valid_entries(given: Any, before: Entries, warnings: list[str]) -> Entries:
 
 
 def _with_server_fields(attributes: WriteAttributes, new: Object) -> Object:
-    resource, before = attributes.resource, attributes.obj
+    resource = attributes.resource
+    before = attributes.obj
     if attributes.subresource:
         new = prepare.with_status(before, new)
     else:
@@ -134,5 +138,6 @@ def _with_server_fields(attributes: WriteAttributes, new: Object) -> Object:
 
 def _generated_name(attributes: CreateAttributes, fields: Object) -> str:
     """Returns the name that the server generates, or an empty string if the client chose the name."""
-    base, suffix = fields.get("generateName"), attributes.name_suffix
+    base = fields.get("generateName")
+    suffix = attributes.name_suffix
     return generated_name(base, suffix) if base and suffix else ""

@@ -52,7 +52,8 @@ class MutatingAdmissionWebhook:
         if not changes:
             return
         changes += await self._adopt(attributes, draft)
-        adopted, draft = changes, await self._draft(attributes)
+        adopted = changes
+        draft = await self._draft(attributes)
         for webhook, seen in changes_seen.items():
             if seen < changes and await self._webhooks.matches(webhook, draft):
                 changes += await self._call(Invocation(webhook, draft, 1, webhook.index))
@@ -66,7 +67,8 @@ class MutatingAdmissionWebhook:
 
     async def _call(self, invocation: Invocation) -> bool:
         """Calls a webhook, and reports whether it changed the object."""
-        attributes, new = invocation.attributes, None
+        attributes = invocation.attributes
+        new = None
         try:
             new = await self._caller.call(invocation)
         finally:

@@ -84,12 +84,14 @@ def _verify_v1(review: Object, uid: str, *, mutating: bool) -> None:
     response = review["response"]
     if (found := _field(response, "uid", str)) != uid:
         raise _invalid(f"expected response.uid={go_quote(uid)}, got {go_quote(found[:100])}")
-    version, kind = _field(review, "apiVersion", str), _field(review, "kind", str)
+    version = _field(review, "apiVersion", str)
+    kind = _field(review, "kind", str)
     if (version, kind) != (_V1, _KIND):
         raise _invalid(
             f"expected webhook response of {_V1}, Kind={_KIND}, got {version or '/':.100}, Kind={kind:.100}"
         )
-    patch, has_type = response.get("patch"), response.get("patchType") is not None
+    patch = response.get("patch")
+    has_type = response.get("patchType") is not None
     if not mutating and (patch or has_type):
         raise _invalid(
             f"validating webhook may not return response.{'patch' if patch else 'patchType'}"
@@ -116,7 +118,8 @@ def _decode_patch(text: str) -> tuple[Sequence[Object], Patch | None]:
 
 
 def _denial(webhook: str, status: Object) -> StatusError:
-    code, reason = _field(status, "code", int), _field(status, "reason", str)
+    code = _field(status, "code", int)
+    reason = _field(status, "reason", str)
     why = _field(status, "message", str) or reason
     denied = f"admission webhook {go_quote(webhook)} denied the request"
     details = _field(status, "details", dict)

@@ -110,7 +110,8 @@ async def _unless(
     stop: asyncio.Event, discovery: Coroutine[object, object, Installation]
 ) -> Installation | None:
     """Returns the result of `discovery`, or None if `stop` is set first."""
-    discovering, stopping = asyncio.ensure_future(discovery), asyncio.ensure_future(stop.wait())
+    discovering = asyncio.ensure_future(discovery)
+    stopping = asyncio.ensure_future(stop.wait())
     await asyncio.wait((discovering, stopping), return_when=asyncio.FIRST_COMPLETED)
     stopping.cancel()
     return None if discovering.cancel() else discovering.result()

@@ -106,7 +106,8 @@ def _add_what(parser: CommandParser) -> None:
 
 def _add_webhook(parser: CommandParser) -> None:
     group = parser.add_argument_group("the webhook")
-    add, reached = group.add_argument, group.add_mutually_exclusive_group().add_argument
+    add = group.add_argument
+    reached = group.add_mutually_exclusive_group().add_argument
     add(
         "--listen", type=address, metavar="IP:PORT",
         help="the HTTPS port for the webhook, /livez, /readyz and /metrics (default with --service: 0.0.0.0:8443)",

@@ -64,7 +64,8 @@ def _price(meter: Object, obj: Object, objects: Sequence[Object]) -> Price:
     def lookup(key: ObjectKey) -> Object | None:
         return find(key.resource.group, key.resource.resource, key.namespace, key.name)
 
-    pricer, obj = Pricer(meter), {"metadata": {}, **obj}
+    pricer = Pricer(meter)
+    obj = {"metadata": {}, **obj}
     version = text_at(obj, "apiVersion").rpartition("/")[2]
     if version != meter["spec"]["version"]:
         raise Unpriceable(f"write it in the Meter's version, {meter['spec']['version']}")

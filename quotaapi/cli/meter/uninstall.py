@@ -54,11 +54,13 @@ async def _clear(options: argparse.Namespace, cluster: KubeClient) -> str:
 
 
 async def _remove_objects(options: argparse.Namespace, cluster: KubeClient) -> str:
-    own, namespace = preflight.object_name(options), preflight.own_namespace(options, cluster)
+    own = preflight.object_name(options)
+    namespace = preflight.own_namespace(options, cluster)
     paths = {f"ValidatingWebhookConfiguration {own}": f"{CONFIGURATIONS}/{own}"}
     for each in (namespace, options.namespace or preflight.USUAL_NAMESPACE):
         paths[f"Secret {each}/{own}"] = f"/api/v1/namespaces/{each}/secrets/{own}"
-    name, removed = options.cluster, []
+    name = options.cluster
+    removed = []
     for what, path in paths.items():
         try:
             found = await installed_for(cluster, path)

@@ -56,7 +56,8 @@ def run(arguments: Sequence[str]) -> int:
 
 
 async def _observe(options: argparse.Namespace) -> None:
-    kubeconfig, overrides = kubeconfig_of(options), overrides_of(options)
+    kubeconfig = kubeconfig_of(options)
+    overrides = overrides_of(options)
     cluster = await KubeClient.connect(kubeconfig, time.monotonic, overrides=overrides)
     async with AsyncExitStack() as stack:
         stack.push_async_callback(cluster.close)
@@ -101,7 +102,8 @@ async def _show(
     listener: socket.socket,
 ) -> None:
     """Runs the meter and, once everything is counted, the page, until it is cancelled."""
-    name, since = urlsplit(cluster.server).netloc, time_words(utc_now())
+    name = urlsplit(cluster.server).netloc
+    since = time_words(utc_now())
     # Nothing is refused, so kube-system need not be spared.
     settings = MeterSettings(name, observe=True, excluded_namespaces=frozenset())
     async with AsyncExitStack() as stack:

@@ -32,7 +32,10 @@ from quotaapi.meter.service import MeterService
 QUOTA_KEY: Final = ("observed", "cluster")
 """The namespace and the name of the quota."""
 
-_CPU, _MEMORY, _GPU, _VOLUME = "0.04", "0.005", "2.50", "0.0001"
+_CPU = "0.04"
+_MEMORY = "0.005"
+_GPU = "2.50"
+_VOLUME = "0.0001"
 _PRICES: Final[Mapping[str, list[Object]]] = {
     PODS: [
         {"metric": "requests.cpu", "perHour": _CPU},

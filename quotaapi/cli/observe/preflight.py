@@ -26,7 +26,8 @@ async def readable(cluster: KubeClient) -> tuple[dict[str, str], list[str]]:
     """
     names = ("namespaces", *NOUNS)
     found = await asyncio.gather(*(_version(cluster, it) for it in names), return_exceptions=True)
-    versions, left_out = {}, []
+    versions = {}
+    left_out = []
     for name, result in zip(names, found, strict=True):
         match result:
             case str():

@@ -202,7 +202,8 @@ async def _require_kube_apiserver(client: KubeClient, source: object) -> None:
 
 async def _apply(client: KubeClient, obj: Object) -> str:
     """Applies an object, and returns the result in the words of kubectl."""
-    path, query = path_of(obj), {"fieldManager": NAME, "force": "true"}
+    path = path_of(obj)
+    query = {"fieldManager": NAME, "force": "true"}
     before = await find(client, path)
     after = (await client.request("PATCH", path, obj, query=query, content_type=APPLY)).body
     if before is None:

@@ -65,7 +65,9 @@ def secret_data(serving: ServiceCertificate) -> Mapping[str, str]:
 
 def path_of(obj: Mapping[str, Any]) -> str:
     """Returns the URL path of an object at kube-apiserver."""
-    version, kind, metadata = obj["apiVersion"], obj["kind"], obj["metadata"]
+    version = obj["apiVersion"]
+    kind = obj["kind"]
+    metadata = obj["metadata"]
     base = f"/apis/{version}" if "/" in version else f"/api/{version}"
     if namespace := metadata.get("namespace"):
         base += f"/namespaces/{namespace}"

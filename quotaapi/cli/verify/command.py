@@ -103,7 +103,8 @@ async def _run(options: argparse.Namespace) -> int:
 def _print(
     span: RevisionRange, verifier: Verifier, violations: Sequence[LedgerViolation], *, as_json: bool
 ) -> None:
-    statistics, state = verifier.statistics, verifier.state
+    statistics = verifier.statistics
+    state = verifier.state
     if as_json:
         result = {
             "firstRevision": span.first,

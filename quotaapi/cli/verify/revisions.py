@@ -75,7 +75,8 @@ async def verify(
 
 async def _oldest(backend: Backend, last: int) -> int:
     """Returns the oldest revision that is not compacted, found by bisection, since etcd does not report it."""
-    low, high = 1, last
+    low = 1
+    high = last
     while low < high:
         middle = (low + high) // 2
         try:
@@ -123,7 +124,8 @@ async def _follow(
     reached when no more events arrive and the verifier's data equals the content of etcd at the last
     revision.
     """
-    reached, idle = span.first, 0
+    reached = span.first
+    idle = 0
     while reached < span.last:
         before = reached
         # A watch without events is closed, and the next one continues after the same revision.

@@ -102,7 +102,8 @@ class VerifiedState:
 
     def take_affected(self) -> Affected:
         """Returns what the changes since the last call affect."""
-        affected, self._affected = self._affected, Affected()
+        affected = self._affected
+        self._affected = Affected()
         return affected
 
     def change(self, key: str, record: Record | None) -> None:
@@ -179,8 +180,10 @@ class VerifiedState:
 
     def _change_selection(self, namespace: str, record: Record | None) -> None:
         self._touch_namespace(namespace)
-        balance, is_first = self.by_namespace[namespace], namespace not in self.selections
-        old, new = self.selections.pop(namespace, frozenset()), frozenset[QuotaIdentity]()
+        balance = self.by_namespace[namespace]
+        is_first = namespace not in self.selections
+        old = self.selections.pop(namespace, frozenset())
+        new = frozenset[QuotaIdentity]()
         if record is not None:
             new = self.selections[namespace] = read_selection(record)
         for quota in old - new:
@@ -217,7 +220,8 @@ class VerifiedState:
     def _change_quota(self, key: str, record: Record | None) -> None:
         self._affected.references.add(key)
         self._touch_quota(key)
-        old, new = self.quotas.pop(key, None), None
+        old = self.quotas.pop(key, None)
+        new = None
         if record is not None:
             new = self.quotas[key] = read_quota(record)
         if old is not None:

@@ -234,7 +234,8 @@ def read_grant(record: Record) -> StoredGrant | None:
     obj = record.object()
     if _status(obj, "phase") != GRANTED or "deletionTimestamp" in obj["metadata"]:
         return None
-    ref, granted = obj["spec"]["quotaRef"], _status(obj, "granted")
+    ref = obj["spec"]["quotaRef"]
+    granted = _status(obj, "granted")
     quota = object_key("quotas", ref["namespace"], ref["name"])
     terms = GrantedTerms(
         sums_of(granted.get("metrics")),

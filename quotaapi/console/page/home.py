@@ -16,7 +16,8 @@ _KEEP_SECONDS: Final = 365 * 86400
 
 async def find_home(visit: Visit) -> None:
     """Sets `visit.everywhere` and `visit.home`."""
-    visit.everywhere, visit.home = await visit.may("list", "quotas"), ""
+    visit.everywhere = await visit.may("list", "quotas")
+    visit.home = ""
     if visit.everywhere:
         return
     chosen = visit.query.get("namespace", "") if visit.request.path == "/" else ""

@@ -92,7 +92,8 @@ async def _events(view: ViewFunction, visit: Visit) -> AsyncGenerator[tuple[byte
 async def _render_again(view: ViewFunction, visit: Visit) -> str:
     visit.outdated.clear()
     page = await render(view, visit, live=True)
-    error, visit.error = visit.error, None
+    error = visit.error
+    visit.error = None
     if isinstance(error, KubeUnavailable):
         raise error
     return page

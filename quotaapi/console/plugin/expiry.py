@@ -161,9 +161,13 @@ async def _extend_shoot(
 def _refusal(bound: Bound, name: str) -> ConsoleError:
     quota = "/".join(bound.quota)
     if bound.days:
-        reason, more, flag = f"{quota} allows {counted(bound.days, 'day')}", "days", "--days N"
+        reason = f"{quota} allows {counted(bound.days, 'day')}"
+        more = "days"
+        flag = "--days N"
     else:
-        reason, more, flag = f"the budget of {quota} is spent", "budget", "--budget METRIC=AMOUNT"
+        reason = f"the budget of {quota} is spent"
+        more = "budget"
+        flag = "--budget METRIC=AMOUNT"
     return ConsoleError(
         f"{name} can live until {time_words(bound.latest)} at most, because {reason}. "
         f"Ask its sponsor to extend it, or request more {more} with "

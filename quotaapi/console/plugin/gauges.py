@@ -62,9 +62,11 @@ def budget_heading(quota: Object) -> str:
 
 
 def budget_gauge(budget: AppliedBudget, remark: str = "") -> Gauge:
-    use, level = budget.use, budget.level
+    use = budget.use
+    level = budget.level
     if use.is_exhausted:
-        outlook, level = "overdrawn" if level == "over" else "nothing left", "full"
+        outlook = "overdrawn" if level == "over" else "nothing left"
+        level = "full"
     else:
         outlook = f"runs out {time_words(use.runs_out)}" if use.runs_out else "enough at this rate"
     return Gauge(metric_word(use.name), use.percent, level, use.amounts(" of "), outlook + remark)

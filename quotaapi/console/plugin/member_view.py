@@ -148,7 +148,8 @@ def _is_spent(answer: Allowance, each: AppliedLimit) -> bool:
 def _sentences(
     answer: Allowance, requests: Sequence[Object], *, name_bindings: bool = False
 ) -> list[str]:
-    found, which = [], f" with the {_binding_words(answer)}" if name_bindings else ""
+    found = []
+    which = f" with the {_binding_words(answer)}" if name_bindings else ""
     if answer.lifetime:
         days, quota = answer.lifetime
         found.append(f"Clusters{which} live at most {counted(days, 'day')}, under {quota}.")

@@ -54,7 +54,8 @@ async def find(session: Session, namespace: str, name: str) -> Object:
 async def describe(session: Session, view: View, quota: Object) -> None:
     """Prints a Quota, or what an AppliedQuota tells of one. Raises KubeError."""
     if "quotaRef" in quota["spec"]:
-        key, listed = quota_of(quota), await if_allowed(session.list("quotarequests"))
+        key = quota_of(quota)
+        listed = await if_allowed(session.list("quotarequests"))
         requests = [it for it in listed or () if quota_of(it) == key]
         _print_facts(view, key, quota, "", currency_of(quota))
         print_each_limit(view, applied_limits([quota]), [quota])
@@ -84,7 +85,9 @@ def _namespaces(view: View, sponsored: Sponsored) -> str:
 def _print_facts(
     view: View, key: tuple[str, str], quota: Object, namespaces: str, currency: str
 ) -> None:
-    spec, selector, enforced = quota["spec"], selector_of(quota), enforced_condition(quota)
+    spec = quota["spec"]
+    selector = selector_of(quota)
+    enforced = enforced_condition(quota)
     fields = {
         "Name": "/".join(key),
         "Scope": f"{spec['scope']}: {SHARED_BY[spec['scope']]}",

@@ -60,7 +60,8 @@ class Ranking:
 
 def sort_metric(word: str, rankings: Sequence[Ranking]) -> str:
     """Returns the metric that `--sort-by` names, or NAME. Raises KubeError if the word seems misspelt."""
-    metric, known = metric_named(word), {it for each in rankings for it in each.metrics()}
+    metric = metric_named(word)
+    known = {it for each in rankings for it in each.metrics()}
     if metric == NAME or metric in known or is_fixed_name(metric):
         return metric
     shown = [NAME, *map(metric_word, known)]
@@ -106,7 +107,8 @@ def print_rankings(view: View, rankings: Sequence[Ranking], first: str = "") -> 
         if ranking.title and view.headers:
             view.line(ranking.title, style="bold")
         by_percent = sorted(applied_limits(ranking.applied), key=lambda it: it.percent)
-        consumers, limits = ranking.consumers, {it.metric: it for it in by_percent}
+        consumers = ranking.consumers
+        limits = {it.metric: it for it in by_percent}
         metrics = in_order(_distinct(ranking.metrics(), {first, *limits}), first)
         further = [name for name in consumers[0].cells if any(it.cells[name] for it in consumers)]
         # The key of a label may also be the name of a metric.

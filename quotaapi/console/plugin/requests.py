@@ -78,7 +78,8 @@ def check_names(quota: tuple[str, str], terms: Terms, applied: Sequence[Object] 
                     f"{metric} is not a metric.{suggestion(metric, map(metric_word, SUPPORTED))}"
                 )
         return
-    name, by_name = "/".join(quota), {quota_name_of(each): each for each in applied}
+    name = "/".join(quota)
+    by_name = {quota_name_of(each): each for each in applied}
     if name not in by_name:
         hint = suggestion(name, by_name) or " Choose the project with -n NAMESPACE."
         raise ConsoleError(f"The quota {name} does not apply to this namespace.{hint}")
@@ -88,7 +89,8 @@ def check_names(quota: tuple[str, str], terms: Terms, applied: Sequence[Object] 
             f"{name} is the total of an account, so no request can raise it. "
             f"Ask {spec.get('contact') or 'its sponsor'} for a higher limit."
         )
-    limits, budgets = dict_at(spec, "metrics"), budget_metrics(spec)
+    limits = dict_at(spec, "metrics")
+    budgets = budget_metrics(spec)
     for metric in map(canonical, budgets):
         if metric in terms.metrics and metric not in terms.budget:
             hint = f"To spend more, use --budget {metric_word(metric)}={terms.metrics[metric]}."

@@ -56,7 +56,8 @@ async def chosen_quotas(session: Session, only: Choice = None) -> list[Object] |
             raise
     if found:
         return [found]
-    name, others = "/".join(only), await if_allowed(home.list("quotas")) or ()
+    name = "/".join(only)
+    others = await if_allowed(home.list("quotas")) or ()
     raise ConsoleError(f"There is no quota {name}.{suggestion(name, map(full_name, others))}")
 
 

@@ -30,7 +30,8 @@ def print_quotas(view: View, quotas: Sequence[Sponsored]) -> None:
                 view.line("")
             _print_quota(view, each)
         return
-    limit_rows, budget_rows = [], []
+    limit_rows = []
+    budget_rows = []
     for each in quotas:
         fullest = of_quota(each.quota, each.projects)
         unnamed = "<all>" if is_shared(each.quota) else "<each>"
@@ -66,7 +67,8 @@ def _print_quota(view: View, each: Sponsored) -> None:
 
 
 def _about(each: Sponsored) -> str:
-    number, days = len(each.projects or ()), each.quota["spec"].get("clusterLifetimeDays")
+    number = len(each.projects or ())
+    days = each.quota["spec"].get("clusterLifetimeDays")
     if each.projects is None:
         users = "for all projects together" if is_shared(each.quota) else "for each project"
     elif number < 2:

@@ -57,7 +57,8 @@ class Largest:
         asked = {"limit": str(self.limit), "sortBy": canonical_metric(metric_named(word)) or ""}
         asked |= {"include": "objects"} if self.by == OBJECT else {"groupBy": self.by}
         report = await session.read(path, asked)
-        name, applied = quota_name_of(report), applied_in(sums)
+        name = quota_name_of(report)
+        applied = applied_in(sums)
         if "continue" in report:
             note(f"These are the first {self.limit} of {name}. --limit shows more.")
         if self.by == OBJECT:
@@ -83,7 +84,8 @@ async def read_largest(session: Session, only: Choice, largest: Largest) -> list
     quotas = await chosen_quotas(session, only) or ()
     applied = [] if only else await _applied(session)
     warn_of_unenforced([*applied, *quotas])
-    paths, keys = _covering(applied) or _paths(applied), set(map(key_of, quotas))
+    paths = _covering(applied) or _paths(applied)
+    keys = set(map(key_of, quotas))
     paths |= {key_of(it): usage_path(*key_of(it)) for it in quotas if parent_of(it) not in keys}
     if not paths:
         raise ConsoleError(
@@ -118,7 +120,8 @@ async def read_rankings(session: Session, only: Choice, largest: Largest) -> lis
     Only the `largest` objects are read. If they are sorted by name, or no quota selects the namespace, all are.
     """
     quotas = await chosen_quotas(session, only)
-    applied, rankings = [] if only else await _applied(session), None
+    applied = [] if only else await _applied(session)
+    rankings = None
     if not only and (session.namespace or quotas is None):
         rankings = await _objects_here(session, applied, largest)
     bills = await _present_bills(session, only) if quotas or session.everywhere else []

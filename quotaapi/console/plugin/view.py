@@ -31,7 +31,8 @@ class View:
         self, console: Console | None = None, *, wide: bool = False, headers: bool = True
     ) -> None:
         self._console = console or Console(highlight=False, emoji=False)
-        self.wide, self.headers = wide, headers
+        self.wide = wide
+        self.headers = headers
         self.is_terminal = self._console.is_terminal and not wide
         self.width = self._console.width
 

@@ -48,7 +48,8 @@ class ServingCertificate(ServingContext):
     def serve(self, certificate: ServiceCertificate) -> None:
         """Uses the certificate for new connections."""
         if certificate != self.served:
-            self.current, self.served = _context(certificate), certificate
+            self.current = _context(certificate)
+            self.served = certificate
 
 
 def _context(certificate: ServiceCertificate) -> ssl.SSLContext:

@@ -84,7 +84,8 @@ class WebhookReconciler:
         self._clock = clock
         self._credentials = WebhookSecret()
         self._installed_token = ""
-        self._replaced_token, self._replaced_until = "", 0.0
+        self._replaced_token = ""
+        self._replaced_until = 0.0
         self._fingerprint = ""
         self._settled_at = 0.0
         self._proven: Mapping[str, list[Object]] = {}
@@ -101,7 +102,8 @@ class WebhookReconciler:
 
     def accepts(self, token: str) -> bool:
         """Reports whether a token is valid. The token in the installed configuration does not expire."""
-        is_token, now = self._credentials.is_token, self._clock()
+        is_token = self._credentials.is_token
+        now = self._clock()
         if not is_token(token, now, math.inf):
             return False
         is_just_replaced = token == self._replaced_token and time.monotonic() < self._replaced_until
@@ -153,7 +155,8 @@ class WebhookReconciler:
         await self._sync_secret(owners)
         token = configuration.token_in((stored or {}).get("webhooks") or [])
         if token != self._installed_token:
-            self._replaced_token, self._installed_token = self._installed_token, token
+            self._replaced_token = self._installed_token
+            self._installed_token = token
             self._replaced_until = time.monotonic() + configuration.TIMEOUT_SECONDS
         if stored and is_emergency:
             await self._remove_webhooks(stored)
@@ -235,7 +238,8 @@ class WebhookReconciler:
 
     async def _probe(self) -> None:
         """Makes kube-apiserver call the meter. Raises InstallationError or KubeError if it does not."""
-        path, dry_run = self._installation.secret_path, {"dryRun": "All"}
+        path = self._installation.secret_path
+        dry_run = {"dryRun": "All"}
         response = await self._client.request(
             "PATCH", path, {}, query=dry_run, content_type=MERGE_PATCH
         )

@@ -65,7 +65,8 @@ def pod_usage(
     A pod that is larger than `LARGE_POD_BYTES` runs as soon as it has a node, and spends all that it is charged.
     The end of the grace period only matters if the pod has no node, or its node is lost. `quotaapi.meter.nodes` explains why.
     """
-    spec, status = pod.get("spec") or {}, pod.get("status") or {}
+    spec = pod.get("spec") or {}
+    status = pod.get("status") or {}
     end = _end_of_grace(pod["metadata"]) if node_is_lost or not spec.get("nodeName") else None
     if has_finished(pod) or (end is not None and now_seconds > end):
         return Amounts({}, None)
@@ -91,7 +92,8 @@ def _end_of_grace(metadata: Object) -> float | None:
     deletionTimestamp includes the grace period already, and Kubernetes adds it once more. The timestamp of a pod that
     is not stored yet is ignored: in a create by apply, the client can choose it.
     """
-    deleted, grace = metadata.get("deletionTimestamp"), metadata.get("deletionGracePeriodSeconds")
+    deleted = metadata.get("deletionTimestamp")
+    grace = metadata.get("deletionGracePeriodSeconds")
     if not deleted or grace is None or not metadata.get("resourceVersion"):
         return None
     if int(grace) > _LONGEST_GRACE_SECONDS:
@@ -101,7 +103,8 @@ def _end_of_grace(metadata: Object) -> float | None:
 
 def service_usage(service: Object, shoot: Object | None) -> Usage:
     spec = service.get("spec") or {}
-    usage, ports = {"services": NANOS}, spec.get("ports") or ()
+    usage = {"services": NANOS}
+    ports = spec.get("ports") or ()
     if spec.get("type") == "LoadBalancer":
         if spec.get("allocateLoadBalancerNodePorts") is False:
             ports = [port for port in ports if port.get("nodePort")]

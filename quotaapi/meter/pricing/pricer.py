@@ -95,7 +95,8 @@ class Pricer:
         self._name: str = meter["metadata"]["name"]
         self._count = meters.count_metric(self._name)
         self._program = Program(meter["spec"])
-        self._shoot, self._cost_limit = shoot, cost_limit
+        self._shoot = shoot
+        self._cost_limit = cost_limit
         self.resources = frozenset(self._program.resources)
         self.prices = MeterPrices(meter["spec"])
         self._weights = GpuWeights(meter["spec"])

@@ -94,7 +94,8 @@ class AppliedQuotaRest(ComputedRest):
 
     async def list(self, namespace: str, query: ListQuery) -> Page:
         prefix = resource_prefix(APPLIED_QUOTA.plural, namespace)
-        options, start_after = _list_options(query), ""
+        options = _list_options(query)
+        start_after = ""
         try:
             if query.continue_token:
                 continuation = read_token(prefix, query.continue_token)
@@ -106,7 +107,8 @@ class AppliedQuotaRest(ComputedRest):
         return await self._page(prefix, query, state, start_after)
 
     async def _page(self, prefix: str, query: ListQuery, state: _State, start_after: str) -> Page:
-        matches, facts_of = selection.predicate(query), selection.extract(APPLIED_QUOTA)
+        matches = selection.predicate(query)
+        facts_of = selection.extract(APPLIED_QUOTA)
         found: list[Record] = []
         async for obj in self._objects(state, start_after):
             metadata = obj["metadata"]
@@ -144,7 +146,8 @@ class AppliedQuotaRest(ComputedRest):
 
     async def _objects(self, state: _State, start_after: str = "") -> AsyncIterator[Object]:
         """Yields the AppliedQuotas in key order, beginning with the namespace of the key `start_after`."""
-        first, steps = start_after[: start_after.rfind("/") + 1], count(1)
+        first = start_after[: start_after.rfind("/") + 1]
+        steps = count(1)
         groups: Iterable[tuple[str, Iterable[Record]]] = groupby(state.records, key=_namespace_of)
         if state.expected is not None:
             groups = [(state.expected.namespace, state.records)]
@@ -167,7 +170,8 @@ class AppliedQuotaRest(ComputedRest):
 
 def _enforced(applied: Object, state: _State) -> Object:
     """Returns the condition of an AppliedQuota whose quota has a selector. It judges only its own namespace."""
-    name, own = applied["metadata"]["namespace"], state.namespaces
+    name = applied["metadata"]["namespace"]
+    own = state.namespaces
     if own is not None:
         own = {name: own[name]} if name in own else {}
     since = applied["metadata"].get("creationTimestamp")

@@ -34,7 +34,8 @@ class QuotaReviewRest(ComputedRest):
         self, user: UserInfo, namespace: str, body: Decoded, options: WriteOptions
     ) -> Written:
         """Answers the review. Nothing is written, with or without a dry run."""
-        offload, size = self._store.offload, body.size
+        offload = self._store.offload
+        size = body.size
         with offload.count_waiting(size if size >= LARGE_BYTES else 0):
             new = await offload.run_if_large(size, self._decode, user, namespace, body, options)
             obj = new.attributes.obj

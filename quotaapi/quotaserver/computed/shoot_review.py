@@ -76,7 +76,8 @@ class ShootReview:
 
         Raises StatusError if the write would fail without being refused (429, 5xx), and the transactor's errors.
         """
-        store, name = self._store, question.name
+        store = self._store
+        name = question.name
         key = store.key(question.namespace, name)
         for _ in range(ATTEMPTS):
             record = await store.newest(key) if name else None
@@ -126,7 +127,8 @@ class ShootReview:
         refusal: StatusError | None,
     ) -> list[Object]:
         """Returns `status.workers`, given the refusal of validating admission if there is one."""
-        obj, old = attributes.obj, attributes.old
+        obj = attributes.obj
+        old = attributes.old
         given = enumerate(workers_of(question.shoot))
         shoot = ReviewedShoot(
             obj,
@@ -146,8 +148,12 @@ class ShootReview:
 
     async def _complete(self, question: Question, record: Record | None) -> WriteAttributes:
         """Returns the shoot as it would be stored, except for managedFields. Raises StatusError if it is invalid."""
-        store, size, options = self._store, question.size, question.options
-        user, namespace, name = question.user, question.namespace, question.name
+        store = self._store
+        size = question.size
+        options = question.options
+        user = question.user
+        namespace = question.namespace
+        name = question.name
         given = await store.offload.run_if_large(size, codec.deep_copy, question.shoot)
         kind = {"apiVersion": store.resource.api_version, "kind": store.resource.kind}
         body = Decoded({**kind, **given}, size=size)
@@ -206,7 +212,8 @@ async def _largest_groups(
     `allows` tells whether validating admission accepts a shoot. It is None if the reviewed shoot is accepted, since
     then only the ShootLimitRanges can refuse another number of machines.
     """
-    count, priced = len(workers_of(reviewed.shoot)), 0
+    count = len(workers_of(reviewed.shoot))
+    priced = 0
     found: list[Object] = []
     for index in range(count):
         group = WorkerGroup(reviewed, index)

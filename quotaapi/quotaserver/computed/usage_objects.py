@@ -82,7 +82,8 @@ async def _groups(
     sort_by: str,
     after: Position,
 ) -> Items:
-    counts, sums = Counter[str](), defaultdict[str, Usage](dict)
+    counts = Counter[str]()
+    sums = defaultdict[str, Usage](dict)
     async for some in in_parts(records):
         for record in some:
             if item := item_of(record):
@@ -109,7 +110,8 @@ def _group_of(item: Object, group_by: str) -> str:
         return text_at(item, "objectRef", "labels", group_by.removeprefix(LABEL_PREFIX))
     if not (workload := text_at(item, "objectRef", "workload")):
         return ""
-    project, namespace = item["metadata"]["namespace"], text_at(item, "objectRef", "namespace")
+    project = item["metadata"]["namespace"]
+    namespace = text_at(item, "objectRef", "namespace")
     inside = text_at(item, "shootRef", "name"), "" if namespace == project else namespace
     return "/".join(filter(None, (project, *inside, workload)))
 
@@ -120,7 +122,8 @@ def _item(record: Record) -> Object:
 
 def _wanted_item(record: Record, query: UsageQuery) -> Object | None:
     """Returns an object's item, or None if the query leaves it out. Selecting costs less, so it comes first."""
-    obj, before = record.object(), query.expires_before
+    obj = record.object()
+    before = query.expires_before
     if not query.fields.empty:
         fields = {name: text_at(obj, *path) for name, path in _FIELD_PATHS.items()}
         if not query.fields.matches(fields):

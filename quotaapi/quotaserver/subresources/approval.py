@@ -63,7 +63,9 @@ async def approval(rights: Rights, api: Api, rest: Rest, exchange: Exchange) -> 
 
 async def _may_know(rights: Rights, rest: Rest, exchange: Exchange) -> bool:
     """Reports whether the user may read the request, or approve its quota. Admission checks the latter again."""
-    user, namespace, name = exchange.user, exchange.info.namespace, exchange.info.name
+    user = exchange.user
+    namespace = exchange.info.namespace
+    name = exchange.info.name
     if await rights.may(user, "get", QUOTA.group, rest.resource.plural, namespace, name):
         return True
     try:
@@ -101,7 +103,8 @@ async def _read(exchange: Exchange, resource: Resource, media_type: str) -> Obje
 
 
 def _decided(resource: Resource, decision: Object, exchange: Exchange) -> Transform:
-    user, clock = exchange.user.name, exchange.clock
+    user = exchange.user.name
+    clock = exchange.clock
 
     def decide(request: Object) -> Object:
         now = clock()
@@ -120,7 +123,8 @@ def _check_preconditions(resource: Resource, decision: Object, request: Object) 
     """
     stored = request["metadata"]
     for field in ("uid", "resourceVersion"):
-        wanted, found = text_at(decision, "metadata", field), stored[field]
+        wanted = text_at(decision, "metadata", field)
+        found = stored[field]
         if wanted not in ("", found):
             name = stored["name"]
             raise errors.precondition_failed(

@@ -50,7 +50,8 @@ async def quota_usage(
     reporter: UsageReporter, _api: Api, _rest: Rest, exchange: Exchange
 ) -> web.StreamResponse:
     """Reports on all projects of a quota."""
-    info, representation = exchange.info, accepted(exchange.header("Accept"))
+    info = exchange.info
+    representation = accepted(exchange.header("Accept"))
     asked = usage_query(query.parse(info.query), reporter.now())
     report = await reporter.of_quota(info.namespace, info.name, asked)
     return _respond(exchange, representation, report)
@@ -60,7 +61,8 @@ async def own_usage(
     reporter: UsageReporter, _api: Api, _rest: Rest, exchange: Exchange
 ) -> web.StreamResponse:
     """Reports on the request's namespace. Its requests and bindings are left out: they have rights of their own."""
-    info, representation = exchange.info, accepted(exchange.header("Accept"))
+    info = exchange.info
+    representation = accepted(exchange.header("Accept"))
     asked = usage_query(query.parse(info.query), reporter.now())
     if asked.project not in ("", info.namespace):
         raise invalid("project", asked.project, "the namespace of the request, or absent")

@@ -34,7 +34,9 @@ class Regex:
         if not isinstance(pattern, str):
             raise EvaluationError(NO_OVERLOAD)
         options = re2.Options()
-        options.log_errors, options.never_capture, options.max_mem = False, True, max_bytes
+        options.log_errors = False
+        options.never_capture = True
+        options.max_mem = max_bytes
         try:
             self._compiled = re2.compile(pattern.encode(), options)
         except re2.error as error:
@@ -47,7 +49,9 @@ class Regex:
     def find_all(self, frame: Frame, text: str) -> Iterator[str]:
         """Yields the matches. As in Go, an empty match directly after another match does not count."""
         frame.charge(len(text) // 32)
-        data, position, previous_end = text.encode(), 0, -1
+        data = text.encode()
+        position = 0
+        previous_end = -1
         while position <= len(data):
             steps = (len(data) - position + 1) * self.size * (1 + self._groups // 8)
             frame.charge(60 + steps // 12)
@@ -57,7 +61,8 @@ class Regex:
             inside_character = start < len(data) and 0x80 <= data[start] < 0xC0
             if end != previous_end and not inside_character:
                 yield data[start:end].decode()
-            position, previous_end = max(end, start + 1), end
+            position = max(end, start + 1)
+            previous_end = end
 
 
 def _expansion_cost(pattern: str) -> int:

@@ -133,7 +133,8 @@ def _item_text(frame: Frame, value: Any) -> str:
     frame.charge(iterating(value) if type(value) in (str, bytes) else 40)
     if type(value) is float and math.isfinite(value):
         return f"{value:f}"
-    text, form = _text(frame, value), _QUOTED_ITEMS.get(type(value))
+    text = _text(frame, value)
+    form = _QUOTED_ITEMS.get(type(value))
     return form.format(_quote(text)) if form else text
 
 

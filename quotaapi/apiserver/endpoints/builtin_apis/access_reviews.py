@@ -148,7 +148,8 @@ async def _review(exchange: Exchange, kind: str) -> Object:
 
 def _asked(spec: Object) -> Asked:
     """Returns the request that a review asks about. Raises 422 unless there is exactly one."""
-    resource, path = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
+    resource = spec.get("resourceAttributes")
+    path = spec.get("nonResourceAttributes")
     if (resource is None) == (path is None):
         said = "exactly one of nonResourceAttributes or resourceAttributes must be specified"
         where = "spec.resourceAttributes" if resource is None else "spec.nonResourceAttributes"

@@ -74,7 +74,8 @@ class Health:
         return respond.text(exchange, "ok")
 
     def _run(self, group: str, excluded: Sequence[str]) -> tuple[list[str], bool]:
-        lines, failures = [], []
+        lines = []
+        failures = []
         for name, check in self._groups[group].items():
             if name in excluded:
                 lines.append(f"[+]{name} excluded: ok")

@@ -87,7 +87,8 @@ async def read_body(exchange: Exchange) -> bytes:
 
 
 async def _read(exchange: Exchange) -> bytes:
-    offload, content = exchange.offload, exchange.request.content
+    offload = exchange.offload
+    content = exchange.request.content
     chunks: list[bytes] = []
     size = counted = 0
     try:

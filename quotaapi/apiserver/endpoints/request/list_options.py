@@ -160,7 +160,8 @@ def _watch_faults(query: Query) -> list[FieldError]:
     begins_anew = parameters.first(query, "resourceVersion") in ("", "0")
     if begins_anew and initial is None and not match:
         # kube-apiserver treats a watch without a version as if it had asked for this.
-        initial, match = True, NOT_OLDER_THAN
+        initial = True
+        match = NOT_OLDER_THAN
     if initial is not None and match != NOT_OLDER_THAN:
         why = f"sendInitialEvents requires setting resourceVersionMatch to {NOT_OLDER_THAN}"
         faults.append(_match_fault(why))

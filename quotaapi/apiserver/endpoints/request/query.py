@@ -94,7 +94,8 @@ def get_options(text: str) -> int | None:
 
 def _write_options(kind: str, text: str, user_agent: str, *, applies: bool = False) -> WriteOptions:
     query = parse(text)
-    manager, force = first(query, "fieldManager"), boolean(query, "force")
+    manager = first(query, "fieldManager")
+    force = boolean(query, "force")
     faults = []
     if applies and not manager:
         faults.append(field_errors.required("fieldManager", "is required for apply patch"))

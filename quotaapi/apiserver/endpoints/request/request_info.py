@@ -84,7 +84,8 @@ def _resource_request(
         parts = parts[1:]
     namespace = ""
     if parts[0] == "namespaces" and len(parts) > 2:
-        namespace, parts = parts[1], parts[2:]
+        namespace = parts[1]
+        parts = parts[2:]
     resource, name, subresource = (*parts[:3], "", "")[:3]
     valid = valid and len(parts) <= 3
     verb = _verb(method, name, query, watched=watched)

@@ -120,7 +120,8 @@ def add_warnings(response: web.StreamResponse, warnings: Sequence[str]) -> None:
     """Adds Warning headers with code 299 (RFC 7234), which kubectl prints. Those beyond the limit are dropped."""
     if not warnings:
         return
-    size, distinct = 0, dict.fromkeys(warnings)
+    size = 0
+    distinct = dict.fromkeys(warnings)
     length = _SHORT_WARNING if sum(map(len, distinct)) > _MAX_WARNING_BYTES else None
     for warning in distinct:
         line = f'299 - "{_quoted(warning[:length])}"'
@@ -168,7 +169,8 @@ async def _recorded(
     audit: AuditContext, parts: AsyncIterator[Bytes], *, yaml: bool
 ) -> AsyncIterator[Bytes]:
     """Keeps a long response for its audit event, unless it is too long for one."""
-    kept, size = [], 0
+    kept = []
+    size = 0
     async for part in parts:
         size += len(part)
         if size <= MAX_OBJECT_BYTES:

@@ -44,7 +44,8 @@ async def write(response: web.StreamResponse, parts: Sequence[Bytes]) -> None:
             piece += rest[:room]
             await response.write(piece)
             await asyncio.sleep(0)  # `write` does not yield while the client keeps up
-            piece, rest = bytearray(), rest[room:]
+            piece = bytearray()
+            rest = rest[room:]
         piece += rest
     await response.write(piece)
 

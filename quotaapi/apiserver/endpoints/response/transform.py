@@ -134,7 +134,8 @@ class Tables:
         return int(self._clock().timestamp())
 
     def rows(self, items: Iterable[table.Row]) -> list[Object]:
-        now, include = self._clock(), self._include
+        now = self._clock()
+        include = self._include
         rows = [table.table_row(self._resource, item, now=now, include=include) for item in items]
         if self._version != "v1" and include is IncludeObject.METADATA:
             for row in rows:
@@ -235,7 +236,8 @@ async def list_response(
         return await respond.stream(
             exchange, stored_parts(_list_head(resource, found), found.records)
         )
-    shaped, offload = _shaped(exchange, resource, found, representation), exchange.offload
+    shaped = _shaped(exchange, resource, found, representation)
+    offload = exchange.offload
     if representation.yaml:
         return await respond.stream(exchange, yaml_parts(shaped, offload), content_type=YAML)
     parts = pretty_parts if respond.wants_pretty(exchange) else json_parts
@@ -263,7 +265,9 @@ def _list_metadata(found: Page) -> dict[str, Any]:
 def _shaped(
     exchange: Exchange, resource: Resource, found: Page, representation: Representation
 ) -> LongObject:
-    metadata, version, records = _list_metadata(found), representation.version, found.records
+    metadata = _list_metadata(found)
+    version = representation.version
+    records = found.records
     if representation.shape is Shape.TABLE:
         made = tables(exchange, resource, representation)
         return LongObject(made.of((), metadata), "rows", records, made.rows)

@@ -35,7 +35,8 @@ Change = tuple[str, Record]
 
 def event_type(event: Event, predicate: Predicate | None) -> str:
     """Returns ADDED, MODIFIED or DELETED as a watcher with this selector sees the event, or "" if it does not."""
-    previous, facts = event.previous_facts, event.facts
+    previous = event.previous_facts
+    facts = event.facts
     was = previous is not None and (predicate is None or predicate(previous))
     is_ = facts is not None and (predicate is None or predicate(facts))
     if was:
@@ -146,7 +147,8 @@ class WatchEncoder:
         return self._form if self._tables is None else f"{self._form}/{self._tables.second}"
 
     def _take_columns(self) -> bool:
-        due, self._columns_due = self._columns_due, False
+        due = self._columns_due
+        self._columns_due = False
         return due
 
     def bookmark(self, resource_version: int, *, ends_initial_events: bool = False) -> bytes:
@@ -169,7 +171,8 @@ class WatchEncoder:
 def _shown(event: Event, kind: str) -> Record:
     """Returns the object that an event shows. If it has only left the selection, that is its last value in it."""
     if kind == DELETED and event.facts is not None and event.previous_record is not None:
-        record, previous = event.record, event.previous_record
+        record = event.record
+        previous = event.previous_record
         return Record(
             record.key, record.mod_revision, record.position, previous.body, previous.header
         )

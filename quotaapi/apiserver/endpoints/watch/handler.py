@@ -59,7 +59,8 @@ _MAX_DECODED_BYTES: Final = 128 * 1024
 
 
 async def serve_watch(watches: OpenWatches, rest: Rest, exchange: Exchange) -> web.StreamResponse:
-    info, resource = exchange.info, rest.resource
+    info = exchange.info
+    resource = rest.resource
     representation = streamed(exchange.header("Accept"))
     transform.check_shape(representation, is_list=False)
     wanted = watch_query(resource, info.query)
@@ -103,7 +104,8 @@ async def serve_watch(watches: OpenWatches, rest: Rest, exchange: Exchange) -> w
 def _encoder(
     exchange: Exchange, resource: Resource, representation: Representation, cache: LineCache
 ) -> WatchEncoder:
-    shape, version = representation.shape, representation.version
+    shape = representation.shape
+    version = representation.version
     if shape is not Shape.TABLE:
         return WatchEncoder(resource, representation, None, f"{shape}/{version}", cache)
     include = transform.include_object(exchange.info.query)

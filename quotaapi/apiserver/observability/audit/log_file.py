@@ -73,7 +73,8 @@ class LogFile:
             return False
 
     def _replace(self) -> Path:
-        path, moment = self._path, self._clock().astimezone(UTC)
+        path = self._path
+        moment = self._clock().astimezone(UTC)
         while True:
             stamp = moment.strftime(_TIME)[:_MILLISECONDS]
             backup = path.with_name(f"{path.stem}-{stamp}{path.suffix}")
@@ -82,7 +83,8 @@ class LogFile:
             moment += timedelta(milliseconds=1)
 
     def _delete_old(self) -> None:
-        rotation, now = self._rotation, self._clock()
+        rotation = self._rotation
+        now = self._clock()
         for number, (written, backup) in enumerate(self._backups()):
             is_old = now - written > timedelta(days=rotation.max_age_days)
             if (rotation.max_age_days and is_old) or 0 < rotation.max_backups <= number:

@@ -108,7 +108,8 @@ def evaluator(rules: Sequence[Rule]) -> Evaluate:
 
 
 def _names_resource(pattern: str, asked: AuthorizationAttributes) -> bool:
-    resource, subresource = asked.resource, asked.subresource
+    resource = asked.resource
+    subresource = asked.subresource
     whole = f"{resource}/{subresource}" if subresource else resource
     return (
         pattern in ("*", whole)

@@ -72,7 +72,8 @@ def missing_totals(bindings: Iterable[Object], quotas: Iterable[Object]) -> list
     usual: defaultdict[str, Counter[str]] = defaultdict(Counter)
     lacking = []
     for binding in bindings:
-        account, named = "/".join(secret_of(binding)), set(map("/".join, quotas_of(binding)))
+        account = "/".join(secret_of(binding))
+        named = set(map("/".join, quotas_of(binding)))
         usual[account].update(named & totals)
         # A quota that the visitor cannot see may be a total.
         if named <= known - totals and "deletionTimestamp" not in binding["metadata"]:
@@ -93,7 +94,8 @@ def not_ready(quotas: Iterable[Object], meters: Iterable[Object]) -> Iterator[Do
     for name, why in unenforced(quotas):
         yield Doubt(name, f"/quotas/{name}", f"It {why}.", is_certain=name in failing)
     for meter in meters:
-        name, clusters = meter["metadata"]["name"], clusters_of(meter)
+        name = meter["metadata"]["name"]
+        clusters = clusters_of(meter)
         if not clusters:
             yield Doubt(
                 f"Meter {name}", f"/meters/{name}", "No meter runs yet, so nothing is counted."
@@ -113,10 +115,8 @@ def _near_end(quota: Object, now: datetime) -> Iterator[RunningOut]:
         text = f"{metric_title(limit.name, quota['status']['hard'])}: {limit.used} of {limit.hard}{limit.unit}"
         yield RunningOut(limit.quota_name, limit.project, text, limit.level, badge, limit.percent)
     for it in applied_budgets([quota], now):
-        text, end = (
-            f"{metric_title(it.name, before='budget')}: {it.spent} of {it.hard}{it.unit}",
-            it.use.runs_out,
-        )
+        text = f"{metric_title(it.name, before='budget')}: {it.spent} of {it.hard}{it.unit}"
+        end = it.use.runs_out
         if it.use.is_exhausted:
             yield RunningOut(it.quota_name, it.project, text, "over", "Budget spent", it.percent)
         elif it.level != "ok" or (end is not None and end < now + WEEK):

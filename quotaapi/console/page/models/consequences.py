@@ -33,14 +33,17 @@ def limit_consequences(
         )
     if usages is not None and not usages:
         return
-    days, before = spec.get("clusterLifetimeDays"), old.get("clusterLifetimeDays")
+    days = spec.get("clusterLifetimeDays")
+    before = old.get("clusterLifetimeDays")
     if days and (before is None or days < before):
         where = ", ".join(map(own_namespace, usages)) if usages else "all bound projects"
         yield f"Existing clusters will be deleted once they are {days} days old, in {where}."
-    types, allowed = spec.get("machineTypes"), old.get("machineTypes")
+    types = spec.get("machineTypes")
+    allowed = old.get("machineTypes")
     if types is not None and (allowed is None or set(allowed) - set(types)):
         yield f"Clusters can only add machines of these types: {', '.join(types)}."
-    limits, new_limits = _nanos(old, "metrics"), _nanos(spec, "metrics")
+    limits = _nanos(old, "metrics")
+    new_limits = _nanos(spec, "metrics")
     for metric, limit in new_limits.items():
         if metric not in limits:
             yield f"{metric_word(metric)} has had no limit, so its usage is not known and may be higher already."
@@ -58,10 +61,8 @@ def _left_over(
         # The limit includes grants, which stay on top of the new one.
         lower = replace(each, limit=Quantity(each.limit.nanos - reduction, format_of(metric)))
         if each.metric == metric and lower.level == "over":
-            who, amounts = (
-                each.project or _ALL,
-                f"{metric_word(metric)} {lower.used} of {lower.hard}",
-            )
+            who = each.project or _ALL
+            amounts = f"{metric_word(metric)} {lower.used} of {lower.hard}"
             yield f"{who} would be over the limit: {amounts}. What exists stays, but cannot grow."
 
 
@@ -72,8 +73,10 @@ def budget_consequences(
 
     `spec` is the new, valid spec. `usages` are the AppliedQuotas in use, or None if they may not be read.
     """
-    old, new = _nanos(quota["spec"], "budget", "metrics"), _nanos(spec, "budget", "metrics")
-    before, after = dict_at(quota, "spec", "budget"), dict_at(spec, "budget")
+    old = _nanos(quota["spec"], "budget", "metrics")
+    new = _nanos(spec, "budget", "metrics")
+    before = dict_at(quota, "spec", "budget")
+    after = dict_at(spec, "budget")
     if when_spent_of({"spec": spec}) is WhenSpent.EXPIRE is not when_spent_of(quota):
         yield "Once the budget is spent, the clusters that spend it will be deleted."
     if before and after.get("period") == Period.ONCE != before["period"]:

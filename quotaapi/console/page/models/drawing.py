@@ -46,7 +46,8 @@ def draw(series: Sequence[Sequence[float]], levels: Sequence[float], *, stacked:
 
 def sparkline(values: Sequence[float]) -> str:
     """Draws at least two values as a line, with 0 at the bottom and the highest value at the top."""
-    top, last = max(values) or 1, len(values) - 1
+    top = max(values) or 1
+    last = len(values) - 1
     return _line([(index / last, value / top) for index, value in enumerate(values)], _UNIT_SCALE)
 
 

@@ -53,9 +53,11 @@ def lacking(quota: Object, now: datetime) -> Object:
         it.name: exact_text(Quantity(it.used_nanos - it.limit.nanos, it.limit.format))
         for it in over
     }
-    budgets, end = {}, {}
+    budgets = {}
+    end = {}
     for it in applied_budgets([quota], now):
-        use, seconds = it.use, int(((it.renews or it.now) - it.now).total_seconds())
+        use = it.use
+        seconds = int(((it.renews or it.now) - it.now).total_seconds())
         if (missing := use.spent + use.rate * seconds // 3600 - use.hard) > 0:
             # One unit more, because a budget that is spent exactly still refuses.
             budgets[it.name] = f"{missing // use.unit.nanos + 1}{'Gi' * use.is_size}"
@@ -65,7 +67,8 @@ def lacking(quota: Object, now: datetime) -> Object:
 
 def needs_of_review(review: Object, applied: Sequence[Object]) -> list[Need]:
     """Returns the needs in a QuotaReview's status. The AppliedQuotas only add whom to ask."""
-    specs, found = {quota_of(each): each["spec"] for each in applied}, []
+    specs = {quota_of(each): each["spec"] for each in applied}
+    found = []
     for each in review.get("quotas", ()):
         reference = {"namespace": each["namespace"], "name": each["name"]}
         spec = specs.get((each["namespace"], each["name"]), {})
@@ -99,7 +102,8 @@ def too_fast(review: Object) -> list[str]:
 
 def allowed_types(types: Iterable[Object], allowance: Allowance) -> list[Object]:
     """Returns the machine types that the quotas allow, and that need nothing of a spent budget."""
-    names, spent = allowance.machine_types, [each.metric for each in allowance.spent]
+    names = allowance.machine_types
+    spent = [each.metric for each in allowance.spent]
     return [
         each
         for each in types

@@ -73,7 +73,8 @@ def quota_spec(form: Form, stored: Object) -> Object:
     action = form.get("spec.action") or stored.get("action", "")
     if action and (action != Action.DENY or "action" in stored):
         spec["action"] = action
-    ticked, text = _indexed(form, _MACHINE_TYPES), form.get(_MACHINE_TYPES, "")
+    ticked = _indexed(form, _MACHINE_TYPES)
+    text = form.get(_MACHINE_TYPES, "")
     if ticked or text:
         types = {*ticked, *map(str.strip, text.split(","))} - {""}
         unchanged = types == set(stored.get("machineTypes", [""]))
@@ -111,7 +112,8 @@ def _quota_metrics(form: Form) -> dict[str, str]:
     """Returns the limits in the metrics' own fields, and those in the rows for other metrics."""
     metrics = _indexed(form, "spec.metrics")
     for name_field, limit_field in MORE_METRICS:
-        name, limit = form.get(name_field, ""), form.get(limit_field, "")
+        name = form.get(name_field, "")
+        limit = form.get(limit_field, "")
         if name in metrics:
             raise ConsoleError.at(name_field, f"{name} has a limit already")
         if name and limit:

@@ -162,7 +162,8 @@ class Chart:
 
 def chart(history: History, metric: str, levels: Iterable[ChartLine], *, shared: bool) -> Chart:
     """Returns a series for each of the projects that have spent most. If they share their limit, they are stacked."""
-    totals, unit = history.totals(metric), history.unit(metric)
+    totals = history.totals(metric)
+    unit = history.unit(metric)
     names = list(totals)
     named = names if len(names) <= MAX_SERIES else names[: MAX_SERIES - 1]
     daily = {name: history.spent(metric, name) for name in named}
@@ -179,7 +180,8 @@ def chart(history: History, metric: str, levels: Iterable[ChartLine], *, shared:
     scale = 24 * step if metric == COST else 1
     lines = {each.name: each.nanos * scale / NANOS / unit for each in levels}
     periods = [history.first + timedelta(at) for at in starts]
-    total, stacked = sum(totals.values()), shared or len(series) == 1
+    total = sum(totals.values())
+    stacked = shared or len(series) == 1
     currency = unit_of(COST, history.currency)
     remark = "so far" if history.ongoing else "in part" if len(history.hours) % step else ""
     return Chart(metric, unit > 1, total, step, periods, series, lines, stacked, currency, remark)

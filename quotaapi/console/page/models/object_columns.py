@@ -37,7 +37,8 @@ def _terms(terms: Object, currency: str) -> str:
 
 
 def _decision(request: Object, currency: str) -> Cell:
-    phase, granted = request["status"]["phase"], request["status"].get("granted", {})
+    phase = request["status"]["phase"]
+    granted = request["status"].get("granted", {})
     return Cell(phase, note=_terms(granted, currency), level=_PHASE_LEVELS.get(phase, ""))
 
 
@@ -62,7 +63,8 @@ def enforcement(quota: Object) -> Cell:
 
 
 def _applies_to(row: Fullness) -> Cell:
-    labels, parent = selector_text(row.source["spec"]), parent_of(row.source)
+    labels = selector_text(row.source["spec"])
+    parent = parent_of(row.source)
     text = {"": "its projects", "*": "all namespaces"}.get(labels, labels)
     text = text if is_shared(row.source) else f"each of {text}"
     return Cell(text, note=f"within {'/'.join(parent)}" if parent else "")

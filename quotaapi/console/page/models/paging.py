@@ -32,7 +32,8 @@ def excerpt(
     rows: Sequence[T], query: Mapping[str, str], key: str, text: Callable[[T], str]
 ) -> Excerpt[T]:
     """Returns the requested page of the rows whose `text` contains all the words of the search."""
-    empty, rows = not rows, matching(rows, query.get(key, ""), text)
+    empty = not rows
+    rows = matching(rows, query.get(key, ""), text)
     pages = max(1, -(-len(rows) // PAGE_SIZE))
     asked = integer(query.get(f"{key}-page", ""))
     page = max(1, min(pages, asked)) if isinstance(asked, int) else 1

@@ -67,7 +67,8 @@ class Table(Generic[T]):
 
     def next_order(self, column: TableColumn[T]) -> str:
         """Returns the order after a click on the column's heading. Numbers begin with the largest, times with the latest."""
-        first, second = column.key, f"-{column.key}"
+        first = column.key
+        second = f"-{column.key}"
         if column.kind in ("number", "time"):
             first, second = second, first
         return second if self.order == first else first

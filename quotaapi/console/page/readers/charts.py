@@ -154,7 +154,8 @@ def _recent_days(today: date, count: int = RANGES["month"]) -> DayRange:
 def _chosen_days(visit: Visit, today: date) -> DayRange:
     """Returns the days of the chart, as far as they are kept and have begun. Raises ConsoleError."""
     if any(map(visit.query.get, ("month", "quarter", "from", "to"))):
-        asked, oldest = period_of(visit.query, today), today - timedelta(KEPT_DAYS)
+        asked = period_of(visit.query, today)
+        oldest = today - timedelta(KEPT_DAYS)
         first, last = (max(oldest, min(day, today)) for day in (asked.first, asked.last))
         return DayRange(first, last)
     return _recent_days(today, RANGES.get(visit.query.get("range", ""), RANGES["month"]))

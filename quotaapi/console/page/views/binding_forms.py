@@ -68,7 +68,8 @@ async def accounts(visit: Visit, namespace: str) -> SponsorAccounts:
 async def bind(visit: Visit, created: Object | None = None) -> Screen:
     """Shows the form that binds a quota. `created` is the quota if the same form has just created it."""
     await visit.require("create", "secretbindings")
-    quota, effects = created or await visit.named("quotas"), None
+    quota = created or await visit.named("quotas")
+    effects = None
     known = await accounts(visit, own_namespace(quota))
     if visit.posted:
         with visit.attempt():
@@ -98,7 +99,8 @@ async def _bind(visit: Visit, quota: Object, known: SponsorAccounts) -> list[str
     The quota is added to the project's existing bindings for the account, because an additional binding would
     limit nothing.
     """
-    project, secret = name_in(visit.form, "project"), name_in(visit.form, "secretRef.name")
+    project = name_in(visit.form, "project")
+    secret = name_in(visit.form, "secretRef.name")
     namespace, name = key_of(quota)
     wants_total = visit.form.get("total") and quota["spec"]["scope"] != Scope.SECRET
     # The form of a new quota could not name the spare total, since it did not know the namespace.
@@ -135,7 +137,8 @@ def _confirmation(visit: Visit) -> str:
 
 
 def _effects(binding: Object, quotas: Sequence[Object]) -> Iterator[str]:
-    name, added = full_name(binding), " and ".join(full_name(each) for each in quotas)
+    name = full_name(binding)
+    added = " and ".join(full_name(each) for each in quotas)
     yield f"The binding {name} uses this account. Its clusters and claims will count against {added}."
     lifetimes = (each["spec"].get("clusterLifetimeDays") for each in quotas)
     if days := min(filter(None, lifetimes), default=None):
@@ -148,7 +151,8 @@ def _is_terminating(obj: Object) -> bool:
 
 async def end_access(visit: Visit) -> Screen:
     """Deletes all of a project's bindings to an account. Those in use stay until their last user is gone."""
-    project, account = visit.namespace, visit.query.get("account", "")
+    project = visit.namespace
+    account = visit.query.get("account", "")
     found = [
         it
         for it in await reader.listed_bindings(visit, project)

@@ -53,7 +53,8 @@ class Comparison:
 
 
 async def detail(visit: Visit) -> Screen:
-    project, name = visit.namespace, visit.name
+    project = visit.namespace
+    name = visit.name
     applied = (await reader.quotas_of_project(visit, project)).applied
     selections = (
         object_reader.CLUSTERS.having("metadata.name", name),
@@ -95,7 +96,8 @@ def compared(
     cluster: ChargedObject, inside: Sequence[ChargedObject], currency: str = ""
 ) -> list[Comparison]:
     """Compares a cluster's charge with the objects that a meter reports in it."""
-    types, real = Counter(each.type for each in inside), Counter[str]()
+    types = Counter(each.type for each in inside)
+    real = Counter[str]()
     for each in inside:
         real.update(each.amounts)
     real["count/nodes"] = types[NODE] * NANOS
@@ -124,8 +126,10 @@ def _text(metric: str, nanos: int, currency: str) -> str:
 async def extend(visit: Visit) -> Screen:
     here = visit.namespace, visit.name
     await visit.require("patch", "shoots", *here)
-    shoot, applied = await visit.named("shoots"), await visit.items("appliedquotas", here[0])
-    expires, bounds = expiration_of(shoot), bounds_of(shoot, applied)
+    shoot = await visit.named("shoots")
+    applied = await visit.items("appliedquotas", here[0])
+    expires = expiration_of(shoot)
+    bounds = bounds_of(shoot, applied)
     binding = [it for it in bounds if not await visit.may("update", "quotas", *it.quota)]
     bound = next(iter(binding), None)
     possible = (

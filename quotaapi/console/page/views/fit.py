@@ -55,7 +55,8 @@ async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dic
     applied = await if_allowed(visit.items("appliedquotas", visit.namespace)) or []
     needs = fitting.needs_of_review(review, applied)
     allowance = fitting.allowance_of_review(review, applied)
-    other_types, reason = {}, ""
+    other_types = {}
+    reason = ""
     if review.get("quotas") and not review["allowed"]:  # so the cluster is valid
         offer = offers.get(f"{text_at(shoot, 'spec', 'cloud', 'profile')}/{provider_of(shoot)}", {})
         other_types = await _other_types(
@@ -158,9 +159,11 @@ async def _other_types(
 ) -> dict[str, list[Object]]:
     """Returns, by worker group, machine types with which the cluster would be admitted."""
     types = {each["name"]: each for each in offered}
-    usable, found = fitting.allowed_types(offered, allowance), {}
+    usable = fitting.allowed_types(offered, allowance)
+    found = {}
     for _, worker in workers_of(shoot)[:_MAX_GROUPS]:
-        own, machines = worker.get("machineType", ""), worker.get("autoScalerMax")
+        own = worker.get("machineType", "")
+        machines = worker.get("autoScalerMax")
         if own not in types or not isinstance(machines, int):
             continue  # it is left to the defaults of a limit range
         admitted = []

@@ -32,7 +32,8 @@ _CUT_OFF: Final = (
 async def grouped(visit: Visit) -> Screen:
     if not (visit.everywhere or visit.home):
         return await start.choose(visit)
-    project, quota = visit.query.get("project", ""), visit.query.get("quota", "")
+    project = visit.query.get("project", "")
+    quota = visit.query.get("quota", "")
     if not is_grouping(by := visit.query.get("by", WORKLOAD)):
         raise ConsoleError("Usage can be added up by workload, creator or label:KEY.", 400)
     if project and dns1123_label(project):

@@ -60,16 +60,20 @@ async def charged(visit: Visit) -> Screen:
     """Lists clusters, claims and metered objects. The query may have a `project`, a `type` and `expires=week`."""
     if not (visit.everywhere or visit.home):
         return await start.choose(visit)
-    project, kind = visit.query.get("project", ""), visit.query.get("type", "")
+    project = visit.query.get("project", "")
+    kind = visit.query.get("type", "")
     if project and dns1123_label(project):
         raise ConsoleError(f'There is no project "{project}".', 404)
-    words, metric = visit.query.get("objects", ""), largest_by(visit.query, "objects")
+    words = visit.query.get("objects", "")
+    metric = largest_by(visit.query, "objects")
     found = await object_reader.findable(visit, words, project=project, largest_by=metric)
     if project and not found.objects:
         # A project that the visitor may not see must not look empty.
         await reader.quotas_of_project(visit, project)
-    rows, end = found.objects, visit.clock() + WEEK
-    types, expiring = Counter(it.type for it in rows), [it for it in rows if it.expires_before(end)]
+    rows = found.objects
+    end = visit.clock() + WEEK
+    types = Counter(it.type for it in rows)
+    expiring = [it for it in rows if it.expires_before(end)]
     rows = expiring if visit.query.get("expires") else rows
     rows = [each for each in rows if kind in ("", each.type)]
     cut_off = (

@@ -41,7 +41,8 @@ async def detail(visit: Visit) -> Screen:
 
 async def prices(visit: Visit) -> Screen:
     await visit.require("patch", "meters", name=visit.name)
-    meter, effects = await visit.named("meters"), None
+    meter = await visit.named("meters")
+    effects = None
     rows = posted_rows(visit.form) if visit.posted else stored_rows(meter)
     shown = sum(name.endswith("].metric") for name in visit.form) if "add" in visit.form else 0
     # The rows are numbered anew, so that the causes of a refusal point at their fields.

@@ -56,7 +56,8 @@ async def create_for_account(visit: Visit) -> Screen:
 
 
 async def _create(visit: Visit, *, selects: bool) -> Screen:
-    form, effects = visit.form, None
+    form = visit.form
+    effects = None
     home = visit.query.get("namespace") or visit.home
     await visit.require("create", "quotas", home)
     if not visit.posted:
@@ -80,7 +81,8 @@ async def _create(visit: Visit, *, selects: bool) -> Screen:
 
 async def edit(visit: Visit) -> Screen:
     await visit.require("patch", "quotas", visit.namespace, visit.name)
-    quota, effects = await visit.named("quotas"), None
+    quota = await visit.named("quotas")
+    effects = None
     if visit.posted:
         with visit.attempt():
             effects = await _change(visit, quota)
@@ -112,7 +114,8 @@ async def _change(visit: Visit, quota: Object) -> list[str]:
 
 async def _selection(visit: Visit, old: Object, new: Object) -> list[str]:
     """Says which namespaces the quota would select, if its selector is new or for a preview."""
-    selector, before = selector_of(new), selector_of(old)
+    selector = selector_of(new)
+    before = selector_of(old)
     if selector is None or (selector == before and "preview" not in visit.form):
         return []
     if parent := parent_of(new):
@@ -123,7 +126,8 @@ async def _selection(visit: Visit, old: Object, new: Object) -> list[str]:
 async def _screen(
     visit: Visit, stored: Object, effects: list[str] | None, *, selects: bool
 ) -> Screen:
-    offers, namespaces = await pickers.offers(visit), await pickers.namespaces(visit) or {}
+    offers = await pickers.offers(visit)
+    namespaces = await pickers.namespaces(visit) or {}
     classes = {volume["class"] for offer in offers.values() for volume in offer["volumeTypes"]}
     hints = metric_hints(stored.get("metrics", ()), classes or {"standard", "premium"})
     parent = parent_of({"spec": stored}) or parent_in(visit.form)
@@ -136,7 +140,8 @@ async def _screen(
         }
         hints = {it: "" for it in sorted(named) if it not in TEAM_METRICS} | TEAM_METRICS
     may_bind = not (visit.name or selects) and await visit.may("create", "secretbindings")
-    namespace, quotas = visit.form.get("metadata.namespace", ""), await reader.own_quotas(visit)
+    namespace = visit.form.get("metadata.namespace", "")
+    quotas = await reader.own_quotas(visit)
     parents = {*filter(None, map(parent_of, quotas))}
     parents.update(key_of(it) for it in quotas if it["spec"]["scope"] == Scope.SHARED)
     return Screen(

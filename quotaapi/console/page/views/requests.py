@@ -41,7 +41,8 @@ async def index(visit: Visit) -> Screen:
 
 async def ask(visit: Visit) -> Screen:
     await visit.require("create", "quotarequests", visit.namespace)
-    name, form = visit.query.get("quota", ""), visit.form
+    name = visit.query.get("quota", "")
+    form = visit.form
     applied = await visit.items("appliedquotas", visit.namespace)
     if (quota := next((each for each in applied if quota_name_of(each) == name), None)) is None:
         raise ConsoleError(f"The quota {name} does not apply in {visit.namespace}.", 404)
@@ -102,10 +103,12 @@ def _topic(asked: Object) -> str:
 
 
 async def decide(visit: Visit) -> Screen:
-    request, effects = await _readable_request(visit), None
+    request = await _readable_request(visit)
+    effects = None
     here = visit.namespace, visit.name
     # The resourceVersion is no precondition: by changing it constantly, a project could keep its grant forever.
-    version, decision = fingerprint(request["status"]), {}
+    version = fingerprint(request["status"])
+    decision = {}
     if visit.posted:
         with visit.attempt():
             decision = _decision(visit.form, request)
@@ -116,7 +119,8 @@ async def decide(visit: Visit) -> Screen:
     is_sponsor = await visit.may("approve", "quotas", *quota_of(request))
     may_decide = is_sponsor and await visit.may("update", "quotarequests/approval", *here)
     warnings = await _warnings_as_requested(visit, request) if may_decide else []
-    asked, half = request["spec"], halved(request["spec"])
+    asked = request["spec"]
+    half = halved(request["spec"])
     is_relied_on = is_granted(request) and any(
         is_shared(each) for each in quotas.applied if quota_of(each) == quota_of(request)
     )

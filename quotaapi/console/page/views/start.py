@@ -107,7 +107,8 @@ async def _own_namespaces(visit: Visit) -> list[str]:
 async def _for_sponsor(
     visit: Visit, quotas: Sequence[Object], ledgers: Sequence[Object], *, everything: bool
 ) -> Attention:
-    now, requests = visit.clock(), await reader.requests_for(visit, quotas) or []
+    now = visit.clock()
+    requests = await reader.requests_for(visit, quotas) or []
     expiring, cut_off = await _expiring(visit, now, None if everything else quotas)
     meters = await if_allowed(visit.items("meters")) or ()
     return Attention(
@@ -122,7 +123,8 @@ async def _for_sponsor(
 
 
 async def _for_member(visit: Visit, applied: Sequence[Object]) -> Screen:
-    now, requests = visit.clock(), await reader.requests(visit, visit.home)
+    now = visit.clock()
+    requests = await reader.requests(visit, visit.home)
     expiring, cut_off = await _expiring(visit, now, project=visit.home)
     shortages = attention.running_out(applied, now)
     not_ready = list(attention.not_ready(applied, ()))
@@ -143,7 +145,8 @@ async def _expiring(
     visit: Visit, now: datetime, quotas: Sequence[Object] | None = None, project: str = ""
 ) -> tuple[list[ChargedObject], str]:
     """Returns what expires within a week, and what was cut off. Metered objects never expire."""
-    end, selections = now + attention.WEEK, (object_reader.CLUSTERS, object_reader.PLAIN_CLAIMS)
+    end = now + attention.WEEK
+    selections = (object_reader.CLUSTERS, object_reader.PLAIN_CLAIMS)
     found = await object_reader.charged(
         visit, selections, project=project, quotas=quotas, until=end.date(), amounts=False
     )

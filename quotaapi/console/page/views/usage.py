@@ -28,7 +28,8 @@ from quotaapi.console.page.visit import Screen, Visit
 
 
 async def quota_detail(visit: Visit) -> Screen:
-    quota, now = await visit.named("quotas"), visit.clock()
+    quota = await visit.named("quotas")
+    now = visit.clock()
     usages = (await reader.projects_of(visit, [quota])).get(key_of(quota))
     selects = selector_of(quota) is not None
     bindings = None if selects else await reader.bindings_for(visit, quota)
@@ -71,7 +72,8 @@ async def quota_detail(visit: Visit) -> Screen:
 async def project_detail(visit: Visit, namespace: str = "") -> Screen:
     namespace = namespace or visit.namespace
     seen = await reader.quotas_of_project(visit, namespace)
-    applied, complete = seen.applied, seen.complete
+    applied = seen.applied
+    complete = seen.complete
     bindings = await reader.bindings(visit, namespace)
     requests = await reader.requests(visit, namespace)
     clusters = await object_reader.charged(

@@ -68,14 +68,16 @@ def _charged_rows(charged: Object, currency: str) -> Iterator[Row]:
     for metric, text in sorted(charged["metrics"].items()):
         unit = PlainUnit.of(metric, currency=currency)
         name = f"{metric} ({unit.name})" if unit.is_money else metric_word(metric)
-        row, count = {"Metric": name, "Amount": readable(metric, text)}, charged["count"]
+        row = {"Metric": name, "Amount": readable(metric, text)}
+        count = charged["count"]
         yield row | (
             {f"All {count}": shown_amount(metric, nanos_of(text) * count)} if count > 1 else {}
         )
 
 
 def _metric_row(metric: str, amounts: Mapping[str, str]) -> Row:
-    limit, used = Quantity.parse(amounts["hard"]), nanos_of(amounts["used"])
+    limit = Quantity.parse(amounts["hard"])
+    used = nanos_of(amounts["used"])
     nanos = nanos_of(amounts["requested"]), used, max(0, limit.nanos - used)
     texts = in_one_unit(metric, limit, *nanos)
     cells = {"Needs": texts[1], "Used": texts[2], "Limit": texts[0], "Left": texts[3]}
@@ -83,7 +85,8 @@ def _metric_row(metric: str, amounts: Mapping[str, str]) -> Row:
 
 
 def _largest_size(worker: Object) -> str:
-    group, most = f"The worker group {worker['name']}", worker.get("largestAutoScalerMax")
+    group = f"The worker group {worker['name']}"
+    most = worker.get("largestAutoScalerMax")
     if most is None:
         return f"{group} fits at no size."
     if most == MAX_MACHINES:

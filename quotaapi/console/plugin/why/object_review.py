@@ -128,7 +128,8 @@ class _Review:
 
     async def _collection_of(self, obj: Object) -> str:
         """Returns the path of the object's collection."""
-        version, kind = text_at(obj, "apiVersion"), text_at(obj, "kind")
+        version = text_at(obj, "apiVersion")
+        kind = text_at(obj, "kind")
         group = version.rpartition("/")[0]
         base = f"/{'apis' if group else 'api'}/{quote(version)}"
         for each in (await self._session.read_if_possible(base) or {}).get("resources", ()):
@@ -261,7 +262,8 @@ def _priced_by_meters(applied: Sequence[Object]) -> list[str]:
 
 
 def _what_is_judged(workload: Object, pods: Template, before: Template | None) -> Iterator[str]:
-    kind, counted = workload["kind"], f"{pods.count} {'pod' if pods.count == 1 else PODS}"
+    kind = workload["kind"]
+    counted = f"{pods.count} {'pod' if pods.count == 1 else PODS}"
     if kind == "Pod":
         yield "Judged: the pod as it will be when its scheduling gates are removed."
         return

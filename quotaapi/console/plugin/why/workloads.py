@@ -22,7 +22,8 @@ class Template:
 
     def cost(self, admitted: Object | None = None) -> Usage:
         """Returns what one object costs. `admitted` is that object with the changes of admission."""
-        obj, counted = admitted or self.obj, {count_metric(self.plural): NANOS}
+        obj = admitted or self.obj
+        counted = {count_metric(self.plural): NANOS}
         if self.plural == VOLUME_CLAIMS:
             return counted | volume_claim_usage(obj, in_shoot=False)
         return counted | {PODS: NANOS} | pod_resources(with_default_requests(obj["spec"]), {})
@@ -38,7 +39,8 @@ def templates_of(workload: Object) -> dict[str, Template]:
     spec = dict_at(workload, "spec", "jobTemplate", "spec") or dict_at(workload, "spec")
     if not list_at(spec, "template", "spec", "containers"):
         return {}
-    name, count = workload["metadata"]["name"], _pod_count(workload, spec)
+    name = workload["metadata"]["name"]
+    count = _pod_count(workload, spec)
     claims = {each["metadata"]["name"]: each for each in _named_claims(spec)}
     pod = _instance("Pod", name, spec["template"])
     # A StatefulSet's controller adds these volumes, without which the pod is invalid.
