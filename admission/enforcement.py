@@ -177,8 +177,8 @@ def _of_ignored(
     ]
     if ignored:
         message = (
-            f"{some_names(ignored)} is not charged, because the child quotas of one top-level quota name too many "
-            "metrics: ask an administrator to add a limit for it to the top-level quota"
+            f"the meter ignores {some_names(ignored)}, because the child quotas of one top-level quota name too many "
+            "metrics: ask an administrator to add the ignored metrics to the top-level quota"
         )
         yield Verdict("False", "TooManyMetrics", message)
 
