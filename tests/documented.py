@@ -7,11 +7,12 @@ from tests.harness.server import ROOT
 
 
 def example(page: str, name: str) -> str:
-    """Returns the indented block that follows the comment `<!-- test: NAME -->`, without its indent.
+    """Returns the content of the fenced code block that follows the comment `<!-- test: NAME -->`.
 
-    `page` is relative to the repository.
+    `page` is relative to the repository. The block may be indented, as it is in a list.
     """
-    pattern = rf"^<!-- test: {re.escape(name)} -->\n\n((?: {{4}}.*\n|\n)+)"
-    found = re.findall(pattern, (ROOT / page).read_text(), re.MULTILINE)
+    pattern = rf"^( *)<!-- test: {re.escape(name)} -->\n\n\1```\w+\n(.*?)^\1```$"
+    found = re.findall(pattern, (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
     assert len(found) == 1, f"{page} has {len(found)} examples that are marked {name}"
-    return textwrap.dedent(found[0]).rstrip("\n") + "\n"
+    _, block = found[0]
+    return textwrap.dedent(block)

@@ -23,7 +23,8 @@ _LINK = re.compile(r"\]\((?!https?:|#)([^)#\s]+)")
 _SECTION_LINK = re.compile(r"\]\(((?!https?:)[^)#\s]+\.md|)#([^)\s]+)\)")
 _PATH = re.compile(rf"(?<![\w./-])(?:{'|'.join(PACKAGES)})/[\w./-]*\w")
 _MENTION = re.compile(r'(?<![\w./-])(docs/[\w-]+\.md)(?:, \\?"([^"\\]+)\\?")?')
-_MARKER = re.compile(r"^<!-- test: (\S+) -->$", re.MULTILINE)
+_CODE_BLOCK = re.compile(r"^ *```(\w*)\n.*?^ *```$", re.MULTILINE | re.DOTALL)
+_MARKER = re.compile(r"^ *<!-- test: (\S+) -->$", re.MULTILINE)
 
 each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 
@@ -35,7 +36,8 @@ def anchor(heading: str) -> str:
 
 @cache
 def anchors(page: Path) -> set[str]:
-    return set(map(anchor, re.findall(r"^#+ (.*)", page.read_text(), re.MULTILINE)))
+    prose = _CODE_BLOCK.sub("", page.read_text())
+    return set(map(anchor, re.findall(r"^#+ (.*)", prose, re.MULTILINE)))
 
 
 @cache
@@ -81,6 +83,14 @@ def test_the_sections_that_are_linked_exist(page: Path) -> None:
     ]
 
     assert missing == []
+
+
+@each_page
+def test_code_blocks_are_fenced_and_name_their_language(page: Path) -> None:
+    text = page.read_text()
+
+    assert all(_CODE_BLOCK.findall(text))
+    assert re.findall(r"\n\n {4,}\S.*", _CODE_BLOCK.sub("code", text)) == []
 
 
 def test_the_pages_and_sections_that_code_and_messages_name_exist() -> None:
