@@ -53,11 +53,11 @@ def test_a_member_signs_in_at_the_page_and_sees_her_quota(node: Node, team: Team
         url = f"http://{service}{path}"
         return node.run("curl", "-sSi", "--noproxy", "*", *headers, *options, url)
 
-    own_page = f"/projects/{team.name}"
+    own_page = f"/namespaces/{team.name}"
     assert "Location: /sign-in" in request(own_page)
     assert request("/sign-in", "--data", "token=wrong").startswith("HTTP/1.1 401")
     signed_in = request("/sign-in", "--data", f"token={token}")
     cookies = ("--cookie", "; ".join(re.findall(r"^Set-Cookie: ([^;]+)", signed_in, re.MULTILINE)))
 
     assert re.search("4,?711", request(own_page, *cookies))
-    assert request("/projects/kube-system", *cookies).startswith("HTTP/1.1 403")
+    assert request("/namespaces/kube-system", *cookies).startswith("HTTP/1.1 403")

@@ -125,7 +125,7 @@ def main(pods: int) -> None:
         for user, path in (
             (SPONSOR, "/inventory?objects-sort=-cpu"),
             (SPONSOR, f"/quotas/{QUOTA}?objects-sort=-cpu"),
-            (member, f"/projects/{PROJECT}?claims-sort=-cpu"),
+            (member, f"/namespaces/{PROJECT}?claims-sort=-cpu"),
         ):
             _time(site, path, partial(first_on_the_page, site, user, path))
 

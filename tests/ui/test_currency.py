@@ -30,7 +30,7 @@ def test_clients_learn_the_currency_from_the_api(
         report = site.api("GET", "namespaces/garden-trial/quotas/total/usage").json()
         assert applied["spec"]["currency"] == report["spec"]["currency"] == "EUR"
 
-        for path in ("/quotas/garden-trial/total", "/projects/blue"):
+        for path in ("/quotas/garden-trial/total", "/namespaces/blue"):
             text = Reader(site.url, SPONSOR, path).text()
             assert "Cost in EUR per hour" in text
             assert "5,000.00 EUR" in text

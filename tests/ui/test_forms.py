@@ -262,7 +262,7 @@ def test_a_type_is_named_only_if_the_api_would_admit_it(site, home, project) -> 
     site.api(
         "PATCH", f"namespaces/{home}/quotas/total", {"spec": {"machineTypes": ["tiny", "gpu"]}}
     )
-    page = Reader(site.url, site.user(f"edit@{project}"), f"/projects/{project}/fit")
+    page = Reader(site.url, site.user(f"edit@{project}"), f"/namespaces/{project}/fit")
 
     page.fill({"Machine type": f"{home}/aws/gpu", "Most machines": "2"})
     page.press("Check")
@@ -432,13 +432,13 @@ def test_bad_input_gets_a_sentence_at_its_field(site, unchanged, form, label, te
         "team": ("/quotas/new", quota | {LABELS: "*"}, "Continue"),
         "bind": (f"/quotas/{home}/share/bind", {"Project": home}, "Bind"),
         "ask": (
-            f"/projects/{project}/ask?quota={home}/share",
+            f"/namespaces/{project}/ask?quota={home}/share",
             {"cpu": "1", "Reason": "x"},
             "Send the request",
         ),
         "decide": (f"/requests/{project}/more", {}, "Grant"),
-        "fit": (f"/projects/{project}/fit", {}, "Check the manifest"),
-        "amounts": (f"/projects/{project}/fit-amounts", {}, "Check"),
+        "fit": (f"/namespaces/{project}/fit", {}, "Check the manifest"),
+        "amounts": (f"/namespaces/{project}/fit-amounts", {}, "Check"),
     }[form]
     page = Reader(site.url, site.user(OPERATOR), path)
 
@@ -450,7 +450,7 @@ def test_bad_input_gets_a_sentence_at_its_field(site, unchanged, form, label, te
 
 
 def test_a_request_that_is_sent_twice_is_stored_once(site, home, project) -> None:
-    page = Reader(site.url, site.user(OPERATOR), f"/projects/{project}/ask?quota={home}/share")
+    page = Reader(site.url, site.user(OPERATOR), f"/namespaces/{project}/ask?quota={home}/share")
     page.fill({"cpu": "1", "Reason": "x"})
     form = page.page, page.url
     page.press("Send the request")
@@ -463,7 +463,7 @@ def test_a_request_that_is_sent_twice_is_stored_once(site, home, project) -> Non
 
 
 @pytest.mark.parametrize(
-    "path", ["/nowhere", "/projects/Blue", "/quotas/a/absent", "/requests/a/b"]
+    "path", ["/nowhere", "/namespaces/Blue", "/quotas/a/absent", "/requests/a/b"]
 )
 def test_a_wrong_address_gets_a_page_with_a_way_back(site, path) -> None:
     page = Reader(site.url, SPONSOR, path)

@@ -35,7 +35,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
     [
         (SPONSOR, "/inventory?objects-sort=-cpu"),
         (SPONSOR, f"/quotas/{QUOTA}?objects-sort=-cpu"),
-        (MEMBER, f"/projects/{PROJECT}?claims-sort=-cpu"),
+        (MEMBER, f"/namespaces/{PROJECT}?claims-sort=-cpu"),
     ],
 )
 def test_a_table_of_the_page_begins_with_the_largest_pod(site, user: str, path: str) -> None:

@@ -101,7 +101,7 @@ def test_without_money_the_start_page_ranks_by_gpus_and_counts_nothing_twice(sit
     ],
 )
 def test_usage_by_label_counts_each_object_once(site, user, query, expected) -> None:
-    page = Reader(site.url, user, "/projects/vision")
+    page = Reader(site.url, user, "/namespaces/vision")
     page.open(f"/usage?{query}")
 
     page.press("By label owner")
@@ -110,7 +110,7 @@ def test_usage_by_label_counts_each_object_once(site, user, query, expected) -> 
 
 
 def test_the_usage_of_another_project_is_refused_and_not_shown_as_empty(site) -> None:
-    page = Reader(site.url, MEMBER, "/projects/vision")
+    page = Reader(site.url, MEMBER, "/namespaces/vision")
 
     page.open("/usage?project=shop")
 

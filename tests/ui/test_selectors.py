@@ -268,7 +268,9 @@ def test_a_request_begins_with_the_excess_and_its_warnings_must_be_confirmed(sit
     site.have(quota, a_claim("build", {LICENSES: "5"}, namespace=team, binding=None))
     lower = {"spec": {"metrics": {LICENSES: "3"}}}
     site.api("PATCH", f"namespaces/{team}/quotas/budget", lower).raise_for_status()
-    page = Reader(site.url, site.user(f"edit@{team}"), f"/projects/{team}/ask?quota={team}/budget")
+    page = Reader(
+        site.url, site.user(f"edit@{team}"), f"/namespaces/{team}/ask?quota={team}/budget"
+    )
     path = f"namespaces/{team}/quotarequests"
 
     page.fill({"Memory": "200", "Reason": "Builds."})
@@ -295,7 +297,7 @@ def test_a_quota_whose_meter_is_starting_is_not_called_unenforced() -> None:
 
 def test_a_member_sees_claims_and_what_is_left(site, browser, team) -> None:
     site.have(quota_of(team))
-    browser.open(f"{site.url}/projects/{team}", site.user(f"view@{team}"))
+    browser.open(f"{site.url}/namespaces/{team}", site.user(f"view@{team}"))
     browser.sees("Nothing yet")
 
     site.have(a_claim("build-4711", {LICENSES: "2"}, namespace=team, binding=None))
@@ -310,7 +312,7 @@ def test_a_member_is_told_that_a_quota_is_not_enforced(site, team, capsys) -> No
     member = site.user(f"view@{team}")
     said = f"quota {team}/budget is not enforced: no Meter charges requests.cpu"
 
-    assert said in Reader(site.url, member, f"/projects/{team}").text()
+    assert said in Reader(site.url, member, f"/namespaces/{team}").text()
     start = Reader(site.url, member, f"/?namespace={team}").text()
     assert "Not enforced" in start
     assert "Nothing needs attention" not in start

@@ -74,7 +74,7 @@ def test_a_member_sees_others_use_a_shared_quota_and_keeps_typing(
     site, browser, home, project
 ) -> None:
     browser.keyboard = True
-    browser.open(f"{site.url}/projects/{project}", site.user(f"view@{project}"))
+    browser.open(f"{site.url}/namespaces/{project}", site.user(f"view@{project}"))
     browser.fill({"Search clusters": "late"})
     browser.sees("Nothing matches")
 
@@ -156,7 +156,7 @@ def test_a_deleted_quota_and_a_deleted_binding_say_why_they_stay(site, home, pro
     site.api("DELETE", f"namespaces/{project}/crosssecretbindings/binding")
 
     quota = fetch("GET", f"{site.url}/quotas/{home}/share", SPONSOR).text
-    of_project = fetch("GET", f"{site.url}/projects/{project}", SPONSOR).text
+    of_project = fetch("GET", f"{site.url}/namespaces/{project}", SPONSOR).text
 
     assert "This quota is being deleted" in quota
     assert "Access ended" in quota
@@ -195,7 +195,7 @@ def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:
 
 def test_access_is_ended_by_keyboard(site, browser, home, project) -> None:
     browser.keyboard = True
-    browser.open(f"{site.url}/projects/{project}", SPONSOR)
+    browser.open(f"{site.url}/namespaces/{project}", SPONSOR)
 
     browser.press("End access")
     browser.press("End the access")
@@ -208,7 +208,7 @@ def test_a_binding_that_waits_for_its_quota_is_pointed_out(site, home) -> None:
     binding["metadata"]["annotations"] = {ALLOW_MISSING: "true"}
     site.have(binding)
 
-    page = Reader(site.url, site.user(f"view@{home}"), f"/projects/{home}")
+    page = Reader(site.url, site.user(f"view@{home}"), f"/namespaces/{home}")
 
     assert (
         f"The binding {home}/early admits nothing until the quota {home}/later exists."
@@ -269,15 +269,15 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, project
     assert "<base href=" in browser.control("Other machine types").get_property("value")
 
     site.have(*(request_of(project, home, name, reason=text) for name, text in named.items()))
-    browser.open(f"{site.url}/projects/{project}")
+    browser.open(f"{site.url}/namespaces/{project}")
     first = shown()
     browser.press("Next", navigates=False)
     browser.sees("Page 2 of 2")
     assert set(HOSTILE.values()) <= {*first, *shown()}
 
     for page, fields, button in (
-        (f"/projects/{project}/fit-amounts", {"cpu": together}, "Check"),
-        (f"/projects/{project}/fit", {"Manifest": together}, "Check the manifest"),
+        (f"/namespaces/{project}/fit-amounts", {"cpu": together}, "Check"),
+        (f"/namespaces/{project}/fit", {"Manifest": together}, "Check the manifest"),
         (
             "/quotas/new",
             {
@@ -296,7 +296,7 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, project
         browser.press(button)
         browser.sees("That did not work")
         shown()
-    browser.open(f"{site.url}/projects/{project}/end-access?{urlencode({'account': together})}")
+    browser.open(f"{site.url}/namespaces/{project}/end-access?{urlencode({'account': together})}")
     browser.sees("<script>alert(1)</script>")
     shown()
 
@@ -324,7 +324,7 @@ def test_the_verdict_is_that_of_the_create_in_100_random_cases(site) -> None:
     site.have(*WORLD[1:])
     cases, created = Cases(Random(14), list("abcdef")), []
     verdicts: Counter[str] = Counter()
-    url, member = f"{site.url}/projects/{NAMESPACE}/fit", site.user(f"edit@{NAMESPACE}")
+    url, member = f"{site.url}/namespaces/{NAMESPACE}/fit", site.user(f"edit@{NAMESPACE}")
     for number in range(100):
         shoot = cases.shoot()
         shoot["metadata"] = {"namespace": NAMESPACE, "name": f"case-{number}"}

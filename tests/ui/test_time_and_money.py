@@ -151,7 +151,7 @@ def test_the_report_has_the_csv_of_the_plugin(site, capsys) -> None:
 
 
 def test_a_member_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -> None:
-    page = Reader(site.url, MEMBER, "/projects/blue")
+    page = Reader(site.url, MEMBER, "/namespaces/blue")
 
     assert "Cost budget 172.00 left" in page.text()
     assert "Runs out on 17 Dec, renews on 1 Jan Set by garden-trial/share" in page.text()
@@ -164,16 +164,16 @@ def test_a_member_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -
 
 
 def test_an_overdrawn_budget_shows_on_the_project(site) -> None:
-    text = Reader(site.url, SPONSOR, "/projects/red").text()
+    text = Reader(site.url, SPONSOR, "/namespaces/red").text()
 
     assert "Cost budget 56.00 overdrawn" in text
     assert "Overdrawn by 56.00, renews on 1 Jan" in text
 
 
 def test_a_spent_budget_refuses_pods_and_leads_to_a_request_for_the_rest_of_the_month(site) -> None:
-    headers, url = {"Origin": site.url}, f"{site.url}/projects/red/fit-amounts"
+    headers, url = {"Origin": site.url}, f"{site.url}/namespaces/red/fit-amounts"
     verdict = fetch("POST", url, SPONSOR, data={"metrics[requests.cpu]": "1"}, headers=headers)
-    page = Reader(site.url, SPONSOR, "/projects/red")
+    page = Reader(site.url, SPONSOR, "/namespaces/red")
 
     page.press("Ask for more budget")
 
@@ -196,7 +196,7 @@ def test_a_metric_whose_limit_is_a_size_is_charted_in_gib(site) -> None:
     assert "Limit: 1,024" in page.text("history")
 
 
-@pytest.mark.parametrize("path", [TOTAL, "/projects/blue"])
+@pytest.mark.parametrize("path", [TOTAL, "/namespaces/blue"])
 def test_each_bar_has_a_sparkline(site, path) -> None:
     shapes = [each.get("class") for each in Reader(site.url, SPONSOR, path).page.iter("svg")]
 
@@ -234,7 +234,7 @@ def test_a_sponsor_without_rights_in_a_project_sees_its_history_and_cost(site) -
 
 def test_hostile_choices_are_ignored_or_refused(site) -> None:
     text = quote(" ".join(HOSTILE))
-    chosen = Reader(site.url, MEMBER, f"/projects/blue?metric={text}&range={text}&under={text}")
+    chosen = Reader(site.url, MEMBER, f"/namespaces/blue?metric={text}&range={text}&under={text}")
     month = Reader(site.url, SPONSOR, f"/report?month={text}")
 
     assert "Cost of each day" in chosen.text("history")
@@ -309,7 +309,7 @@ def test_a_sponsor_is_warned_of_a_budget_that_would_delete_clusters(site) -> Non
     "path",
     [
         TOTAL,
-        f"/projects/red?metric={LONG_METRIC}",
+        f"/namespaces/red?metric={LONG_METRIC}",
         f"{TOTAL}/report",
     ],
 )
@@ -330,7 +330,7 @@ def test_a_view_with_history_is_accessible_in_light_and_dark_and_on_a_phone(
 @pytest.mark.slow
 def test_the_keyboard_changes_the_chart_and_its_numbers_stay_open(site, browser) -> None:
     browser.keyboard = True
-    browser.open(f"{site.url}/projects/blue", MEMBER)
+    browser.open(f"{site.url}/namespaces/blue", MEMBER)
     browser.is_live()
 
     browser.press("Show the numbers", navigates=False)

@@ -29,7 +29,7 @@ from tests.waiting import until
 pytestmark = pytest.mark.integration
 
 MEMBER, VIEWER = "edit@garden-blue", "view@garden-blue"
-QUOTA, PROJECT = "/quotas/garden-trial/share", "/projects/garden-blue"
+QUOTA, PROJECT = "/quotas/garden-trial/share", "/namespaces/garden-blue"
 REQUEST, GRANT = "/requests/garden-blue/gpus", "/requests/garden-blue/workshop"
 CLUSTER, LOCAL_SPONSOR = "/clusters/garden-blue/staging", "operator@garden-trial"
 UNBIND = f"{QUOTA}/unbind?project=garden-blue&kind=CrossSecretBinding&binding=trial"
@@ -43,7 +43,7 @@ VIEWS = {
     "meters": (SPONSOR, "/meters"),
     "meter": (SPONSOR, "/meters/pods"),
     "prices": (SPONSOR, "/meters/pods/prices"),
-    "claims": ("view@ci", "/projects/ci"),
+    "claims": ("view@ci", "/namespaces/ci"),
     "projects": (SPONSOR, "/projects"),
     "usage": (SPONSOR, "/usage?by=creator"),
     "inventory": (SPONSOR, "/inventory"),
@@ -193,7 +193,7 @@ def test_members_are_offered_what_they_may_do_and_see_no_other_project(site) -> 
 @pytest.mark.parametrize(
     "path",
     [
-        "/projects/garden-red",
+        "/namespaces/garden-red",
         "/clusters/garden-red/staging",
         "/quotas/new-for-account",
         QUOTA,
@@ -238,7 +238,7 @@ def test_a_member_with_a_kubeconfig_starts_in_its_namespace(site, tmp_path, caps
 
 def test_what_is_kept_for_one_person_is_not_shown_to_another(site) -> None:
     def first_update(user: str) -> bytes:
-        url, headers = f"{site.url}/projects/garden-red", {"Accept": "text/event-stream"}
+        url, headers = f"{site.url}/namespaces/garden-red", {"Accept": "text/event-stream"}
         with fetch("GET", url, user, headers=headers, stream=True) as events:
             return bytes(next(line for line in events.iter_lines() if line.startswith(b"data:")))
 

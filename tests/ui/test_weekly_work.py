@@ -271,13 +271,13 @@ def test_the_inventory_of_another_project_is_refused_and_not_shown_as_empty(site
 def test_a_pasted_deployment_is_sent_to_the_check_of_amounts(site, own) -> None:
     form, origin = {"manifest": "kind: Deployment"}, {"Origin": site.url}
 
-    answer = fetch("POST", f"{site.url}/projects/{own}/fit", SPONSOR, data=form, headers=origin)
+    answer = fetch("POST", f"{site.url}/namespaces/{own}/fit", SPONSOR, data=form, headers=origin)
 
     assert "This is not a cluster. For pods and other objects" in answer.text
 
 
 def test_amounts_do_not_fit_because_their_binding_has_just_been_deleted(site, own) -> None:
-    page = Reader(site.url, SPONSOR, f"/projects/{own}/fit-amounts")
+    page = Reader(site.url, SPONSOR, f"/namespaces/{own}/fit-amounts")
     binding = a_binding(namespace=own)
     site.api("DELETE", f"{path_of(binding)}/{binding['metadata']['name']}")
 

@@ -43,7 +43,7 @@ LIVE_VIEWS: Final[dict[str, ViewFunction]] = {
     "/meters": meters.index,
     f"/meters/{_NAME}": meters.detail,
     "/projects": inventory.projects,
-    f"/projects/{_NAMESPACE}": usage.project_detail,
+    f"/namespaces/{_NAMESPACE}": usage.project_detail,
     "/usage": groups.grouped,
     "/inventory": inventory.charged,
     f"/clusters/{_OBJECT}": clusters.detail,
@@ -51,7 +51,7 @@ LIVE_VIEWS: Final[dict[str, ViewFunction]] = {
     "/search": inventory.search,
     "/report": report.of_all,
     f"/quotas/{_OBJECT}/report": report.of_quota,
-    f"/projects/{_NAMESPACE}/report": report.of_project,
+    f"/namespaces/{_NAMESPACE}/report": report.of_project,
 }
 FORM_VIEWS: Final[dict[str, ViewFunction]] = {
     "/namespace": start.choose,
@@ -63,10 +63,10 @@ FORM_VIEWS: Final[dict[str, ViewFunction]] = {
     f"/quotas/{_OBJECT}/delete": quota_forms.delete,
     f"/quotas/{_OBJECT}/bind": binding_forms.bind,
     f"/quotas/{_OBJECT}/unbind": binding_forms.unbind,
-    f"/projects/{_NAMESPACE}/fit": fit.cluster,
-    f"/projects/{_NAMESPACE}/fit-amounts": fit.plain_amounts,
-    f"/projects/{_NAMESPACE}/end-access": binding_forms.end_access,
-    f"/projects/{_NAMESPACE}/ask": requests.ask,
+    f"/namespaces/{_NAMESPACE}/fit": fit.cluster,
+    f"/namespaces/{_NAMESPACE}/fit-amounts": fit.plain_amounts,
+    f"/namespaces/{_NAMESPACE}/end-access": binding_forms.end_access,
+    f"/namespaces/{_NAMESPACE}/ask": requests.ask,
     f"/requests/{_OBJECT}": requests.decide,
     f"/requests/{_OBJECT}/withdraw": requests.withdraw,
 }

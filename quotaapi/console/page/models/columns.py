@@ -141,7 +141,7 @@ def _amount_text(metric: str, nanos: int) -> str:
 
 
 def project_cell(name: str) -> Cell:
-    return Cell(name, link=f"/projects/{name}")
+    return Cell(name, link=f"/namespaces/{name}")
 
 
 def _unit_of(metric: str, amounts: Iterable[int]) -> PlainUnit:

@@ -62,7 +62,7 @@ def project_columns(
         has_page = everywhere or row.applied or not row.under
         return Cell(
             row.name,
-            link=f"/projects/{row.name}" if has_page else "",
+            link=f"/namespaces/{row.name}" if has_page else "",
             note="" if row.applied or row.under else "no quota applies",
         )
 

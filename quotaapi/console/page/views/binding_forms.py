@@ -170,7 +170,7 @@ async def end_access(visit: Visit) -> Screen:
                 await visit.call(
                     "DELETE", path_of(BINDING_PLURALS[each["kind"]], *key_of(each)), options
                 )
-            raise web.HTTPSeeOther(f"/projects/{project}?done=ended")
+            raise web.HTTPSeeOther(f"/namespaces/{project}?done=ended")
     elif visit.posted:
         visit.error = ConsoleError(
             "The project's bindings have changed meanwhile. Read this again.", 409

@@ -167,7 +167,7 @@ async def _quotas(visit: Visit) -> list[Cell]:
     for each in (*(applied or ()), *await reader.own_quotas(visit)):
         reference: Object = each["spec"].get("quotaRef")
         name = "{namespace}/{name}".format_map(reference or each["metadata"])
-        link = f"/projects/{visit.home}" if reference else f"/quotas/{name}"
+        link = f"/namespaces/{visit.home}" if reference else f"/quotas/{name}"
         cells[name] = Cell(name, link=link, note=text_at(each, "spec", "contact"))
     return list(cells.values())
 

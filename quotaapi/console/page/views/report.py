@@ -124,7 +124,7 @@ def _name_column(visit: Visit, bill: Bill) -> TableColumn[BillRow]:
             note = f"For {day}{place}, by {correction.created_by}: {correction.reason}"
             return Cell(f"{name} (correction)", note=note)
         has_page = bill.group_by == BY_NAMESPACE and (visit.everywhere or row.name in present)
-        return Cell(name, link=f"/projects/{name}" if has_page else "")
+        return Cell(name, link=f"/namespaces/{name}" if has_page else "")
 
     return TableColumn("name", bill.group_noun if is_label else bill.group_noun.title(), cell)
 

@@ -92,7 +92,7 @@ async def _send(visit: Visit, request: Object) -> list[str]:
         name = request["metadata"]["name"]
         advice = "To change it, withdraw it on the project's page and ask again."
         raise ConsoleError(f"This form was sent already, as {name}. {advice}", 409) from error
-    raise web.HTTPSeeOther(f"/projects/{visit.namespace}?done=asked")
+    raise web.HTTPSeeOther(f"/namespaces/{visit.namespace}?done=asked")
 
 
 def _topic(asked: Object) -> str:
@@ -232,5 +232,5 @@ async def withdraw(visit: Visit) -> Screen:
         with visit.attempt():
             options = {"preconditions": {"uid": visit.form.get("uid", "")}}
             await visit.call("DELETE", path_of("quotarequests", *here), options)
-            raise web.HTTPSeeOther(f"/projects/{visit.namespace}?done=withdrawn")
+            raise web.HTTPSeeOther(f"/namespaces/{visit.namespace}?done=withdrawn")
     return Screen("withdraw", request=request)
