@@ -37,7 +37,7 @@ class Institute:
 
     `sponsor` is a kubeconfig with `quotaapi:operator`, and the rights to list namespaces and to get the account's Secret.
     `member` is a token with `edit` in students. `local_sponsor` is one with `quotaapi:operator` only in research.
-    `team_member` has `edit` in ml-training. `head` has the rights that let her divide platform/ml in ml-leads.
+    `team_member` has `edit` in ml-training. `department_admin` may divide platform/ml in ml-leads.
     """
 
     cluster: RealCluster
@@ -46,7 +46,7 @@ class Institute:
     member: str
     local_sponsor: str
     team_member: str
-    head: str
+    department_admin: str
 
 
 @contextmanager
@@ -214,7 +214,7 @@ def _rights() -> Iterator[Object]:
         ("eve", "edit", "students"),
         ("lou", "quotaapi:operator", "research"),
         ("tim", "edit", "ml-training"),
-        ("hanna", "quotaapi:head", "ml-leads"),
+        ("hanna", "quotaapi:department-admin", "ml-leads"),
     ):
         yield a_core("ServiceAccount", name, namespace)
         yield bind(

@@ -1,4 +1,4 @@
-"""The head of a department, with the roles of docs/install.md, behind a real kube-apiserver."""
+"""A department admin, with the roles of docs/install.md, behind a real kube-apiserver."""
 
 import re
 import shlex
@@ -42,7 +42,7 @@ class Company:
                     selects=labels,
                 )
             )
-        self.head = self._appoint()
+        self.admin = self._appoint()
 
     def named(self, name: str) -> str:
         return f"{name}-{self.suffix}"
@@ -54,29 +54,29 @@ class Company:
         return namespace
 
     def _appoint(self) -> Path:
-        role = decode_yaml(example("docs/install.md", "head").encode()).value
+        role = decode_yaml(example("docs/install.md", "department-admin").encode()).value
         role["metadata"]["namespace"] = self.platform
         self.cluster.apply(role)
-        commands = example("docs/install.md", "head-bindings")
+        commands = example("docs/install.md", "department-admin-bindings")
         commands = commands.replace("-n platform", f"-n {self.platform}")
         commands = commands.replace("-n research", f"-n {self.home}")
-        for command in commands.replace("research-heads", self.home).splitlines():
+        for command in commands.replace("research-admins", self.home).splitlines():
             self.cluster.kubectl(*shlex.split(command)[1:])
-        head = person(self.cluster, self.named("head"), self.home)
-        wait_allowed(self.cluster, head, "divide", f"{QUOTAS}/research", "-n", self.platform)
-        wait_allowed(self.cluster, head, "create", QUOTAS, "-n", self.home)
+        admin = person(self.cluster, self.named("department-admin"), self.home)
+        wait_allowed(self.cluster, admin, "divide", f"{QUOTAS}/research", "-n", self.platform)
+        wait_allowed(self.cluster, admin, "create", QUOTAS, "-n", self.home)
         wait_allowed(
-            self.cluster, head, "update", f"quotarequests.{GROUP}", "--subresource=approval"
+            self.cluster, admin, "update", f"quotarequests.{GROUP}", "--subresource=approval"
         )
-        return head
+        return admin
 
     def tries(
         self, *arguments: str, sent: Object | None = None
     ) -> subprocess.CompletedProcess[bytes]:
-        """Runs kubectl as the head."""
+        """Runs kubectl as the department admin."""
         file = ("-f", "-") if sent else ()
         stdin = encode(sent) if sent else b""
-        return self.cluster.kubectl(*arguments, *file, stdin=stdin, config=self.head, check=False)
+        return self.cluster.kubectl(*arguments, *file, stdin=stdin, config=self.admin, check=False)
 
     def child(self, name: str, gpus: int, *, scope: str = "shared", parent: str = "") -> Object:
         """Returns a child for the team of that name, or for all namespaces if there is no such team."""
@@ -90,7 +90,7 @@ class Company:
         )
 
     def divide(self, *children: Object) -> str:
-        """Applies children as the head, waits until they are in force, and returns the warnings."""
+        """Applies children as the department admin, waits until they are in force, and returns the warnings."""
         done = self.tries("apply", sent={"apiVersion": "v1", "kind": "List", "items": children})
         assert done.returncode == 0, done.stderr
         names = (f"{QUOTAS}/{each['metadata']['name']}" for each in children)
@@ -115,11 +115,11 @@ def company(cluster: RealCluster, namespace: str) -> Iterator[Company]:
     cluster.kubectl("delete", "namespace", made.home, *map(made.named, TEAMS), "--wait=false")
 
 
-def test_a_head_divides_her_quota_and_reaches_nothing_beyond_it(
+def test_a_department_admin_divides_her_quota_and_reaches_nothing_beyond_it(
     company: Company, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def plugin(*arguments: str) -> str:
-        code = kubectl_quota([*arguments, f"--kubeconfig={company.head}", "-n", company.home])
+        code = kubectl_quota([*arguments, f"--kubeconfig={company.admin}", "-n", company.home])
         printed = re.sub(" +", " ", "".join(capsys.readouterr()))
         assert code == 0, printed
         return printed

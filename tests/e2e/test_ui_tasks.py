@@ -323,20 +323,20 @@ def test_a_sponsor_learns_that_a_quota_is_not_enforced_and_why(sponsor) -> None:
     sponsor.sees("no meter has reported yet")
 
 
-def test_a_head_divides_her_quota(start, institute, cluster) -> None:
-    head = in_namespace(start(institute.head), "ml-leads")
+def test_a_department_admin_divides_her_quota(start, institute, cluster) -> None:
+    admin = in_namespace(start(institute.department_admin), "ml-leads")
 
-    head.click("New quota")
-    head.fill({"Name": "training", "Part of": "platform/ml", "Labels of the namespaces": "*"})
-    head.fill({"GPUs": "20"})
-    head.click("Continue")
-    head.sees("The whole has 8")
-    head.sees("but it has only 8")
-    head.click("Create this quota")
+    admin.click("New quota")
+    admin.fill({"Name": "training", "Part of": "platform/ml", "Labels of the namespaces": "*"})
+    admin.fill({"GPUs": "20"})
+    admin.click("Continue")
+    admin.sees("The whole has 8")
+    admin.sees("but it has only 8")
+    admin.click("Create this quota")
 
-    head.sees("20 given away", ".tree")
-    head.sees("Overcommitted by 12", ".tree")
-    assert head.offers("Divide platform/ml")
+    admin.sees("20 given away", ".tree")
+    admin.sees("Overcommitted by 12", ".tree")
+    assert admin.offers("Divide platform/ml")
     spec = cluster.get("quotas.garden.sapcloud.io", "training", "-n", "ml-leads")["spec"]
     assert spec["parentRef"] == {"namespace": "platform", "name": "ml"}
 

@@ -47,9 +47,12 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
         # It does not suffice for a decision: that needs the verb approve on the quota, too.
         _role(f"{name}:approver", _approver_rules()),
         # Without the right to read all requests, for those who must not see other departments.
-        _role(f"{name}:decider", (_rule((f"{QUOTA_REQUEST.plural}/approval",), ("update",)),)),
+        _role(
+            f"{name}:department-approver",
+            (_rule((f"{QUOTA_REQUEST.plural}/approval",), ("update",)),),
+        ),
         # For a RoleBinding in the namespace that has the children of a divided quota.
-        _role(f"{name}:head", _head_rules()),
+        _role(f"{name}:department-admin", _department_admin_rules()),
         _role(
             f"{name}:claimant", (*_readable([APPLIED_QUOTA, QUOTA_CLAIM]), *_writable("claimant"))
         ),
@@ -136,7 +139,7 @@ def _approver_rules() -> Sequence[Object]:
     return (_rule((requests,), _READ), _rule((f"{requests}/approval",), ("update", "patch")))
 
 
-def _head_rules() -> Sequence[Object]:
+def _department_admin_rules() -> Sequence[Object]:
     return (*_readable([QUOTA]), _rule((QUOTA.plural,), (*_WRITE, "approve", DIVIDE)))
 
 

@@ -62,9 +62,9 @@ class Department:
         return {"ann": {}, "bob": {}, "eve": {}}
 
     async def may(self, user: UserInfo, verb: str, *_target: str) -> bool:
-        return (user.name, verb) in {("head", "divide"), ("auditor", "get")}
+        return (user.name, verb) in {("department-admin", "divide"), ("auditor", "get")}
 
-    async def write(self, quota: Object, user: str = "head") -> list[str]:
+    async def write(self, quota: Object, user: str = "department-admin") -> list[str]:
         view = view_of(quota)
         old = next((each for each in self._stored if view_of(each).key == view.key), None)
         common = (QUOTA, view.namespace, view.name, UserInfo(user), quota)
@@ -141,8 +141,8 @@ async def test_a_grant_warns_only_of_what_it_raises_and_only_those_who_may_see_t
     department = Department(a_part("research", 64, hours=10), a_part("vision", 60, hours=20))
     too_many = {"metrics": {"gpu": "5"}}
 
-    for user in ("head", "auditor"):
+    for user in ("department-admin", "auditor"):
         (warning,) = await department.grant("vision", too_many, user)
         assert "gpu=65," in warning
     assert await department.grant("vision", too_many, "team-lead") == []
-    assert await department.grant("vision", {"metrics": {"gpu": "4"}}, "head") == []
+    assert await department.grant("vision", {"metrics": {"gpu": "4"}}, "department-admin") == []
