@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from admission.plugins.created_by import CREATED_BY
 from admission.shoots.lifetimes import expiration_of
-from apis.garden.v1beta1.quotaclaim import state_of
+from apis.garden.v1beta1.quotaclaim import charged_of, running_of, state_of
 from apis.garden.v1beta1.register import SHOOT
 from apis.garden.v1beta1.usagereport import revealed
 from apis.meta.types.times import format_rfc3339
@@ -30,4 +30,8 @@ def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
         }
     fields["createdBy"] = text_at(obj, "metadata", "annotations", CREATED_BY)
     present = {name: value for name, value in fields.items() if value}
-    return revealed(obj, "kind") | present | {"charged": dict(charge)}
+    item = revealed(obj, "kind") | present | {"charged": dict(charge)}
+    running = running_of(obj)
+    if running is not None and running != charged_of(obj):
+        item["running"] = running
+    return item

@@ -99,6 +99,11 @@ def rate_of(stored: Usage) -> Usage:
     return {metric: nanos for metric, nanos in rate.items() if nanos > 0}
 
 
+def pending_of(stored: Usage) -> Usage:
+    """Returns the part of a stored charge, or of a ledger, that is reserved but not running."""
+    return {name[1:]: nanos for name, nanos in stored.items() if name[0] == "-"}
+
+
 def left_of(limits: Iterable[QuotaLimit], used: Usage) -> Usage:
     """Returns what is left of each limit, at least 0."""
     return {x.metric: max(x.nanos - used.get(x.metric, 0), 0) for x in limits}

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from apis.garden.v1beta1.usagereport import GROUPS
+from apis.garden.v1beta1.bill import GROUPS, GROUPS_REMAINDER, GROUPS_TOTAL
 from apis.meta.values import Object
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import PRESENT, BillQuery, ObjectGrouping, read_bill, scope_of
@@ -18,19 +18,34 @@ MAX_GROUPS: Final = 1000
 
 @dataclass(frozen=True, slots=True)
 class ObjectGroup:
-    """The objects that share a workload, a creator or a label's value. `name` is empty for those without one."""
+    """The objects that share a workload, a creator or a label's value. `name` is empty for those without one.
+
+    Amounts are in nanos. `count` also includes finished and gated pods, which are neither running nor pending.
+    A total or a remainder has no name, and is the sum of `group_count` groups.
+    """
 
     name: str
     count: int
     charged: Mapping[str, int]
+    running: Mapping[str, int]
+    pending: Mapping[str, int]
+    running_count: int
+    pending_count: int
+    group_count: int = 1
 
 
 @dataclass(frozen=True, slots=True)
 class ObjectGroups:
-    """The largest groups. `complete` is False if smaller groups were left out."""
+    """The groups with the largest running amounts. Together with the `remainder`, if any, they add up to the `total`."""
 
     groups: Sequence[ObjectGroup]
-    complete: bool
+    remainder: ObjectGroup | None
+    total: ObjectGroup
+
+    @property
+    def complete(self) -> bool:
+        """Whether all groups are listed."""
+        return self.remainder is None
 
 
 async def read_groups(
@@ -38,18 +53,33 @@ async def read_groups(
 ) -> ObjectGroups:
     """Returns the `limit` largest groups by `metric`, among the objects that a bill covers. Raises KubeError."""
     scope = scope_of(bill)
-    # One group more than the limit shows whether there are further ones.
-    grouping = ObjectGrouping(by, metric, limit + 1)
+    grouping = ObjectGrouping(by, metric, limit)
     if scope.quota:
-        items = await _under_quota(asker, scope, grouping)
-    else:
-        query = replace(scope, period=PRESENT, objects=grouping)
-        items = (await read_bill(asker, query)).body.get("inUse", {}).get(GROUPS, [])
-    groups = [
-        ObjectGroup(item["name"], item["count"], nanos_by_metric(item["charged"]))
-        for item in items[:limit]
-    ]
-    return ObjectGroups(groups, len(items) <= limit)
+        return parse_groups(await _under_quota(asker, scope, grouping))
+    query = replace(scope, period=PRESENT, objects=grouping)
+    return parse_groups((await read_bill(asker, query)).body.get("inUse", {}))
+
+
+def parse_groups(body: Object) -> ObjectGroups:
+    """Converts the groups in a UsageReport, or in the field `inUse` of a Bill, to typed values."""
+    return ObjectGroups(
+        groups=[_group(item) for item in body.get(GROUPS, ())],
+        remainder=_group(body[GROUPS_REMAINDER]) if GROUPS_REMAINDER in body else None,
+        total=_group(body.get(GROUPS_TOTAL, {"groupCount": 0})),
+    )
+
+
+def _group(item: Object) -> ObjectGroup:
+    return ObjectGroup(
+        name=item.get("name", ""),
+        count=item.get("count", 0),
+        charged=nanos_by_metric(item.get("charged", {})),
+        running=nanos_by_metric(item.get("running", {})),
+        pending=nanos_by_metric(item.get("pending", {})),
+        running_count=item.get("runningCount", 0),
+        pending_count=item.get("pendingCount", 0),
+        group_count=item.get("groupCount", 1),
+    )
 
 
 def _report_paths(scope: BillQuery) -> tuple[str, ...]:
@@ -60,7 +90,7 @@ def _report_paths(scope: BillQuery) -> tuple[str, ...]:
     return usage_path(*scope.quota), *for_users
 
 
-async def _under_quota(asker: Asker, scope: BillQuery, grouping: ObjectGrouping) -> list[Object]:
+async def _under_quota(asker: Asker, scope: BillQuery, grouping: ObjectGrouping) -> Object:
     """Reads the groups from the quota's UsageReport, which knows the objects that are charged through bindings."""
     parameters = (
         ("groupBy", grouping.by),
@@ -70,5 +100,5 @@ async def _under_quota(asker: Asker, scope: BillQuery, grouping: ObjectGrouping)
     )
     for path in _report_paths(scope):
         for report in (await asker.fetch(ReportsRead(asker.visitor, (path,), parameters))).items:
-            return list(report[GROUPS])
-    return []
+            return report
+    return {}

@@ -141,7 +141,7 @@ def test_pending_amounts_are_in_use_but_not_running() -> None:
     charges = {"a": {"cpu": 4 * NANOS, "-cpu": 3 * NANOS}, "b": {"cpu": NANOS, "pods": NANOS}}
     query = replace(WHOLE, metrics=frozenset({"cpu"}))
 
-    present = PresentUsage(query, dict.fromkeys(charges, Owners()), charges)
+    present = PresentUsage(query, dict.fromkeys(charges, Owners()), charges, {})
 
     assert present.totals() == {
         "total": {"charged": {"cpu": "5"}, "running": {"cpu": "2"}, "pending": {"cpu": "3"}}

@@ -1,9 +1,10 @@
 """Formats amounts. Server, page and plugin show every amount through this module.
 
-Stored objects and API responses have canonical quantities, such as 1500m. People get one of three forms:
+Stored objects and API responses have canonical quantities, such as 1500m. People get one of these forms:
 
     an amount by itself       `readable`, `shown_amount`    3000, 12.1Gi, 1.50
     amounts on one line       `in_one_unit`                 80Gi of 1024Gi
+    money                     `money_text`                  1,234.50 EUR
     columns, charts, bills    `PlainUnit`                   1,200.5 under the heading "GiB hours"
 
 Amounts are nanos, unless they are text. `metric_title` and `metric_noun` have people's words for the usual metrics.
@@ -128,6 +129,17 @@ def shown_amount(metric: str, nanos: int, form: Format | None = None) -> str:
     form = form or format_of(metric)
     text = text_of(nanos, form)
     return _readable_size(text) if form == "BinarySI" and text.endswith(_UNSCALED) else text
+
+
+def money_text(nanos: int, currency: str, *, per_hour: bool = False) -> str:
+    """Formats money for people, with two decimals and its currency: `1,234.50 EUR`, or `2.88 EUR/h`.
+
+    A positive amount below one cent is shown as `<0.01`. If the currency is empty, only the number is returned.
+    """
+    number = PlainUnit.of(COST).text(nanos)
+    if not currency:
+        return number
+    return f"{number} {currency}/h" if per_hour else f"{number} {currency}"
 
 
 def decimal_text(nanos: int, *, is_money: bool = False) -> str:

@@ -34,6 +34,10 @@ DAY: Final = "day"
 PAGE_ROWS: Final = 20_000
 """With `interval=day`, a page ends after the day that takes it past this number of rows."""
 
+GROUPS: Final = "groups"
+GROUPS_TOTAL: Final = "groupsTotal"
+GROUPS_REMAINDER: Final = "groupsRemainder"
+
 MAX_GROUPS: Final = 5000
 """The maximum number of items in `inUse.groups`."""
 
@@ -88,7 +92,7 @@ PARAMETERS: Final = {
     ),
     "sortBy": (
         "string",
-        "Return the groups with the most of this metric first. By default, they are ordered by name.",
+        "Return the groups with the largest running amount of this metric first. By default, they are ordered by name.",
     ),
     "maxGroups": (
         "integer",
@@ -148,6 +152,20 @@ _PRESENT = {
     "pending": _amounts("The part of `charged` that is still waiting, and so is not being billed."),
 }
 
+
+def _quantities(doc: str) -> MapOf:
+    return MapOf(doc=doc, values=QuantityText(doc="The amount of the metric.", canonical=False))
+
+
+_OBJECT_SUMS = {
+    "count": Integer(doc="The number of objects, including finished and gated pods.", minimum=0),
+    "runningCount": Integer(doc="The number of objects that are running.", minimum=0),
+    "pendingCount": Integer(doc="The number of objects that are waiting to run.", minimum=0),
+    "charged": _quantities(_PRESENT["charged"].doc),
+    "running": _quantities(_PRESENT["running"].doc),
+    "pending": _quantities(_PRESENT["pending"].doc),
+}
+
 OBJECT_GROUP: Final = Struct(
     doc="The objects that have the same workload, creator or value of a label.",
     fields={
@@ -155,16 +173,26 @@ OBJECT_GROUP: Final = Struct(
             doc="The value, or empty for the objects without one. A workload begins with its namespace, "
             "as in `shop/Deployment/web`."
         ),
-        "count": Integer(doc="The number of objects.", minimum=1),
-        "charged": MapOf(
-            doc="The total amounts that the objects have in use, by metric.",
-            values=QuantityText(doc="The amount of the metric.", canonical=False),
-        ),
+        **_OBJECT_SUMS,
     },
 )
 
+_SUM_OF_GROUPS = {"groupCount": Integer(doc="The number of groups.", minimum=0), **_OBJECT_SUMS}
+
+GROUP_SUMMARY: Final = {
+    GROUPS_TOTAL: Struct(
+        doc="The sum of all groups, including those that are not listed.", fields=_SUM_OF_GROUPS
+    ),
+    GROUPS_REMAINDER: Struct(
+        doc="The sum of the groups after the last one that is listed. Absent if there are none.",
+        fields=_SUM_OF_GROUPS,
+    ),
+}
+"""The fields that accompany a list of groups."""
+
 _IN_USE = Struct(
-    doc="The usage at `asOf`, grouped like `rows`. Present only if `to` is today or later.",
+    doc="The usage at `asOf`, grouped like `rows`. Present only if `to` is today or later. The rows and their total "
+    "leave out the CPUs, memory and GPUs that pods request inside Shoots, because they include the Shoots' machines.",
     fields={
         "rows": ListOf(
             doc="The groups, ordered by name.",
@@ -184,10 +212,11 @@ _IN_USE = Struct(
         "total": Struct(
             doc=f"The sum of the rows. Absent with `groupBy={BY_QUOTA}`.", fields=_PRESENT
         ),
-        "groups": ListOf(
+        GROUPS: ListOf(
             doc="The sums of the objects in the bill's namespaces. Present only with `objectsBy`.",
             items=OBJECT_GROUP,
         ),
+        **GROUP_SUMMARY,
     },
 )
 

@@ -7,7 +7,14 @@ The former can also include the quota's bill, for people who have no right to re
 from typing import Final
 
 from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA
-from apis.garden.v1beta1.bill import BILL_FIELDS, BY_NAMESPACE, BY_QUOTA, OBJECT_GROUP
+from apis.garden.v1beta1.bill import (
+    BILL_FIELDS,
+    BY_NAMESPACE,
+    BY_QUOTA,
+    GROUP_SUMMARY,
+    GROUPS,
+    OBJECT_GROUP,
+)
 from apis.garden.v1beta1.bill import PARAMETERS as BILL_PARAMETERS
 from apis.garden.v1beta1.common import quota_reference
 from apis.garden.v1beta1.division_sums import SUMS
@@ -35,7 +42,6 @@ KIND: Final = "UsageReport"
 SUBRESOURCE: Final = "usage"
 
 DESCENDANTS: Final = "descendants"
-GROUPS: Final = "groups"
 
 LISTS: Final = (GROUPS, "projects", "requests", "bindings", DESCENDANTS, "objects")
 """The lists of a report, in the order in which pages return them."""
@@ -75,7 +81,7 @@ PARAMETERS: Final = {
     ),
     "sortBy": (
         "string",
-        "Return the objects or groups with the most of this metric first. `cpu` includes `requests.cpu`, "
+        "Return the objects or groups with the largest running amount of this metric first. `cpu` includes `requests.cpu`, "
         "and so on; `gpu` includes `requests.*/gpu`.",
     ),
     "include": (
@@ -176,6 +182,7 @@ _OBJECT = Struct(
         "createdBy": String(doc="The user who created it, unless it is of a cluster."),
         "binding": String(doc="The name of the binding through which it is charged, if any."),
         "charged": _amounts("What it is charged, by metric."),
+        "running": _amounts("The amounts that are being billed. Absent if they equal `charged`."),
         "state": String(doc=STATE_DOC, enum=(INACTIVE, PENDING, RUNNING)),
         "expires": String(doc="The time at which it is deleted.", format=Format.DATE_TIME),
         "objectRef": _field(QUOTA_CLAIM, "spec", "objectRef"),
@@ -202,6 +209,7 @@ USAGE_REPORT: Final = Struct(
         DESCENDANTS: ListOf(doc="The quotas into which it is divided.", items=_DESCENDANT),
         "objects": ListOf(doc="The objects that are charged on the quota.", items=_OBJECT),
         GROUPS: ListOf(doc="The sums of all objects that match, by `groupBy`.", items=OBJECT_GROUP),
+        **GROUP_SUMMARY,
         BILL: Struct(
             doc=f"The days that belong to this quota, if `include` has `{BILL}`. Days of an earlier quota "
             "with the same name are left out. It names only this quota and its descendants.",

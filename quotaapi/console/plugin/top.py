@@ -7,10 +7,11 @@ from typing import Final
 
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.appliedquota import currency_of
+from apis.garden.v1beta1.bill import GROUPS
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, format_of
 from apis.garden.v1beta1.quota import parent_of
-from apis.garden.v1beta1.usagereport import GROUPS, LABEL_PREFIX
+from apis.garden.v1beta1.usagereport import LABEL_PREFIX
 from apis.meta.types.quantity import text_of
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object

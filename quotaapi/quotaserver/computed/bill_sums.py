@@ -12,7 +12,7 @@ from datetime import date
 from typing import Final
 
 from admission.quota.books import Day, Owners
-from admission.quota.usage import Usage, rate_of, without_adjustments
+from admission.quota.usage import Usage, pending_of, rate_of, without_adjustments
 from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.metric_names import COST
@@ -132,10 +132,17 @@ class BillSums:
 
 
 class PresentUsage:
-    """The field `inUse` of a bill, from the present owners and the stored charge of each account."""
+    """The field `inUse` of a bill, from the present owners and the stored charge of each account.
+
+    `inside_shoots` has the part of each charge that is left out, because the Shoots' machines already stand for it.
+    """
 
     def __init__(
-        self, query: BillQuery, owners: Mapping[str, Owners], charges: Mapping[str, Usage]
+        self,
+        query: BillQuery,
+        owners: Mapping[str, Owners],
+        charges: Mapping[str, Usage],
+        inside_shoots: Mapping[str, Usage],
     ) -> None:
         self._query = query
         self._total: Usage = {}
@@ -143,10 +150,11 @@ class PresentUsage:
         self._quotas: dict[str, list[str]] = {}
         for share in shares(query, owners):
             # A stored charge also has adjustments, such as `-cpu`, and those add up like metrics.
+            inside = inside_shoots.get(share.account, {})
             charge = {
-                name: nanos
+                name: nanos - inside.get(name, 0)
                 for name, nanos in charges[share.account].items()
-                if query.has_metric(name.lstrip("+-"))
+                if query.has_metric(name.lstrip("+-")) and nanos > inside.get(name, 0)
             }
             _add(self._total, charge)
             for name in share.groups:
@@ -195,11 +203,10 @@ def _spending(spent: Mapping[str, int], rounded: Iterator[int]) -> Object:
 
 
 def _in_use(charge: Usage) -> Object:
-    pending = {name[1:]: nanos for name, nanos in charge.items() if name.startswith("-")}
     return {
         "charged": _texts(without_adjustments(charge)),
         "running": _texts(rate_of(charge)),
-        "pending": _texts(pending),
+        "pending": _texts(pending_of(charge)),
     }
 
 

@@ -28,6 +28,7 @@ from quotaapi.quotaserver.computed.bill_query import BillQuery
 from quotaapi.quotaserver.computed.bill_shares import visible_quotas
 from quotaapi.quotaserver.computed.bill_sums import BillSums, CorrectionLine, PresentUsage
 from quotaapi.quotaserver.computed.days_reader import DaysReader
+from quotaapi.quotaserver.computed.inside_shoots import requests_inside_shoots
 from quotaapi.quotaserver.computed.usage_objects import first_groups
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from storage.interface import Backend, Reader
@@ -107,16 +108,28 @@ class Biller:
         metrics = sums.metrics()
         fields: Object = {"rows": await _collected(sums.rows()), **sums.totals()}
         if last >= query.now.date():
-            present = _present_usage(query, books)
+            present = await self._present_usage(query, books)
             metrics |= present.metrics()
             fields["inUse"] = {"rows": await _collected(present.rows()), **present.totals()}
             if query.objects:
                 objects = self._charged_objects(query.namespace) if books else []
-                fields["inUse"]["groups"] = await first_groups(objects, query.objects)
+                fields["inUse"] |= await first_groups(objects, query.objects)
         heading = self._heading(page, metrics, await self._quotas(query, books))
         heading["warnings"] = [*warnings, *self._warnings(page), *await self._meter_warnings(page)]
         token = (last + timedelta(1)).isoformat() if last < query.last else ""
         return BillPage(heading | fields, token)
+
+    async def _present_usage(self, query: BillQuery, books: Mapping[str, Books]) -> PresentUsage:
+        """Returns the usage of the accounts that have some, and of the idle namespaces that a quota selects."""
+        present = {
+            account: of_account
+            for account, of_account in books.items()
+            if of_account.used or (of_account.owners.quotas and "/" not in account)
+        }
+        owners = {account: of_account.owners for account, of_account in present.items()}
+        charges = {account: of_account.used for account, of_account in present.items()}
+        inside = await requests_inside_shoots(self.reader, self.views, charges)
+        return PresentUsage(query, owners, charges, inside)
 
     def _charged_objects(self, namespace: str) -> list[Record]:
         """Returns the Shoots and claims of a namespace, or of all namespaces if it is empty."""
@@ -228,18 +241,6 @@ def _declared_sizes(query: BillQuery, quotas: Iterable[QuotaView]) -> set[str]:
         for limit in _limits(quota)
         if limit.format == "BinarySI" and not is_fixed_name(limit.metric)
     }
-
-
-def _present_usage(query: BillQuery, books: Mapping[str, Books]) -> PresentUsage:
-    """Returns the usage of the accounts that have some, and of the idle namespaces that a quota selects."""
-    present = {
-        account: of_account
-        for account, of_account in books.items()
-        if of_account.used or (of_account.owners.quotas and "/" not in account)
-    }
-    owners = {account: of_account.owners for account, of_account in present.items()}
-    charges = {account: of_account.used for account, of_account in present.items()}
-    return PresentUsage(query, owners, charges)
 
 
 def _creation(correction: Object) -> str:

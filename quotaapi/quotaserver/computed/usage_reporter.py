@@ -28,10 +28,11 @@ from apis.garden.storage_keys import (
     split_object_key,
 )
 from apis.garden.v1beta1.appliedquota import with_currency
+from apis.garden.v1beta1.bill import GROUPS
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.register import APPLIED_QUOTA, BY_PLURAL, QUOTA, QUOTA_REQUEST, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.garden.v1beta1.usagereport import BILL, DESCENDANTS, GROUPS, KIND, LISTS
+from apis.garden.v1beta1.usagereport import BILL, DESCENDANTS, KIND, LISTS
 from apis.meta import errors
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
@@ -44,6 +45,7 @@ from quotaapi.quotaserver.computed import usage_items, usage_objects
 from quotaapi.quotaserver.computed.biller import Biller
 from quotaapi.quotaserver.computed.descendants import Descendants
 from quotaapi.quotaserver.computed.ledger_indexes import selected_ledgers
+from quotaapi.quotaserver.computed.object_groups import RankedGroups
 from quotaapi.quotaserver.computed.shares import reported_sums
 from quotaapi.quotaserver.computed.usage_objects import Items, position_of
 from quotaapi.quotaserver.computed.usage_query import Position, UsageQuery
@@ -52,6 +54,8 @@ from storage.interface import Facts, ListOptions, Reader
 
 MAX_AMOUNTS: Final = 50_000
 """About 2 MB of JSON. Only items with very many metrics reach it."""
+
+_AMOUNT_FIELDS: Final = ("charged", "running", "pending")
 
 _PROJECTS_PER_STEP: Final = 25
 """How many projects are reported on before other tasks get to run: a few milliseconds of work."""
@@ -153,8 +157,12 @@ class UsageReporter:
         return _Users(record, quota, links)
 
     async def _page(self, users: _Users, query: UsageQuery) -> Object:
+        grouped = []
+        if GROUPS in query.include and query.start == GROUPS:
+            grouped = await self._charged_in(users, users.links, query)
+        groups = await usage_objects.groups(grouped, query)
         sources: Mapping[str, Callable[[_Users, UsageQuery, Position], Items]] = {
-            GROUPS: self._groups,
+            GROUPS: lambda _users, _query, after: _listed(groups, after),
             "projects": self._projects,
             "requests": self._requests,
             "bindings": self._bindings,
@@ -166,20 +174,13 @@ class UsageReporter:
         is_first_page = query.start == LISTS[0] and not query.after
         if is_first_page and DESCENDANTS in lists and users.quota.scope is Scope.SHARED:
             report |= self._sums(users.record, query)
-        count = 0
-        amounts = 0
-        token = ""
-        remaining = () if query.start == BILL else LISTS[LISTS.index(query.start) :]
-        for name in filter(lists.__contains__, remaining):
-            after = query.after if name == query.start else ()
-            async with aclosing(sources[name](users, query, after)) as items:
-                async for position, item in items:
-                    if count >= query.limit or amounts >= MAX_AMOUNTS:
-                        return report | {"continue": token}
-                    lists[name].append(item)
-                    count += 1
-                    amounts += len(item.get("charged", ()))
-                    token = "/".join((name, *position))
+        following = await _fill(
+            lists, lambda name, after: sources[name](users, query, after), query
+        )
+        if GROUPS in lists and query.start == GROUPS:
+            report |= groups.summary(following[1:] if following[:1] == (GROUPS,) else None)
+        if following:
+            return report | {"continue": "/".join(following)}
         return report | await self._bill(users.quota, query)
 
     async def _bill(self, quota: QuotaView, query: UsageQuery) -> Object:
@@ -255,12 +256,6 @@ class UsageReporter:
                 async for item in items:
                     yield item
 
-    async def _groups(self, users: _Users, query: UsageQuery, after: Position) -> Items:
-        records = await self._charged_in(users, users.links, query)
-        async with aclosing(usage_objects.groups(records, query, after)) as items:
-            async for item in items:
-                yield item
-
     async def _charged_in(
         self, users: _Users, projects: Iterable[str], query: UsageQuery
     ) -> list[Record]:
@@ -283,6 +278,32 @@ class UsageReporter:
                 path = "/".join(split_object_key(binding.key))
                 found += self._reader.by_index(plural, "binding", path)
         return found
+
+
+async def _fill(
+    lists: Mapping[str, list[Object]], items_of: Callable[[str, Position], Items], query: UsageQuery
+) -> Position:
+    """Fills the lists of a page. If more items follow, it returns the list and the position of the page's last item."""
+    count = 0
+    amounts = 0
+    last: Position = ()
+    remaining = () if query.start == BILL else LISTS[LISTS.index(query.start) :]
+    for name in filter(lists.__contains__, remaining):
+        after = query.after if name == query.start else ()
+        async with aclosing(items_of(name, after)) as items:
+            async for position, item in items:
+                if count >= query.limit or amounts >= MAX_AMOUNTS:
+                    return last
+                lists[name].append(item)
+                count += 1
+                amounts += sum(len(item.get(field, ())) for field in _AMOUNT_FIELDS)
+                last = (name, *position)
+    return ()
+
+
+async def _listed(groups: RankedGroups, after: Position) -> Items:
+    for position, group in groups.after(after):
+        yield position, group
 
 
 def _heading(users: _Users, query: UsageQuery) -> Object:

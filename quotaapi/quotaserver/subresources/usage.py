@@ -11,10 +11,10 @@ from typing import Final
 
 from aiohttp import web
 
+from apis.garden.v1beta1.bill import GROUPS
 from apis.garden.v1beta1.usagereport import (
     BILL,
     DEFAULT_LIMIT,
-    GROUPS,
     LISTS,
     MAX_LIMIT,
     OBJECT_FIELDS,

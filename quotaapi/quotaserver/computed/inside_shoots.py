@@ -1,0 +1,74 @@
+"""Finds the resource requests of pods that run inside Shoots, so that a bill doesn't count the same hardware twice.
+
+A meter with `--shoot` charges a Shoot's pods in the Shoot's own namespace. That ledger then has both the CPUs of the
+machines (`cpu`) and the CPUs that the pods request on them (`requests.cpu`). Limits need both, but a total of the CPUs
+in use must include only the machines. Ledgers don't keep these pods apart from others, so their claims are added up here.
+"""
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import Final
+
+from admission.charged_kinds import CHARGED_KINDS
+from admission.quota.charge_targets import usage_name
+from admission.quota.usage import Usage, add, decode
+from admission.quota.view_cache import ViewCache
+from apis.garden.storage_keys import resource_prefix, split_object_key
+from apis.garden.v1beta1.claim_owners import OWNER_INDEX, shoot_owner
+from apis.garden.v1beta1.metric_names import counts_as
+from apis.garden.v1beta1.register import QUOTA_CLAIM, SHOOT
+from apis.meta.values import Object
+from quotaapi.apiserver.offload import in_parts
+from storage.interface import Reader
+
+_MACHINE_METRICS: Final = ("cpu", "memory", "gpu")
+
+
+async def requests_inside_shoots(
+    reader: Reader, views: ViewCache, charges: Mapping[str, Usage]
+) -> dict[str, Usage]:
+    """Returns, by account, the part of the stored `charges` that pods request on the machines of Shoots."""
+    namespaces = {
+        account.partition("/")[0]
+        for account, charge in charges.items()
+        if SHOOT.plural in charge and _requests(charge)
+    }
+    found: dict[str, Usage] = {}
+    for namespace in namespaces:
+        for record in reader.cached(resource_prefix(SHOOT.plural, namespace)) or ():
+            shoot = record.object()
+            inside = await _requests_in(reader, shoot)
+            for account in _accounts_of(reader, views, shoot) & charges.keys():
+                add(found.setdefault(account, {}), inside)
+    return found
+
+
+async def _requests_in(reader: Reader, shoot: Object) -> Usage:
+    owner = shoot_owner(shoot["metadata"]["namespace"], shoot["metadata"])
+    total: Usage = {}
+    async for claims in in_parts(reader.by_index(QUOTA_CLAIM.plural, OWNER_INDEX, str(owner))):
+        for claim in claims:
+            charge = claim.header.charge or {}
+            add(total, decode({name: charge[name] for name in _requests(charge)}))
+    return total
+
+
+def _requests(names: Iterable[str]) -> Collection[str]:
+    """Returns the entries of a stored charge that are a pod's request for a part of a machine."""
+    return [
+        name
+        for name in names
+        if (metric := name.lstrip("+-")) not in _MACHINE_METRICS
+        and any(counts_as(metric, measure) for measure in _MACHINE_METRICS)
+    ]
+
+
+def _accounts_of(reader: Reader, views: ViewCache, shoot: Object) -> set[str]:
+    """Returns the accounts that include a Shoot: its namespace, and one for each quota of its binding."""
+    namespace = shoot["metadata"]["namespace"]
+    accounts = {namespace}
+    for key in CHARGED_KINDS[SHOOT.plural].bindings(shoot):
+        for binding in reader.cached(resource_prefix(split_object_key(key)[0], namespace)) or ():
+            if binding.key == key:
+                for quota_key in views.binding(binding).quota_keys:
+                    accounts.add(f"{namespace}/{usage_name(*split_object_key(quota_key)[1:])}")
+    return accounts

@@ -1,0 +1,139 @@
+"""Adds up charged objects by workload, creator or label, for usage reports and bills.
+
+Every sum keeps the running and the pending amounts apart, in the same way as a ledger does (`admission.quota.spending`).
+Groups are ranked by their running amounts, so a workload that has never started cannot look like a large spender.
+A client that asks for only the first groups also gets the sum of the others and the total, so that it never has to add
+up anything itself.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from admission.quota.usage import (
+    Usage,
+    add,
+    decode,
+    encode,
+    pending_of,
+    rate_of,
+    without_adjustments,
+)
+from apis.garden.v1beta1.bill import GROUPS, GROUPS_REMAINDER, GROUPS_TOTAL
+from apis.garden.v1beta1.metric_names import measured
+from apis.garden.v1beta1.quotaclaim import PENDING, RUNNING
+from apis.garden.v1beta1.usagereport import CREATOR, LABEL_PREFIX, WORKLOAD
+from apis.meta.storage.record import Record
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object
+from quotaapi.apiserver.offload import in_parts
+from quotaapi.quotaserver.computed.usage_query import Position
+
+_RANK_DIGITS: Final = 48
+"""Enough digits for any sum in nanos."""
+
+
+@dataclass(slots=True)
+class _Sum:
+    """The sum of some objects. `charge` is a stored charge, which includes the adjustments."""
+
+    count: int = 0
+    running_count: int = 0
+    pending_count: int = 0
+    charge: Usage = field(default_factory=dict)
+
+    def add(self, other: "_Sum") -> None:
+        self.count += other.count
+        self.running_count += other.running_count
+        self.pending_count += other.pending_count
+        add(self.charge, other.charge)
+
+    def fields(self) -> Object:
+        return {
+            "count": self.count,
+            "runningCount": self.running_count,
+            "pendingCount": self.pending_count,
+            "charged": encode(without_adjustments(self.charge)),
+            "running": encode(rate_of(self.charge)),
+            "pending": encode(pending_of(self.charge)),
+        }
+
+
+class RankedGroups:
+    """All groups of some objects, in the order of the response."""
+
+    def __init__(self, sums: dict[str, _Sum], sort_by: str) -> None:
+        self._sums = sums
+        self._ranked = sorted(
+            ((*rank(group.charge, sort_by), *name.split("/")), name) for name, group in sums.items()
+        )
+
+    def after(self, position: Position) -> Iterable[tuple[Position, Object]]:
+        """Yields the groups that follow a position, each with its own position."""
+        for own_position, name in self._ranked:
+            if own_position > position:
+                yield own_position, {"name": name, **self._sums[name].fields()}
+
+    def first(self, limit: int) -> Object:
+        """Returns the first `limit` groups, together with their `summary`."""
+        listed = self._ranked[:limit]
+        groups = [{"name": name, **self._sums[name].fields()} for _, name in listed]
+        return {GROUPS: groups} | self.summary(listed[-1][0] if listed else ())
+
+    def summary(self, last_listed: Position | None) -> Object:
+        """Returns the total, and the sum of the groups after `last_listed`. None means that all groups are listed."""
+        fields = {GROUPS_TOTAL: self._sum_of(list(self._sums))}
+        if last_listed is not None:
+            unlisted = [name for position, name in self._ranked if position > last_listed]
+            if unlisted:
+                fields[GROUPS_REMAINDER] = self._sum_of(unlisted)
+        return fields
+
+    def _sum_of(self, names: Sequence[str]) -> Object:
+        total = _Sum()
+        for name in names:
+            total.add(self._sums[name])
+        return {"groupCount": len(names), **total.fields()}
+
+
+async def ranked_groups(
+    records: Sequence[Record],
+    item_of: Callable[[Record], Object | None],
+    group_by: str,
+    sort_by: str,
+) -> RankedGroups:
+    """Adds up the records for which `item_of` returns a report item. Other tasks can run in between."""
+    sums = defaultdict[str, _Sum](_Sum)
+    async for some in in_parts(records):
+        for record in some:
+            if item := item_of(record):
+                state = item.get("state", RUNNING)
+                charge = decode(record.header.charge)
+                single = _Sum(1, int(state == RUNNING), int(state == PENDING), charge)
+                sums[_group_of(item, group_by)].add(single)
+    return RankedGroups(sums, sort_by)
+
+
+def rank(charge: Usage, sort_by: str) -> Position:
+    """Returns a sort key that puts the largest running amount of a metric first, and breaks ties by the pending amount.
+
+    `charge` is a stored charge. The key is empty if `sort_by` is.
+    """
+    if not sort_by:
+        return ()
+    amounts = (measured(rate_of(charge), sort_by), measured(pending_of(charge), sort_by))
+    return tuple(str(10**_RANK_DIGITS - 1 - nanos).zfill(_RANK_DIGITS) for nanos in amounts)
+
+
+def _group_of(item: Object, group_by: str) -> str:
+    if group_by == CREATOR:
+        return text_at(item, "createdBy")
+    if group_by != WORKLOAD:
+        return text_at(item, "objectRef", "labels", group_by.removeprefix(LABEL_PREFIX))
+    if not (workload := text_at(item, "objectRef", "workload")):
+        return ""
+    charged_in = item["metadata"]["namespace"]
+    namespace = text_at(item, "objectRef", "namespace")
+    inside = text_at(item, "shootRef", "name"), "" if namespace == charged_in else namespace
+    return "/".join(filter(None, (charged_in, *inside, workload)))
