@@ -27,14 +27,14 @@ from quotaapi.console.plugin import (
     correction,
     expiry,
     overview,
-    quota_view,
+    quota_details,
     ranking,
     report,
     requests,
     top,
 )
-from quotaapi.console.plugin.member_view import binding_warnings, print_each_limit
 from quotaapi.console.plugin.overview import elsewhere, place
+from quotaapi.console.plugin.remaining import binding_warnings, print_each_limit
 from quotaapi.console.plugin.request_view import outcome, print_requests
 from quotaapi.console.plugin.scope import choice_words, chosen_quotas
 from quotaapi.console.plugin.session import Session, connect
@@ -77,9 +77,9 @@ async def _run(options: Options, clock: Clock) -> int:
 
 async def _show(session: Session, options: Options) -> int:
     if options.which:
-        quota = await quota_view.find(session, *options.which)
+        quota = await quota_details.find(session, *options.which)
         if not _printed(options, [quota], single=True):
-            await quota_view.describe(session, _view(options), quota)
+            await quota_details.describe(session, _view(options), quota)
     elif not options.output:
         await overview.show(session, _view(options), options.quota)
     elif options.quota:

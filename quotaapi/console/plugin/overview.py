@@ -11,10 +11,10 @@ from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.display import unenforced
 from quotaapi.console.division import read_trees
 from quotaapi.console.names import full_name, key_of, quota_name_of
-from quotaapi.console.plugin.member_view import binding_warnings, print_left
+from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quotas
+from quotaapi.console.plugin.remaining import binding_warnings, print_remaining
 from quotaapi.console.plugin.scope import Choice, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.sponsor_view import Sponsored, print_quotas
 from quotaapi.console.plugin.tree import print_tree
 from quotaapi.console.plugin.view import View, note
 
@@ -39,7 +39,7 @@ async def show(session: Session, view: View, only: Choice) -> None:
         await _print_projects(session, view, applied, bindings)
     # A project's quota for itself has been shown already.
     shown = {quota_name_of(each) for each in applied or ()}
-    sponsored = await read_sponsored(session, quotas or ())
+    sponsored = await read_summaries(session, quotas or ())
     sponsored = [
         it for it in sponsored if full_name(it.quota) not in shown or (it.projects or ())[1:]
     ]
@@ -75,12 +75,12 @@ def warn_of_unenforced(quotas: Iterable[Object]) -> None:
         note(f"Warning: the quota {name} {why}.")
 
 
-async def read_sponsored(session: Session, quotas: Sequence[Object]) -> list[Sponsored]:
+async def read_summaries(session: Session, quotas: Sequence[Object]) -> list[QuotaSummary]:
     projects = await reader.projects_of(session, quotas)
     requests = await reader.requests_for(session, quotas) or ()
     warn_of_unread(quotas, projects)
     return [
-        Sponsored(quota, projects.get(key), [it for it in requests if quota_of(it) == key])
+        QuotaSummary(quota, projects.get(key), [it for it in requests if quota_of(it) == key])
         for key, quota in zip(map(key_of, quotas), quotas, strict=True)
     ]
 
@@ -93,4 +93,6 @@ async def _print_projects(
         if not session.namespace:
             view.line(("\n" if number else "") + f"In {namespace}:")
         parts = (applied, bindings, requests)
-        print_left(view, *([it for it in part if own_namespace(it) == namespace] for part in parts))
+        print_remaining(
+            view, *([it for it in part if own_namespace(it) == namespace] for part in parts)
+        )

@@ -14,8 +14,8 @@ from quotaapi.console.calls import ConsoleError
 from quotaapi.console.charged import ChargedObject, of_report_item
 from quotaapi.console.plugin import ranking, top
 from quotaapi.console.plugin.expiry import endings, print_endings
-from quotaapi.console.plugin.member_view import binding_warnings, print_left
-from quotaapi.console.plugin.sponsor_view import Sponsored, print_quotas
+from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quotas
+from quotaapi.console.plugin.remaining import binding_warnings, print_remaining
 from quotaapi.console.plugin.view import View
 from tests.builders import a_claim, a_quota, a_request
 from tests.unit.quotaapi.console.applied import applied, decided
@@ -45,7 +45,7 @@ def test_a_pipe_is_told_to_which_binding_a_lifetime_and_machine_types_belong() -
     quotas[0]["spec"]["machineTypes"] = ["small"]
     output = io.StringIO()
 
-    print_left(View(Console(file=output, force_terminal=False)), quotas)
+    print_remaining(View(Console(file=output, force_terminal=False)), quotas)
 
     assert output.getvalue().splitlines()[-2:] == [
         "Clusters with the binding trial live at most 3 days, under garden-trial/trial.",
@@ -61,7 +61,7 @@ def test_a_member_reads_each_metric_once_with_one_lifetime_and_the_end_of_a_gran
     terms = {"metrics": {"gpu": "2"}, "until": "2027-03-31T23:59:59Z"}
     grant = decided(a_request(name="gpus", quota="share"), terms)
 
-    assert shown(lambda view: print_left(view, quotas, (), [grant])) == [
+    assert shown(lambda view: print_remaining(view, quotas, (), [grant])) == [
         "garden-trial/share for this project",
         "cpu 22 of 20 2 over",
         "clusters 1 of 5 4 left",
@@ -79,7 +79,7 @@ def test_each_binding_has_its_own_answer_and_one_that_is_being_deleted_has_nothi
     ending["status"]["terminatingBindings"] = ["a"]
     quotas = [ending, applied("new", ["b"], cpu="1/2")]
 
-    assert shown(lambda view: print_left(view, quotas)) == [
+    assert shown(lambda view: print_remaining(view, quotas)) == [
         "Nothing can be added with the binding a.",
         "",
         "With the binding b:",
@@ -100,7 +100,7 @@ def test_nothing_is_said_to_be_left_of_a_metric_whose_budget_is_spent() -> None:
         "metrics": spent,
     }
 
-    assert shown(lambda view: print_left(view, [quota]))[1:] == [
+    assert shown(lambda view: print_remaining(view, [quota]))[1:] == [
         "gpu 1 of 4 budget spent",
         "spent of the budget, which never renews",
         "gpu 60 of 50 hours overdrawn",
@@ -112,7 +112,7 @@ def test_the_long_name_of_a_metric_stays_whole(width: int) -> None:
     metric = "gold.storageclass.storage.k8s.io/requests.storage"
     quota = applied("share", ("trial",), scope="project", days=None, **{metric: "50Gi/100Gi"})
 
-    assert metric in shown(lambda view: print_left(view, [quota]), width)
+    assert metric in shown(lambda view: print_remaining(view, [quota]), width)
 
 
 def test_a_sponsor_reads_a_quota_once_with_the_fullest_project_of_each_metric() -> None:
@@ -124,7 +124,7 @@ def test_a_sponsor_reads_a_quota_once_with_the_fullest_project_of_each_metric() 
     ]
     requests = [decided(a_request(name="more"))]
 
-    assert shown(lambda view: print_quotas(view, [Sponsored(quota, projects, requests)])) == [
+    assert shown(lambda view: print_quotas(view, [QuotaSummary(quota, projects, requests)])) == [
         "garden-trial/share fullest of 3 projects",
         "cpu 24 of 20 4 over (blue)",
         "gpu 1 of 2 1 left (red)",
@@ -134,7 +134,7 @@ def test_a_sponsor_reads_a_quota_once_with_the_fullest_project_of_each_metric() 
 
 
 def test_usage_that_may_not_be_read_is_not_shown_as_zero() -> None:
-    quota = Sponsored(a_quota(scope="project"), None)
+    quota = QuotaSummary(a_quota(scope="project"), None)
 
     assert shown(lambda view: print_quotas(view, [quota]))[1:] == ["limits cpu: 20"]
 

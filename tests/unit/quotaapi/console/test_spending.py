@@ -10,7 +10,7 @@ from rich.console import Console
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.csv_export import csv_text
 from quotaapi.console.periods import period_of
-from quotaapi.console.plugin.member_view import print_left
+from quotaapi.console.plugin.remaining import print_remaining
 from quotaapi.console.plugin.view import View
 
 TODAY = date(2026, 11, 20)
@@ -64,7 +64,7 @@ def test_budgets_are_a_table_of_their_own_in_a_pipe() -> None:
     }
     printed = io.StringIO()
 
-    print_left(View(Console(file=printed, force_terminal=False)), [quota])
+    print_remaining(View(Console(file=printed, force_terminal=False)), [quota])
 
     assert printed.getvalue().splitlines() == [
         "QUOTA       BUDGET   SPENT         PERCENT   RUNS OUT               RENEWS",

@@ -43,7 +43,7 @@ def binding_warnings(applied: Sequence[Object], bindings: Sequence[Object]) -> l
     ]
 
 
-def print_left(
+def print_remaining(
     view: View,
     applied: Sequence[Object],
     bindings: Sequence[Object] = (),

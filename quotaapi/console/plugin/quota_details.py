@@ -13,12 +13,12 @@ from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.division import read_trees
 from quotaapi.console.limits import applied_limits
 from quotaapi.console.names import key_of
-from quotaapi.console.plugin.member_view import SHARED_BY, print_each_limit
-from quotaapi.console.plugin.overview import elsewhere, place, read_sponsored
+from quotaapi.console.plugin.overview import elsewhere, place, read_summaries
+from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quotas
+from quotaapi.console.plugin.remaining import SHARED_BY, print_each_limit
 from quotaapi.console.plugin.request_view import request_row
 from quotaapi.console.plugin.scope import chosen_quotas
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.sponsor_view import Sponsored, print_quotas
 from quotaapi.console.plugin.tree import print_tree
 from quotaapi.console.plugin.view import View
 from quotaapi.console.plugin.words import suggestion
@@ -60,7 +60,7 @@ async def describe(session: Session, view: View, quota: Object) -> None:
         _print_facts(view, key, quota, "", currency_of(quota))
         print_each_limit(view, applied_limits([quota]), [quota])
     else:
-        (sponsored,) = await read_sponsored(session, [quota])
+        (sponsored,) = await read_summaries(session, [quota])
         requests = list(sponsored.requests)
         currency = await reader.currency(session, quotas=[quota])
         _print_facts(view, key_of(quota), quota, _namespaces(view, sponsored), currency)
@@ -75,7 +75,7 @@ async def describe(session: Session, view: View, quota: Object) -> None:
         )
 
 
-def _namespaces(view: View, sponsored: Sponsored) -> str:
+def _namespaces(view: View, sponsored: QuotaSummary) -> str:
     names = sorted(map(own_namespace, sponsored.projects or ()))
     if not names and sponsored.projects is not None and selector_of(sponsored.quota) is not None:
         return "<none>: the quota selects no namespace"

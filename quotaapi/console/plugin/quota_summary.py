@@ -15,7 +15,7 @@ from quotaapi.console.plugin.words import counted
 
 
 @dataclass(frozen=True, slots=True)
-class Sponsored:
+class QuotaSummary:
     """A Quota, its AppliedQuotas and its requests. `projects` is None if they may not be read."""
 
     quota: Object
@@ -23,7 +23,7 @@ class Sponsored:
     requests: Sequence[Object] = ()
 
 
-def print_quotas(view: View, quotas: Sequence[Sponsored]) -> None:
+def print_quotas(view: View, quotas: Sequence[QuotaSummary]) -> None:
     if view.is_terminal:
         for number, each in enumerate(quotas):
             if number:
@@ -46,7 +46,7 @@ def print_quotas(view: View, quotas: Sequence[Sponsored]) -> None:
         (view.line if view.headers else note)("\n".join(["", *said]))
 
 
-def _print_quota(view: View, each: Sponsored) -> None:
+def _print_quota(view: View, each: QuotaSummary) -> None:
     def remark(it: AppliedLimit | AppliedBudget) -> str:
         return f" ({_user(it)})" if _user(it) else ""
 
@@ -66,7 +66,7 @@ def _print_quota(view: View, each: Sponsored) -> None:
         view.line(f"  {sentence}", hanging=4)
 
 
-def _about(each: Sponsored) -> str:
+def _about(each: QuotaSummary) -> str:
     number = len(each.projects or ())
     days = each.quota["spec"].get("clusterLifetimeDays")
     if each.projects is None:
@@ -84,7 +84,7 @@ def _about(each: Sponsored) -> str:
     return ", ".join(filter(None, (users, lifetime, deleted)))
 
 
-def _attention(each: Sponsored) -> list[str]:
+def _attention(each: QuotaSummary) -> list[str]:
     limits = applied_limits(each.projects or ())
     over = sorted({it.project for it in limits if it.project and it.level == "over"})
     waiting = [full_name(it) for it in each.requests if it["status"]["phase"] == PENDING]
