@@ -1,5 +1,6 @@
 """Quotas with a selector, their own metrics, and claims, in a browser. Each test has its own namespace."""
 
+import re
 from collections.abc import Iterator
 from uuid import uuid4
 
@@ -223,7 +224,7 @@ def test_a_doubtful_price_must_be_confirmed(site, prices) -> None:
     prices.press("Save")
     assert "less than a megabyte" in prices.text()
     assert stored_prices(site) == before
-    prices.press("Save anyway")
+    prices.press("Save these prices")
 
     assert stored_prices(site) != before
 
@@ -241,13 +242,32 @@ def test_a_steep_increase_is_saved_once_that_very_price_is_confirmed(
     prices.press("Save")
     assert "tenfold, to 2500" in prices.text()
     prices.fill({"Price per hour 2": "250"})
-    prices.press("Save anyway")
+    prices.press("Save these prices")
     assert stored_prices(site) == before
-    prices.press("Save anyway")
+    prices.press("Save these prices")
 
     meter = site.api("GET", "meters/pods").json()
     assert meter["spec"]["prices"][1] == {"metric": GPU, "perHour": "250"}
     assert meter["metadata"]["annotations"] == annotations | {PRICE_CONFIRMATION: f"{GPU}=250"}
+
+
+def test_the_hourly_cost_is_shown_before_and_after_new_prices(site, prices) -> None:
+    path = "namespaces/costly/quotaclaims/web"
+    pod = {"cluster": "east", "resource": "pods", "name": "web"}
+    amounts = {"requests.cpu": "100", "cost": "4"}
+    site.have(a_claim("web", amounts, namespace="costly", binding=None, objectRef=pod))
+    site.api("PATCH", f"{path}/status", {"status": {"running": amounts}}).raise_for_status()
+    before = stored_prices(site)
+
+    try:
+        prices.fill({"Price per hour 1": "0.05"})
+        prices.press("Save")
+        assert re.findall(r"\d+\.\d+", prices.text("cost")) == ["4.00", "5.00", "25.0"]
+        assert stored_prices(site) == before
+        prices.press("Save these prices")
+        assert stored_prices(site) != before
+    finally:
+        site.api("DELETE", path).raise_for_status()
 
 
 def test_prices_do_not_replace_those_that_were_saved_meanwhile(site, prices) -> None:

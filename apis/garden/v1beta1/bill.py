@@ -98,6 +98,12 @@ PARAMETERS: Final = {
         "integer",
         f"The number of groups to return. The default and the maximum are {MAX_GROUPS}.",
     ),
+    "meter": ("string", "The name of the Meter that `prices` are for."),
+    "prices": (
+        "string",
+        "Other `spec.prices` for `meter`, as JSON. `inUse.priceChange` then shows how they would change the "
+        "hourly cost. Nothing is stored, and the rest of the bill is not affected.",
+    ),
 }
 """The query parameters of a list, each with its type and description."""
 
@@ -189,6 +195,15 @@ GROUP_SUMMARY: Final = {
     ),
 }
 """The fields that accompany a list of groups."""
+_PRICE_CHANGE = Struct(
+    doc="The hourly cost of the Meter's running objects in the bill's namespaces. Present only with `prices`.",
+    fields={
+        "objects": Integer(doc="The number of running objects.", minimum=0),
+        "before": String(doc="What they cost per hour now, as an exact decimal number."),
+        "after": String(doc="What they would cost per hour at the given prices."),
+        "warnings": _names("Reasons why the real cost may differ from `after`.", "A sentence."),
+    },
+)
 
 _IN_USE = Struct(
     doc="The usage at `asOf`, grouped like `rows`. Present only if `to` is today or later. The rows and their total "
@@ -217,6 +232,7 @@ _IN_USE = Struct(
             items=OBJECT_GROUP,
         ),
         **GROUP_SUMMARY,
+        "priceChange": _PRICE_CHANGE,
     },
 )
 

@@ -1,23 +1,30 @@
 """Decodes the parameters of a request for a bill (`apis.garden.v1beta1.bill.PARAMETERS`)."""
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from datetime import date, datetime
 from typing import Final
 
 from apis.garden.v1beta1.bill import BY_NAMESPACE, DAY, MAX_GROUPS, is_bill_grouping
+from apis.garden.v1beta1.meter import PODS
+from apis.garden.v1beta1.meter_prices import PRICES, price_errors
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.usagereport import is_grouping
 from apis.meta import errors
+from apis.meta.encoding import codec
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote
+from apis.meta.schema.schema import Schema
+from apis.meta.schema.structural import Struct
 from apis.meta.types.names import dns1123_label, dns1123_subdomain
-from apis.meta.values import valueclass
+from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.query import Query
 
 _DATE: Final = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
+
+_PRICE_LIST: Final = Schema(Struct(fields={"prices": PRICES}, required=("prices",)))
 
 _STANDARD_PARAMETERS: Final = frozenset({
     "allowWatchBookmarks", "continue", "fieldSelector", "includeObject", "labelSelector", "limit", "pretty",
@@ -33,6 +40,14 @@ class ObjectGrouping:
     by: str
     sort_by: str
     limit: int
+
+
+@valueclass
+class ProposedPrices:
+    """A request for the effect of valid `prices`, if they replaced those of the Meter with the name `meter`."""
+
+    meter: str
+    prices: Sequence[Object]
 
 
 @valueclass
@@ -53,6 +68,7 @@ class BillQuery:
     quota_uid: str = ""
     metrics: frozenset[str] = frozenset()
     objects: ObjectGrouping | None = None
+    proposed: ProposedPrices | None = None
 
     def has_metric(self, metric: str) -> bool:
         return not self.metrics or metric in self.metrics
@@ -89,6 +105,7 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> BillQue
         quota=_quota(query.first(given, "quota")),
         metrics=frozenset(metric_parameter("metrics", name) for name in metrics),
         objects=_object_grouping(given),
+        proposed=_proposed_prices(given),
     )
 
 
@@ -133,6 +150,28 @@ def _object_grouping(given: Query) -> ObjectGrouping | None:
     return ObjectGrouping(
         by, sort_by and metric_parameter("sortBy", sort_by), min(limit, MAX_GROUPS)
     )
+
+
+def _proposed_prices(given: Query) -> ProposedPrices | None:
+    meter = query.first(given, "meter")
+    text = query.first(given, "prices")
+    if not meter and not text:
+        return None
+    if dns1123_subdomain(meter):
+        raise invalid("meter", meter, "the name of the Meter that the prices are for, such as pods")
+    if quota := query.first(given, "quota"):
+        raise invalid("quota", quota, "absent if prices are given")
+    try:
+        spec = {"prices": codec.decode_json(text.encode()).value}
+    except codec.DecodeError:
+        raise invalid("prices", text, "a JSON list like the spec.prices of a Meter") from None
+    if unknown := _PRICE_LIST.prune(spec):
+        raise invalid("prices", text, f"without the unknown field {go_quote(unknown[0][:64])}")
+    _PRICE_LIST.default(spec)
+    found = _PRICE_LIST.validate(spec) or price_errors(spec["prices"], of_pods=meter == PODS)
+    if error := next(iter(found), None):
+        raise invalid("prices", text, f"valid prices of a Meter ({error})")
+    return ProposedPrices(meter, spec["prices"])
 
 
 def _quota(text: str) -> str:

@@ -9,14 +9,17 @@ from typing import Final
 
 from admission.charged_kinds import CHARGED_KINDS
 from admission.enforcement import PATIENCE
+from admission.meter_pricing.price_change import PriceChange
 from admission.quota.books import Books
 from admission.quota.history import KEPT_DAYS
 from admission.quota.usage import QuotaLimit
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import QuotaView
 from apis.garden.storage_keys import namespace_ledger_key, object_key, resource_prefix
+from apis.garden.v1beta1.amounts import decimal_text
 from apis.garden.v1beta1.bill import LABEL_PREFIX, PAGE_ROWS, Unit, unit_of
 from apis.garden.v1beta1.correction import CORRECTION, DATE_INDEX, DAY_INDEX, amounts_of
+from apis.garden.v1beta1.meter import METER
 from apis.garden.v1beta1.metric_names import COST, is_fixed_name
 from apis.garden.v1beta1.quota import QUOTA
 from apis.meta.storage.record import Record
@@ -24,7 +27,8 @@ from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
-from quotaapi.quotaserver.computed.bill_query import BillQuery
+from quotaapi.apiserver.offload import in_parts
+from quotaapi.quotaserver.computed.bill_query import BillQuery, ProposedPrices, invalid
 from quotaapi.quotaserver.computed.bill_shares import visible_quotas
 from quotaapi.quotaserver.computed.bill_sums import BillSums, CorrectionLine, PresentUsage
 from quotaapi.quotaserver.computed.days_reader import DaysReader
@@ -114,6 +118,9 @@ class Biller:
             if query.objects:
                 objects = self._charged_objects(query.namespace) if books else []
                 fields["inUse"] |= await first_groups(objects, query.objects)
+            if query.proposed:
+                objects = self._charged_objects(query.namespace) if books else []
+                fields["inUse"]["priceChange"] = await self._price_change(objects, query.proposed)
         heading = self._heading(page, metrics, await self._quotas(query, books))
         heading["warnings"] = [*warnings, *self._warnings(page), *await self._meter_warnings(page)]
         token = (last + timedelta(1)).isoformat() if last < query.last else ""
@@ -135,6 +142,22 @@ class Biller:
         """Returns the Shoots and claims of a namespace, or of all namespaces if it is empty."""
         prefixes = (resource_prefix(plural, namespace) for plural in CHARGED_KINDS)
         return [record for prefix in prefixes for record in self.reader.cached(prefix) or ()]
+
+    async def _price_change(self, objects: Sequence[Record], proposed: ProposedPrices) -> Object:
+        """Returns `inUse.priceChange` for the objects. Raises 400 if the Meter does not exist."""
+        meter = await self.reader.get(object_key(METER.plural, "", proposed.meter))
+        if meter is None:
+            raise invalid("meter", proposed.meter, "the name of an existing Meter")
+        change = PriceChange(meter.object(), proposed.prices)
+        async for some in in_parts(objects):
+            for record in some:
+                change.add(record.object())
+        return {
+            "objects": change.objects,
+            "before": decimal_text(change.before),
+            "after": decimal_text(change.after),
+            "warnings": list(change.warnings()),
+        }
 
     async def _sums(
         self, query: BillQuery, reader: DaysReader, books: Mapping[str, Books], since: date

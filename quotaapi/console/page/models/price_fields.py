@@ -7,9 +7,10 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from apis.garden.v1beta1.amounts import parsed_nanos
+from apis.garden.v1beta1.amounts import PlainUnit, parsed_nanos
 from apis.garden.v1beta1.meter import PODS, VOLUME_CLAIMS
 from apis.garden.v1beta1.meter_prices import price_text
+from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.price_confirmation import confirmation_entry
 from apis.meta.field_errors import ErrorType
 from apis.meta.unstructured import dict_at, text_at
@@ -88,6 +89,15 @@ def unconfirmed_prices(prices: Sequence[Object], causes: Sequence[Object]) -> li
 def confirmation_of(price: Object) -> str:
     """Returns the entry of the annotation that confirms a price."""
     return confirmation_entry(canonical(price["metric"]), price_text(price))
+
+
+def cost_change_text(before: int, after: int, currency: str) -> str:
+    """Returns the sentence that asks the visitor to confirm a new hourly cost. Both costs are in nanos."""
+    unit = PlainUnit.of(COST, currency=currency)
+    return (
+        f"The cost of everything that is running would {'rise' if after > before else 'fall'} "
+        f"from {unit.text(before)} to {unit.text(after)} {unit.name}."
+    )
 
 
 def increase_text(price: Object, currency: str) -> str:

@@ -6,13 +6,14 @@ from aiohttp import web
 
 from apis.garden.v1beta1.meter_prices import MAX_PRICES
 from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION, confirmed_entries
-from apis.meta.unstructured import dict_at
+from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import Object
 from quotaapi.console.calls import path_of
 from quotaapi.console.page import confirming
 from quotaapi.console.page.models.price_fields import (
     PriceRow,
     confirmation_of,
+    cost_change_text,
     increase_text,
     posted_rows,
     price_form,
@@ -20,7 +21,8 @@ from quotaapi.console.page.models.price_fields import (
     stored_rows,
     unconfirmed_prices,
 )
-from quotaapi.console.page.readers import pickers
+from quotaapi.console.page.readers import pickers, price_changes
+from quotaapi.console.page.readers.price_changes import CostEstimate
 from quotaapi.console.page.visit import Screen, Visit
 from quotaapi.kube.api_client import MERGE_PATCH
 from quotaapi.kube.errors import Invalid
@@ -43,6 +45,7 @@ async def prices(visit: Visit) -> Screen:
     await visit.require("patch", "meters", name=visit.name)
     meter = await visit.named("meters")
     effects = None
+    cost = None
     rows = posted_rows(visit.form) if visit.posted else stored_rows(meter)
     shown = sum(name.endswith("].metric") for name in visit.form) if "add" in visit.form else 0
     # The rows are numbered anew, so that the causes of a refusal point at their fields.
@@ -50,19 +53,24 @@ async def prices(visit: Visit) -> Screen:
     visit.form = price_form(rows) | (rest if visit.posted else confirming.version(meter))
     if visit.posted and "add" not in visit.form:
         with visit.attempt():
-            effects = await _save(visit, meter, rows)
+            effects, cost = await _save(visit, meter, rows)
+    if cost is None and not visit.error:
+        cost = await price_changes.estimate(visit, visit.name, list_at(meter, "spec", "prices"))
     return Screen(
         "prices",
         rows=min(max(len(rows), shown) + 1, MAX_PRICES),
         metrics=await pickers.metrics(visit),
         may_create=await visit.may("create", "quotas"),
         effects=effects,
+        cost=cost,
         confirmation=confirming.confirmation(visit),
     )
 
 
-async def _save(visit: Visit, meter: Object, rows: Sequence[PriceRow]) -> list[str]:
-    """Saves the prices and redirects, or returns the increases and warnings that must be confirmed first."""
+async def _save(
+    visit: Visit, meter: Object, rows: Sequence[PriceRow]
+) -> tuple[list[str], CostEstimate | None]:
+    """Saves the prices and redirects, or returns the warnings and the new cost that must be confirmed first."""
     confirming.require_unchanged(visit, meter)
     spec = {name: value for name, value in meter["spec"].items() if name != "prices"}
     if listed := prices_of(rows):
@@ -79,11 +87,14 @@ async def _save(visit: Visit, meter: Object, rows: Sequence[PriceRow]) -> list[s
         trial = await write(query=confirming.DRY_RUN)
     effects = [increase_text(price, visit.currency) for price in steep]
     effects += confirming.warnings(trial)
+    cost = await price_changes.estimate(visit, visit.name, listed)
+    if cost and cost.after != cost.before:
+        effects.insert(0, cost_change_text(cost.before, cost.after, visit.currency))
     if confirming.goes_ahead(visit, effects):
         await write()
         page = "/quotas/new" if "budget" in visit.form else f"/meters/{visit.name}"
         raise web.HTTPSeeOther(f"{page}?done=priced")
-    return effects
+    return effects, cost
 
 
 async def _confirming_operation(visit: Visit, meter: Object, steep: Sequence[Object]) -> Object:

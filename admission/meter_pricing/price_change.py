@@ -1,0 +1,74 @@
+"""Estimates what the running objects of a Meter would cost per hour at other prices.
+
+A claim records the amounts that its object spends, and for a pod also the labels of its node. That is nearly all that
+the meter needs to price the object, so the server can apply other prices without asking any cluster. Two things can be
+missing, and the estimate reports both:
+
+* A claim has only the node labels that the current prices name. If the new prices name another label, the pod counts at
+  the highest price that is still possible.
+* A claim has a custom metric only while a quota or a price names it. So its first price may find nothing to apply to.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from admission.meter_pricing.price_list import MeterPrices, cost_of
+from admission.quota.usage import Usage, decode
+from apis.garden.v1beta1.claim_owners import resource_of
+from apis.garden.v1beta1.meter import NODES, PODS
+from apis.garden.v1beta1.metric_names import COST, is_fixed_name
+from apis.garden.v1beta1.quotaclaim import running_of
+from apis.meta.unstructured import at, list_at
+from apis.meta.values import Object
+
+
+class PriceChange:
+    """Adds up the hourly cost of claims, in nanos, `before` and `after` a Meter gets the valid `prices`."""
+
+    def __init__(self, meter: Object, prices: Sequence[Object]) -> None:
+        spec = meter["spec"]
+        self._meter: str = meter["metadata"]["name"]
+        self._has_expressions = bool(spec.get("charges"))
+        self._old = MeterPrices(spec)
+        self._new = MeterPrices(spec | {"prices": list(prices)})
+        self._unseen = {name for name in self._new.metrics if not is_fixed_name(name)}
+        self._unseen -= self._old.metrics
+        self._on_unknown_nodes = 0
+        self.objects = 0
+        self.before = 0
+        self.after = 0
+
+    def add(self, claim: Object) -> None:
+        """Counts a claim if it stands for a running object of the Meter."""
+        if resource_of(claim) != self._meter or not (running := decode(running_of(claim))):
+            return
+        if self._meter in (PODS, NODES) and at(claim, "spec", "shootRef"):
+            return  # The Shoot's own cost includes its machines, so these have no price.
+        recorded = list_at(claim, "status", "node", "labels")
+        labels = {label["key"]: label.get("value") for label in recorded}
+        cost = running.get(COST, 0)
+        self.objects += 1
+        self.before += cost
+        self.after += _cost_at(self._new, running, labels)
+        if self._has_expressions:
+            # Expressions can charge a cost of their own, which no price changes.
+            self.after += max(0, cost - _cost_at(self._old, running, labels))
+        self._unseen -= running.keys()
+        self._on_unknown_nodes += not labels.keys() >= set(self._new.keys)
+
+    def warnings(self) -> Iterator[str]:
+        """Yields the reasons why the real cost may differ from `after`."""
+        if self._on_unknown_nodes:
+            yield (
+                f"the new cost may be lower, because the prices use node labels that are not recorded yet for "
+                f"{self._on_unknown_nodes} of the pods. Those pods count at the highest possible price"
+            )
+        if self._unseen and self.objects:
+            yield (
+                f"the new cost may be higher, because it leaves out {', '.join(sorted(self._unseen))}. "
+                "A custom metric is only recorded while a quota or a price names it"
+            )
+
+
+def _cost_at(prices: MeterPrices, running: Usage, labels: dict[str, Any]) -> int:
+    return cost_of(prices.billable(running), prices.highest(labels))

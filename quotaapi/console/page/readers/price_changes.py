@@ -1,0 +1,42 @@
+"""Asks the server how other prices would change the hourly cost of a Meter's running objects."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from apis.garden.v1beta1.bill import BILL
+from apis.garden.v1beta1.metric_names import COST
+from apis.meta.encoding import codec
+from apis.meta.types.quantity import nanos_of
+from apis.meta.values import Object
+from quotaapi.console.bills import PRESENT
+from quotaapi.console.calls import if_allowed, path_of
+from quotaapi.console.page.visit import Visit
+from quotaapi.console.reads import BillRead
+
+
+@dataclass(frozen=True, slots=True)
+class CostEstimate:
+    """What a number of running `objects` cost per hour `before` and `after` a change of prices, in nanos."""
+
+    objects: int
+    before: int
+    after: int
+    warnings: Sequence[str]
+
+
+async def estimate(visit: Visit, meter: str, prices: Sequence[Object]) -> CostEstimate | None:
+    """Returns the server's estimate for valid prices, or None if the visitor may not read the whole bill."""
+    parameters = {
+        **PRESENT.parameters,
+        "metrics": COST,
+        "meter": meter,
+        "prices": codec.encode(list(prices)).decode(),
+    }
+    read = BillRead(visit.visitor, path_of(BILL.plural), tuple(parameters.items()))
+    listing = await if_allowed(visit.fetch(read))
+    if listing is None:
+        return None
+    change = listing.items[0]["inUse"]["priceChange"]
+    before = nanos_of(change["before"])
+    after = nanos_of(change["after"])
+    return CostEstimate(change["objects"], before, after, change["warnings"])
