@@ -24,6 +24,7 @@ def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
         fields = {
             "binding": text_at(obj, "spec", "secretBindingRef", "name"),
             "expires": text_at(obj, "spec", "expirationTime"),
+            "eviction": at(obj, "status", "eviction"),
             "objectRef": at(obj, "spec", "objectRef"),
             "shootRef": at(obj, "spec", "shootRef"),
             "state": state_of(obj),

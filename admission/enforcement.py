@@ -20,7 +20,7 @@ from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics, meter_for
-from apis.garden.v1beta1.budget import limited_metrics
+from apis.garden.v1beta1.budget import WhenSpent, declared_when_spent, limited_metrics
 from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS, Action, action_of, some_names
 from apis.garden.v1beta1.meter import DENY, IGNORE, NODES, OBSERVE, PODS
 from apis.garden.v1beta1.meter_status import (
@@ -77,6 +77,9 @@ class MeterState:
         self.is_skipped = bool(clusters) and all(map(is_skipped, clusters))
         self.has_observer = any(each.get("reason") == OBSERVING for each in own)
         self.has_emergency = any(ready.get("reason") == EMERGENCY_SWITCH for ready in own)
+        self.may_evict = all(
+            cluster.get("mayEvict") for cluster in clusters if shoot_of_cluster(cluster) is None
+        )
         created = meter["metadata"]["creationTimestamp"]
         overall = ready_condition(meter["status"])
         behind = [each for each in (own if clusters else [overall]) if each.get("status") != "True"]
@@ -127,6 +130,7 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     if _NEVER_METERED in (namespaces or ()) and any(meter.uses_selector for meter in meters):
         message = f"{_NEVER_METERED} is never metered: take it out of the quota with `{_exclusion(quota)}`"
         found.append(Verdict("False", "NamespacesNotMetered", message))
+    found += _of_eviction(quota, meters, namespaces, metering)
     # This comes last, so that the reason names any fault that would remain after switching to Deny.
     found += _of_action(quota)
     for status in ("False", "Unknown"):
@@ -181,6 +185,30 @@ def _of_ignored(
             "metrics: ask an administrator to add the ignored metrics to the top-level quota"
         )
         yield Verdict("False", "TooManyMetrics", message)
+
+
+def _of_eviction(
+    quota: Object,
+    charging: Sequence[MeterState],
+    namespaces: Mapping[str, Object] | None,
+    metering: Metering,
+) -> Iterator[Verdict]:
+    """Yields what keeps the meter from carrying out `whenSpent: Evict`. `charging` are the Meters that were judged already."""
+    if declared_when_spent(quota) is not WhenSpent.EVICT:
+        return
+    if (pods := metering.meters.get(PODS)) is None:
+        message = "a spent budget evicts nothing without the Meter pods: create it"
+        yield Verdict("False", "NoMeter", message)
+        return
+    if pods not in charging:
+        yield from _of_meter(pods, metering.now)
+        yield from _of_namespaces(pods, namespaces) if pods.uses_selector else ()
+    if not pods.may_evict:
+        message = (
+            "a spent budget refuses new pods but evicts none, because the meter lacks the right: "
+            "set the Helm chart's value meter.evict to true"
+        )
+        yield Verdict("False", "CannotEvict", message)
 
 
 def _of_action(quota: Object) -> Iterator[Verdict]:

@@ -13,7 +13,7 @@ from admission.attributes import Attributes, CreateAttributes
 from admission.enforcement import Metering, correction_of, judge
 from admission.meter_pricing.charged_metrics import meter_for
 from admission.plugins.lookups import MeteredClusters
-from apis.garden.v1beta1.budget import limited_metrics
+from apis.garden.v1beta1.budget import declared_when_spent, limited_metrics
 from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS, action_of
 from apis.garden.v1beta1.meter import METER, NODES, PODS, count_metric
 from apis.garden.v1beta1.metric_names import COST
@@ -93,7 +93,8 @@ def _needs_selector(metrics: Sequence[str], metering: Metering) -> bool:
 
 
 def _reach(quota: Object) -> object:
-    return selector_of(quota), limited_metrics(quota["spec"]), action_of(quota)
+    metrics = limited_metrics(quota["spec"])
+    return selector_of(quota), metrics, action_of(quota), declared_when_spent(quota)
 
 
 def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:

@@ -19,6 +19,7 @@ from admission.plugins.claim_rights import ClaimRights
 from admission.plugins.created_by import CreatedBy
 from admission.plugins.deletion_confirmation import DeletionConfirmation
 from admission.plugins.enforcement_warnings import EnforcementWarnings
+from admission.plugins.eviction_rights import EvictionRights
 from admission.plugins.expiration_annotation import ExpirationAnnotation
 from admission.plugins.limit_ranger import LimitRanger
 from admission.plugins.lookups import MeteredClusters
@@ -34,6 +35,7 @@ from admission.plugins.resource_quota import ResourceQuota
 from admission.plugins.shared_grants import SharedGrants
 from admission.plugins.storage_limits import StorageLimits
 from admission.plugins.unknown_types import UnknownTypeWarnings
+from admission.plugins.when_spent_warnings import WhenSpentWarnings
 from admission.policy.expression import Runtime
 from admission.policy.plugin import ValidatingAdmissionPolicy
 from admission.policy.registration.configuration_source import (
@@ -123,6 +125,7 @@ def build_plugins(
         UnknownTypeWarnings(newest),
         OmittedQuotaWarnings(newest),
         EnforcementWarnings(metered),
+        WhenSpentWarnings(metered),
     )
     runtime = Runtime(access.authorizer, caller.offload)
     webhooks: list[MutatingAdmissionWebhook] = []
@@ -161,6 +164,7 @@ def _clients_only(
         ProtectedFinalizers(config.protected_finalizers, access.references),
         QuotaRequests(newest, access.references),
         NamespaceSelectors(access.references),
+        EvictionRights(newest, access.references),
         ChildQuotas(newest, metered, access.references),
         QuotaRemovalWarnings(newest),
     )

@@ -19,6 +19,7 @@ OPTIONAL_PLUGINS: Final = (
     "UnknownTypeWarnings",
     "OmittedQuotaWarnings",
     "EnforcementWarnings",
+    "WhenSpentWarnings",
     "ValidatingAdmissionPolicy",
     "ValidatingAdmissionWebhook",
 )
@@ -28,6 +29,7 @@ REQUIRED_PLUGINS: Final[Mapping[str, str]] = {
     "ChildQuotas": "whoever may divide a quota could store any number of children",
     "ClaimOwners": "a meter would keep creating the claims that the server releases",
     "ClaimRights": "a claimant could free what still exists in a cluster",
+    "EvictionRights": "anyone who may write a quota could get pods evicted",
     "ExpirationAnnotation": "clusters would outlive what their quotas allow",
     "NamespaceSelectors": "any sponsor could block any namespace",
     "QuotaAdmission": "it stores every object together with its charge",

@@ -25,7 +25,8 @@ from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.structural import Format, MapOf, QuantityText, String, Struct
 from apis.meta.types.quantity import coerce
-from apis.meta.unstructured import at, dict_at
+from apis.meta.types.times import parse_duration
+from apis.meta.unstructured import at, dict_at, text_at
 from apis.meta.values import Object
 
 
@@ -34,6 +35,14 @@ class WhenSpent(StrEnum):
 
     REFUSE = "Refuse"
     EXPIRE = "Expire"
+    EVICT = "Evict"
+
+
+EVICT: Final = "evict"
+"""The verb that a user needs on a quota to write it with `whenSpent: Evict`."""
+
+DEFAULT_GRACE_PERIOD: Final = "1h"
+MIN_GRACE_SECONDS: Final = 300
 
 
 UNITS_DOC: Final = (
@@ -57,7 +66,8 @@ def budget_amounts(doc: str) -> MapOf:
 
 BUDGET: Final = Struct(
     doc="How much may be spent over time. Pods and other metered objects spend while they run; other claims and "
-    "Shoots spend what they are charged. A spent budget refuses growth of its metric. It evicts nothing, so it can be overdrawn.",
+    "Shoots spend what they are charged. A spent budget refuses new usage of its metric. Whatever is already running "
+    "keeps spending, so the budget can be overdrawn. `whenSpent` can stop that.",
     fields={
         "metrics": budget_amounts("What may be spent in one period, by metric."),
         "period": String(
@@ -70,9 +80,16 @@ BUDGET: Final = Struct(
         "whenSpent": String(
             doc="`Refuse`: a spent budget only refuses growth. `Expire`: the clusters that are charged its "
             "metric also get an expiration, a day later (`--lifetime-grace`), which is withdrawn if the budget "
-            "renews or is raised in time. Claims and metered objects are never evicted.",
+            "renews or is raised in time. `Evict`: the running pods that spend its metric get a notice, and are "
+            f"evicted after `gracePeriod`. To write a quota with `Evict`, you need the verb `{EVICT}` on it, and each "
+            "metric of the budget needs a limit. Volumes and other objects are never removed.",
             enum=tuple(action.value for action in WhenSpent),
             default=WhenSpent.REFUSE.value,
+        ),
+        "gracePeriod": String(
+            doc="With `whenSpent: Evict`, the time between a pod's notice and its eviction, such as `30m` or `2h`. "
+            f"It must be at least 5 minutes, and shorter than the period. Defaults to `{DEFAULT_GRACE_PERIOD}`.",
+            max_length=32,
         ),
     },
     required=("metrics",),
@@ -148,7 +165,51 @@ def when_spent_of(quota: Object) -> WhenSpent:
     """Returns what happens once the budget of a Quota or an AppliedQuota is spent. `action: Warn` switches that off."""
     if action_of(quota) is Action.WARN:
         return WhenSpent.REFUSE
+    return declared_when_spent(quota)
+
+
+def declared_when_spent(quota: Object | None) -> WhenSpent:
+    """Returns a quota's `spec.budget.whenSpent`, even if `action: Warn` switches it off."""
     return WhenSpent(at(quota, "spec", "budget", "whenSpent") or WhenSpent.REFUSE)
+
+
+def grace_seconds_of(quota: Object) -> float:
+    """Returns the seconds between a notice and an eviction under a Quota or an AppliedQuota. Raises ValueError."""
+    return parse_duration(text_at(quota, "spec", "budget", "gracePeriod") or DEFAULT_GRACE_PERIOD)
+
+
+def unlimited_budgets(quota: Object | None) -> set[str]:
+    """Returns the metrics that have a budget but no limit, as the quota spells them."""
+    limited = set(map(canonical_metric, dict_at(quota, "spec", "metrics")))
+    return {name for name in budget_metrics(quota, "spec") if canonical_metric(name) not in limited}
+
+
+def eviction_errors(quota: Object) -> Iterator[FieldError]:
+    """Checks a Quota's grace period, and that a budget which evicts has a limit on each of its metrics."""
+    budget = dict_at(quota, "spec", "budget")
+    if type(grace := budget.get("gracePeriod")) is str and (why := _grace_problem(grace, budget)):
+        yield field_errors.invalid("spec.budget.gracePeriod", grace, why)
+    if budget.get("whenSpent") == WhenSpent.EVICT:
+        for name in sorted(unlimited_budgets(quota)):
+            why = (
+                "whenSpent: Evict needs a limit on each metric of the budget, or a single pod could spend "
+                "the whole budget in a minute and get all the others evicted"
+            )
+            yield field_errors.required(f"spec.metrics[{name}]", why)
+
+
+def _grace_problem(text: str, budget: Mapping[str, Any]) -> str:
+    try:
+        seconds = parse_duration(text)
+    except ValueError:
+        return "must be a duration in hours, minutes or seconds, such as 30m or 2h"
+    if seconds < MIN_GRACE_SECONDS:
+        return "must be at least 5m"
+    # An unknown period has an error of its own.
+    period = next((known for known in Period if known == budget.get("period")), Period.MONTH)
+    if (days := period.fewest_days) is not None and seconds >= days * 24 * 3600:
+        return f"must be shorter than the period ({days * 24}h), or the budget would always renew first"
+    return ""
 
 
 def limited_metrics(spec: object) -> list[str]:

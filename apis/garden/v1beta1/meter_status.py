@@ -10,7 +10,7 @@ from apis.garden.v1beta1.claim_owners import Owner, shoot_owner
 from apis.garden.v1beta1.metric_names import MAX_NAME_LENGTH
 from apis.garden.v1beta1.quotaclaim_fields import CLUSTER_LENGTH
 from apis.meta.schema.common_fields import conditions, namespace_name, object_name
-from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct
+from apis.meta.schema.structural import Boolean, Integer, ListOf, ListType, String, Struct
 from apis.meta.unstructured import at, dict_at, find_condition, list_at, text_at
 from apis.meta.values import Object
 
@@ -81,6 +81,9 @@ _CLUSTER = Struct(
         ),
         "conditions": conditions(
             "`Ready` is true if the webhook is in force and all that exists is charged."
+        ),
+        "mayEvict": Boolean(
+            doc="True for the Meter `pods` if the meter has the rights that `whenSpent: Evict` needs."
         ),
         "objects": Integer(doc="The number of objects that are metered.", minimum=0),
         "unpricedObjects": Integer(doc="How many of them cannot be priced.", minimum=0),

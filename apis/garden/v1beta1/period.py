@@ -67,6 +67,23 @@ class Period(StrEnum):
                 return None
 
     @property
+    def fewest_days(self) -> int | None:
+        """The length of the shortest such period in the calendar. It is None for `Once`."""
+        match self:
+            case Period.DAY:
+                return 1
+            case Period.WEEK:
+                return 7
+            case Period.MONTH:
+                return 28
+            case Period.QUARTER:
+                return 90
+            case Period.YEAR:
+                return 365
+            case Period.ONCE:
+                return None
+
+    @property
     def noun(self) -> str:
         """The word for one period, as in "every week". It is empty for `Once`."""
         return "" if self is Period.ONCE else self.value.lower()

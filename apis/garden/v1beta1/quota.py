@@ -10,7 +10,9 @@ from apis.garden.v1beta1.budget import (
     budget_errors,
     budget_metrics,
     budget_status,
+    eviction_errors,
     quote_numbers,
+    unlimited_budgets,
 )
 from apis.garden.v1beta1.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
 from apis.garden.v1beta1.common import (
@@ -261,6 +263,7 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
         yield field_errors.required(_BUDGET, "name a metric, or remove spec.budget")
     instead = "to allow none of a metric, give it a limit of 0"
     yield from budget_errors(_BUDGET, budget_metrics(new, "spec"), instead=instead)
+    yield from eviction_errors(new)
     metrics = dict_at(new, "spec", "metrics")
     yield from metric_name_errors(_METRICS, metrics)
     yield from amount_errors(_METRICS, metrics, dict_at(old, "spec", "metrics"))
@@ -276,12 +279,7 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 def _unlimited_budgets(new: Object, old: Object | None) -> Iterator[str]:
     """Yields a warning for each metric that gets a budget without a limit, or keeps its budget and loses its limit."""
-
-    def unlimited(quota: Object | None) -> set[str]:
-        limited = set(map(canonical_metric, dict_at(quota, "spec", "metrics")))
-        return {it for it in budget_metrics(quota, "spec") if canonical_metric(it) not in limited}
-
-    for name in sorted(unlimited(new) - unlimited(old)):
+    for name in sorted(unlimited_budgets(new) - unlimited_budgets(old)):
         yield (
             f"{_BUDGET}[{name}]: has no limit in {_METRICS}: "
             "one write can spend all of it in just over a minute, and go on at that rate"

@@ -102,6 +102,8 @@ def _complete_status(claim: Object) -> None:
         if _is_of_a_cluster(claim) and _is_inactive(claim, status["charged"]):
             status.pop("running", None)
             status.pop("node", None)
+        if not status.get("running"):
+            status.pop("eviction", None)
 
 
 def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:

@@ -4,7 +4,7 @@ from typing import Final
 
 from apis.garden.v1beta1.common import metric_quantities
 from apis.garden.v1beta1.meter_prices import MAX_LABEL_KEYS
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT, describe_metrics
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT, MAX_NAME_LENGTH, describe_metrics
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND
 from apis.meta.schema.common_fields import object_name
@@ -109,6 +109,23 @@ _NODE = Struct(
     },
 )
 
+_EVICTION = Struct(
+    doc="Present while a running pod is due to be evicted because a budget with `whenSpent: Evict` is spent. "
+    "The meter writes it for information only, and never acts on it.",
+    fields={
+        "quota": String(
+            doc="The quota whose budget is spent, as `NAMESPACE/NAME`.", max_length=317
+        ),
+        "metric": String(doc="The metric whose budget is spent.", max_length=MAX_NAME_LENGTH),
+        "time": String(
+            doc="The time at which the notice ends. If the meter restarts before then, it gives a new notice.",
+            format=Format.DATE_TIME,
+        ),
+    },
+    required=("quota", "metric", "time"),
+    atomic=True,
+)
+
 STATUS: Final = Struct(
     doc="What exists, and what is charged.",
     fields={
@@ -123,6 +140,7 @@ STATUS: Final = Struct(
             most=MAX_CLAIMED_METRICS,
         ),
         "node": _NODE,
+        "eviction": _EVICTION,
         "charged": metric_quantities(
             "The amounts that count on quotas: for each metric, the larger of `spec.metrics` and "
             "`observed`. Only the server sets it."

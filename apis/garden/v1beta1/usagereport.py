@@ -58,6 +58,7 @@ DEFAULT_LIMIT: Final = 500
 MAX_LIMIT: Final = 5000
 
 OBJECT_FIELDS: Final = (
+    "eviction.quota",
     "kind",
     "metadata.name",
     "objectRef.cluster",
@@ -185,6 +186,7 @@ _OBJECT = Struct(
         "running": _amounts("The amounts that are being billed. Absent if they equal `charged`."),
         "state": String(doc=STATE_DOC, enum=(INACTIVE, PENDING, RUNNING)),
         "expires": String(doc="The time at which it is deleted.", format=Format.DATE_TIME),
+        "eviction": _field(QUOTA_CLAIM, "status", "eviction"),
         "objectRef": _field(QUOTA_CLAIM, "spec", "objectRef"),
         "shootRef": _field(QUOTA_CLAIM, "spec", "shootRef"),
     },

@@ -18,6 +18,7 @@ from apis.garden.v1beta1.register import (
     RESOURCES,
     SHOOT,
 )
+from apis.garden.v1beta1.usagereport import SUBRESOURCE
 from apis.group import GROUP
 from apis.meta.resource import Resource, Writers
 from apis.meta.values import Object
@@ -149,6 +150,8 @@ def _meter_rules() -> Sequence[Object]:
     return (
         _rule((QUOTA.plural, SHOOT.plural), _READ),
         _rule((APPLIED_QUOTA.plural,), ("get", "list")),
+        # To find the namespaces in which a budget with `whenSpent: Evict` is spent.
+        _rule((f"{QUOTA.plural}/{SUBRESOURCE}",), ("get",)),
         _rule((claims,), (*_READ, "create", "update", "patch", "delete")),
         _rule((f"{claims}/status",), _REPORT),
         _rule((f"{claims}/{BATCH}",), ("create",)),

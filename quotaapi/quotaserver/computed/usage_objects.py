@@ -28,7 +28,7 @@ Items = AsyncGenerator[tuple[Position, Object], None]
 
 _FIELD_PATHS: Final = {
     name: (f"spec.{name}" if "Ref." in name else name).split(".") for name in OBJECT_FIELDS
-}
+} | {"eviction.quota": ["status", "eviction", "quota"]}
 """Where a stored object has the fields of its item. The references are in its spec."""
 
 

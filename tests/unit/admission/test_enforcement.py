@@ -54,3 +54,32 @@ def test_a_quota_that_only_warns_is_not_enforced_and_still_names_other_faults(
     metering = Metering({}, has_profiles=False, now=datetime.now(UTC))
 
     assert judge(quota, {}, metering)[:2] == ("False", reason)
+
+
+@pytest.mark.parametrize(
+    ("rights", "verdict"),
+    [
+        ([True, True], ("True", "Metered")),
+        ([True, False], ("False", "CannotEvict")),
+    ],
+)
+def test_a_budget_that_evicts_is_enforced_only_if_the_meter_of_every_cluster_may_evict(
+    rights, verdict
+) -> None:
+    meter = a_meter(action="Deny", failurePolicy="Fail")
+    meter["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    ready = {"type": "Ready", "status": "True"}
+    clusters = [
+        {"name": f"cluster-{number}", "conditions": [ready], "mayEvict": may_evict}
+        for number, may_evict in enumerate(rights)
+    ]
+    meter["status"] = {"clusters": clusters}
+    derive_ready(meter)
+    metering = Metering({"pods": MeterState(meter)}, has_profiles=False, now=datetime.now(UTC))
+    quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
+    quota["spec"]["budget"] = {"metrics": {"requests.cpu": "10"}}
+    assert judge(quota, {}, metering).status == "True"
+
+    quota["spec"]["budget"]["whenSpent"] = "Evict"
+
+    assert judge(quota, {}, metering)[:2] == verdict

@@ -77,3 +77,32 @@ def test_a_budget_without_a_limit_causes_a_warning_when_it_comes_about() -> None
     assert warning.startswith("spec.budget.metrics[gpus]: has no limit in spec.metrics: one write")
     assert warning in QUOTA.warnings(unlimited, limited)
     assert QUOTA.warnings(unlimited, unlimited) == QUOTA.warnings(limited, None) == []
+
+
+@pytest.mark.parametrize(
+    ("grace", "period", "is_valid"),
+    [
+        ("5m", "Day", True),
+        ("4m59s", "Day", False),
+        ("23h59m", "Day", True),
+        ("24h", "Day", False),
+        ("24h", "Week", True),
+        ("672h", "Month", False),
+        ("10000h", "Once", True),
+        ("1d", "Month", False),
+        ("", "Month", False),
+        (3600, "Month", False),
+    ],
+)
+def test_a_grace_period_lies_between_five_minutes_and_the_period(grace, period, is_valid) -> None:
+    quota = with_budget({"cpu": "10"}, whenSpent="Evict", gracePeriod=grace, period=period)
+
+    fields = [fault.partition(":")[0] for fault in faults(quota)]
+
+    assert fields == ([] if is_valid else ["spec.budget.gracePeriod"])
+
+
+def test_evict_needs_a_limit_on_each_metric_of_the_budget() -> None:
+    quota = with_budget({"cpus": "10", "cost": "1000"}, whenSpent="Evict")
+
+    assert [fault.partition(":")[0] for fault in faults(quota)] == ["spec.metrics[cost]"]

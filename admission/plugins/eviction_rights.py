@@ -1,0 +1,67 @@
+"""Requires the verb `evict` for every write of a quota that could get a pod evicted.
+
+Setting `whenSpent: Evict` is only the obvious way. Once an administrator has set it, someone who may edit the quota
+could lower its budget, add a metric, widen its selector, lengthen its period, shorten its grace period or change its
+action to `Deny`. A list of harmless edits would have to be revisited for every new field, so the rule is simpler: any
+change to a spec that has `Evict` afterwards needs the verb. Removing `Evict` or deleting the quota doesn't.
+
+A quota also decides what its descendants select. Creating a missing parent or widening its selector brings new
+namespaces under a descendant's `Evict`, so those writes need the verb on that descendant.
+"""
+
+from collections.abc import AsyncIterator
+
+from admission.attributes import Attributes
+from admission.cluster_lookups import Rights
+from admission.plugins.lookups import QuotaTree
+from admission.quota.views import QuotaView
+from apis.garden.v1beta1.budget import EVICT, WhenSpent, declared_when_spent
+from apis.garden.v1beta1.quota import MAX_DEPTH, QUOTA, selector_of
+from apis.meta.field_errors import go_quote
+from apis.meta.resource import Resource
+from apis.meta.unstructured import at
+
+
+class EvictionRights:
+    """Checks writes of a quota with `whenSpent: Evict`, and of the selectors of its ancestors."""
+
+    def __init__(self, tree: QuotaTree, rights: Rights) -> None:
+        self._tree = tree
+        self._rights = rights
+
+    def handles(self, resource: Resource, _operation: str) -> bool:
+        return resource is QUOTA
+
+    async def validate(self, attributes: Attributes) -> None:
+        quota = attributes.obj
+        if quota is None or quota["spec"] == at(attributes.old, "spec"):
+            return
+        user = go_quote(attributes.user.name)
+        own = attributes.namespace, attributes.name
+        evicts = declared_when_spent(quota) is WhenSpent.EVICT
+        if evicts and not await self._may_evict(attributes, *own):
+            raise attributes.forbidden(
+                f"User {user} cannot write a quota with spec.budget.whenSpent: Evict: this needs the verb "
+                f"{EVICT} on the quota. Ask an administrator to make the change, or set whenSpent to Refuse"
+            )
+        if selector_of(quota) == selector_of(attributes.old):
+            return
+        async for descendant in self._evicting_descendants(*own):
+            if not await self._may_evict(attributes, descendant.namespace, descendant.name):
+                raise attributes.forbidden(
+                    f"User {user} cannot set spec.namespaceSelector: it also applies to a descendant with "
+                    f"whenSpent: Evict, so this needs the verb {EVICT} on that quota. Ask an administrator to make the change"
+                )
+
+    async def _may_evict(self, attributes: Attributes, namespace: str, name: str) -> bool:
+        user = attributes.user
+        return await self._rights.may(user, EVICT, QUOTA.group, QUOTA.plural, namespace, name)
+
+    async def _evicting_descendants(
+        self, namespace: str, name: str, levels: int = MAX_DEPTH - 1
+    ) -> AsyncIterator[QuotaView]:
+        for child in await self._tree.children(namespace, name) if levels else ():
+            if child.budget and child.budget.when_spent is WhenSpent.EVICT:
+                yield child
+            async for below in self._evicting_descendants(child.namespace, child.name, levels - 1):
+                yield below

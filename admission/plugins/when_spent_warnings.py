@@ -1,0 +1,89 @@
+"""Warns about a `whenSpent` that can have no effect, or that affects more than its author may expect."""
+
+from collections.abc import Callable, Iterator
+from itertools import islice
+from typing import Final
+
+from admission.attributes import Attributes
+from admission.enforcement import Metering
+from admission.meter_pricing.charged_metrics import meter_for
+from admission.plugins.lookups import MeteredClusters
+from apis.garden.v1beta1.budget import WhenSpent, budget_metrics, declared_when_spent
+from apis.garden.v1beta1.common import Action, action_of
+from apis.garden.v1beta1.meter import PODS, RESOURCE_CLAIMS
+from apis.garden.v1beta1.metric_names import CANONICAL, canonical_metric
+from apis.garden.v1beta1.quota import QUOTA, Scope, selector_of
+from apis.meta.resource import Resource
+from apis.meta.unstructured import at
+from apis.meta.values import Object
+
+_FIELD: Final = "spec.budget.whenSpent"
+_MAX_WARNINGS: Final = 10
+
+
+class WhenSpentWarnings:
+    """A validating plugin that refuses nothing. It is silent about a write that only changes amounts."""
+
+    def __init__(self, clusters: MeteredClusters) -> None:
+        self._clusters = clusters
+
+    def handles(self, resource: Resource, _operation: str) -> bool:
+        return resource is QUOTA
+
+    async def validate(self, attributes: Attributes) -> None:
+        quota = attributes.obj
+        if quota is None or (attributes.old and _policy(quota) == _policy(attributes.old)):
+            return
+        when_spent = declared_when_spent(quota)
+        if at(quota, "spec", "budget", "gracePeriod") and when_spent is not WhenSpent.EVICT:
+            attributes.warnings.append(
+                "spec.budget.gracePeriod: has no effect without whenSpent: Evict"
+            )
+        if when_spent is WhenSpent.REFUSE:
+            return
+        if action_of(quota) is Action.WARN:
+            attributes.warnings.append(
+                f"{_FIELD}: {when_spent} has no effect until spec.action is {Action.DENY}"
+            )
+        check = _eviction_warnings if when_spent is WhenSpent.EVICT else _expiry_warnings
+        warnings = islice(check(quota, await self._clusters.metering()), _MAX_WARNINGS)
+        attributes.warnings.extend(f"{_FIELD}: {warning}" for warning in warnings)
+
+
+def _policy(quota: Object) -> object:
+    grace = at(quota, "spec", "budget", "gracePeriod")
+    return declared_when_spent(quota), grace, action_of(quota), set(budget_metrics(quota, "spec"))
+
+
+def _eviction_warnings(quota: Object, metering: Metering) -> Iterator[str]:
+    def is_spent_by_pods(metric: str) -> bool:
+        meters = {meter_for(metric), *(meter.name for meter in metering.charging(metric))}
+        return bool(meters & {PODS, RESOURCE_CLAIMS})
+
+    if selector_of(quota) is None:
+        yield "Evict has no effect without spec.namespaceSelector, because pods inside Shoots are never evicted"
+        return
+    for name in _budgets_except(quota, is_spent_by_pods):
+        yield f"Evict has no effect on the budget for {name}, because no pod is known to spend it"
+    if quota["spec"]["scope"] == Scope.SHARED:
+        yield (
+            "with scope shared, Evict stops pods in all selected namespaces, including namespaces that have spent "
+            "very little. To evict only a team that overspends, set it on that team's own quota"
+        )
+
+
+def _expiry_warnings(quota: Object, metering: Metering) -> Iterator[str]:
+    if not metering.has_profiles:
+        yield "Expire only deletes Gardener's Shoots, so it has no effect here. To stop pods, use Evict"
+        return
+    for name in _budgets_except(quota, _is_spent_by_shoots):
+        yield f"Expire has no effect on the budget for {name}, because Shoots don't spend it"
+
+
+def _is_spent_by_shoots(metric: str) -> bool:
+    return metric in CANONICAL or metric.startswith("storage.")
+
+
+def _budgets_except(quota: Object, is_affected: Callable[[str], bool]) -> list[str]:
+    names = sorted(budget_metrics(quota, "spec"))
+    return [name for name in names if not is_affected(canonical_metric(name) or name)]

@@ -1,0 +1,86 @@
+"""Reads which pods are due to be evicted because of a spent budget, and when.
+
+The meter copies each notice into the pod's QuotaClaim, and usage reports include it. So anyone who may see a quota's
+usage sees the evictions too, without any right on pods or Events.
+"""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Final
+
+from apis.garden.v1beta1.budget import WhenSpent, when_spent_of
+from apis.garden.v1beta1.common import quota_of
+from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import own_namespace, text_at
+from apis.meta.values import Object
+from quotaapi.console.names import key_of
+from quotaapi.console.reader import Asker, QuotaKey
+from quotaapi.console.reads import ReportsRead
+from quotaapi.console.usage_reports import usage_path
+
+MAX_PODS: Final = 500
+"""The maximum number of pods that are read for one quota."""
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Eviction:
+    """A pod that will be evicted at `time`, or that is being stopped if that time has passed.
+
+    `workload` is its controller, such as `Deployment/web`, or empty. `quota` is `NAMESPACE/NAME`.
+    """
+
+    time: datetime
+    namespace: str
+    pod: str
+    workload: str
+    quota: str
+    metric: str
+
+
+@dataclass(frozen=True, slots=True)
+class Evictions:
+    """The upcoming evictions, earliest first. Unless they are `complete`, more pods have a notice."""
+
+    pods: Sequence[Eviction]
+    complete: bool
+
+
+async def read_evictions(asker: Asker, quotas: Iterable[Object]) -> Evictions:
+    """Returns the evictions that the given quotas cause. Raises KubeError.
+
+    Pass a Quota for the pods in all of its namespaces, or an AppliedQuota for those in its own namespace. Nothing is
+    sent for a quota without `whenSpent: Evict`, and reports that the user may not read are left out.
+    """
+    pods: set[Eviction] = set()
+    complete = True
+    for quota in quotas:
+        if when_spent_of(quota) is not WhenSpent.EVICT:
+            continue
+        key, path = _report_of(quota)
+        parameters = {
+            "include": "objects",
+            "fieldSelector": f"eviction.quota={'/'.join(key)}",
+            "limit": str(MAX_PODS),
+        }
+        found = await asker.fetch(ReportsRead(asker.visitor, (path,), (*parameters.items(),)))
+        pods.update(_eviction(item) for report in found.items for item in report["objects"])
+        complete = complete and found.complete
+    return Evictions(sorted(pods), complete)
+
+
+def _report_of(quota: Object) -> tuple[QuotaKey, str]:
+    if "quotaRef" in quota["spec"]:
+        return quota_of(quota), usage_path(*quota_of(quota), member_of=own_namespace(quota))
+    return key_of(quota), usage_path(*key_of(quota))
+
+
+def _eviction(item: Object) -> Eviction:
+    return Eviction(
+        time=parse_rfc3339(item["eviction"]["time"]),
+        namespace=own_namespace(item),
+        pod=text_at(item, "objectRef", "name"),
+        workload=text_at(item, "objectRef", "workload"),
+        quota=item["eviction"]["quota"],
+        metric=item["eviction"]["metric"],
+    )
