@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.quota.division_sums import Share, division_sums
-from admission.quota.views import quota_details
+from admission.quota.views import quota_view
 from apis.meta.types.quantity import NANOS
 from tests.builders import a_quota
 
@@ -23,7 +23,7 @@ def shares(draw: st.DrawFn, scopes: tuple[str, ...] = ("shared", "project")) -> 
         f"{namespace}/more": {"metrics": draw(amounts), "budget": draw(amounts), "days": 0}
         for namespace in draw(st.sets(st.sampled_from(NAMESPACES)))
     }
-    return Share(quota_details("key", quota), draw(st.sets(st.sampled_from(NAMESPACES))), grants)
+    return Share(quota_view("key", quota), draw(st.sets(st.sampled_from(NAMESPACES))), grants)
 
 
 def admitted(share: Share, metric: str, period: str | None) -> int:

@@ -9,7 +9,7 @@ from admission.attributes import Attributes, CreateAttributes, UpdateAttributes
 from admission.plugins.child_quotas import ChildQuotas
 from admission.plugins.lookups import MeteredClusters
 from admission.quota.division_sums import Share
-from admission.quota.views import QuotaView, quota_details
+from admission.quota.views import QuotaView, quota_view
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.quota import MAX_CHILDREN, QUOTA, parent_of
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
@@ -37,7 +37,7 @@ def a_part(name: str, gpus: int, *, hours: int = 0, period: str = "Month") -> Ob
 
 def view_of(quota: Object) -> QuotaView:
     metadata = quota["metadata"]
-    return quota_details(object_key("quotas", metadata["namespace"], metadata["name"]), quota)
+    return quota_view(object_key("quotas", metadata["namespace"], metadata["name"]), quota)
 
 
 class Department:

@@ -8,7 +8,7 @@ import pytest
 from admission.attributes import DeleteAttributes
 from admission.cluster_lookups import NamespacePhase
 from admission.plugins.shared_grants import SharedGrants
-from admission.quota.views import BindingView, QuotaView, quota_details
+from admission.quota.views import BindingView, QuotaView, quota_view
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
 from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
@@ -25,7 +25,7 @@ class Case:
     user: str = "member"
 
     async def quotas(self, keys: Collection[str]) -> list[QuotaView]:
-        return [quota_details(key, a_quota(scope=self.scope)) for key in keys]
+        return [quota_view(key, a_quota(scope=self.scope)) for key in keys]
 
     async def bindings_of_secret(self, _namespace: str, _name: str) -> list[BindingView]:
         return []

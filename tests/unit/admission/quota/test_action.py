@@ -6,7 +6,7 @@ import pytest
 
 from admission.quota.budget_status import expiring_metrics
 from admission.quota.spending import millis_of
-from admission.quota.views import quota_details
+from admission.quota.views import quota_view
 from admission.quota.write_rules.change import ObjectChange
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
@@ -80,7 +80,7 @@ def test_a_spent_budget_only_warns_and_expires_nothing(
     simulator.now += timedelta(hours=11)
 
     record = simulator.records[simulator.key_of(quota)]
-    view = quota_details(record.key, record.object())
+    view = quota_view(record.key, record.object())
     expiring = expiring_metrics(view, record.header, millis_of(simulator.now))
 
     assert expiring == ({"cpu"} if action == "Deny" else set())
