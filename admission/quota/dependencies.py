@@ -4,6 +4,8 @@ from collections.abc import Callable, Sequence
 from datetime import datetime
 from typing import Protocol
 
+from admission.attributes import Attributes
+from admission.quota.refusal_records import Excess
 from admission.quota.selection import Resolution
 from apis.meta.values import valueclass
 
@@ -48,7 +50,8 @@ class Dependencies:
     """The services that changes need besides stored records.
 
     `currency` is that of `cost`, or empty. `is_priced` reports whether any Meter has a price for a canonical metric.
-    `max_claims` bounds the claims of a namespace, unless it is 0.
+    `max_claims` bounds the claims of a namespace, unless it is 0. `record_refusal` is called once for each client's
+    request that exceeds a limit or a budget, unless it is a dry run. It must not wait.
     """
 
     references: ReferenceIndex
@@ -58,6 +61,7 @@ class Dependencies:
     currency: str = ""
     is_priced: Callable[[str], bool] = lambda _metric: False
     max_claims: int = 0
+    record_refusal: Callable[[Attributes, Excess], None] = lambda _attributes, _excess: None
 
 
 @valueclass

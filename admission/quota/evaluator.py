@@ -135,7 +135,8 @@ class QuotaEvaluator:
         seen = Snapshot(write.key, write.stored)
         change: ObjectChange | CountedCreate
         change = change_of(write, self.kinds, self.views, self._dependencies.references)
-        path = change.path if isinstance(change, ChargedChange) and change.uses_ledgers else None
+        charged = change if isinstance(change, ChargedChange) else None
+        path = charged.path if charged is not None and charged.uses_ledgers else None
         if isinstance(limits := attributes.relied_on.get(COUNT_LIMITS), CountLimits):
             change = CountedCreate(change, attributes, limits)
         # The store would refuse it, but only after other requests have waited for it.
@@ -147,12 +148,23 @@ class QuotaEvaluator:
             committed = await self._resolved(waiter, path)
         except errors.StatusError as refusal:
             note_refusal(refusal)
+            self._record_refusal(write, charged, refusal)
             raise
         finally:
             trace.step("transaction")
         note_write(write, self.kinds, waiter.required_keys.exclusive, committed)
         attributes.warnings.extend(change.warnings)
+        self._record_refusal(write, charged, None)
         return committed
+
+    def _record_refusal(
+        self, write: ObjectWrite, change: ChargedChange | None, outcome: errors.StatusError | None
+    ) -> None:
+        """Records a client's request that has exceeded a quota. A batch can't, since it may be evaluated again."""
+        if change is None or write.attributes.dry_run or write.fencing_token is not None:
+            return
+        if (excess := change.excess(outcome)) is not None:
+            self._dependencies.record_refusal(write.attributes, excess)
 
     async def admit_change(
         self,

@@ -8,6 +8,7 @@
 ~days/{date}/{account}                            the spending of one day (`admission.quota.history`)
 ~members/{month}/{namespace}/{name}/{account}     an index of the accounts that have spent under a quota
 ~corrected/{date}/{namespace}                     the sum of the Corrections of one day
+~refusals/{date}/{namespace}                      the refusals of one day (`admission.quota.refusal_records`)
 .internal/selectors                               written by each change of a quota's selector
 .internal/lifetimes/{namespace}/{name}            work: a quota's lifetime has to reach its clusters
 .internal/lifetimes/{namespace}/{name}/{resource}/{namespace}/{name}    the same for one binding's clusters
@@ -30,6 +31,7 @@ RETIRED_SPENDING = f"{UNCACHED}spending/"
 DAYS = f"{UNCACHED}days/"
 MEMBERS = f"{UNCACHED}members/"
 CORRECTED = f"{UNCACHED}corrected/"
+REFUSALS = f"{UNCACHED}refusals/"
 
 
 def object_key(resource: str, namespace: str, name: str) -> str:
@@ -109,6 +111,11 @@ def members_prefix(day: date, quota: str = "") -> str:
 def corrected_key(day: date, namespace: str = "") -> str:
     """Return the key of the sum of a day's Corrections in a namespace, or the prefix for all namespaces."""
     return f"{CORRECTED}{day.isoformat()}/{namespace}"
+
+
+def refusals_key(day: date, namespace: str = "") -> str:
+    """Return the key of a day's refusals in a namespace, or the prefix for all namespaces."""
+    return f"{REFUSALS}{day.isoformat()}/{namespace}"
 
 
 def count_marker_key(resource: str, namespace: str) -> str:

@@ -10,10 +10,10 @@ A query tries them from the widest to the narrowest. Someone who may only read s
 the top-most ones. Those bills may overlap, so clients show them one after the other and never add them up.
 """
 
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from dataclasses import dataclass, replace
 from datetime import date
-from typing import Final
+from typing import Final, TypeVar
 
 from apis.garden.v1beta1.bill import BILL, BY_NAMESPACE, DAY
 from apis.garden.v1beta1.quota import parent_of
@@ -25,6 +25,8 @@ from quotaapi.console.reader import Asker, QuotaKey, own_quotas
 from quotaapi.console.reads import BillRead
 from quotaapi.console.usage_reports import usage_path
 from quotaapi.kube.errors import Forbidden
+
+T = TypeVar("T")
 
 PRESENT: Final = DayRange(date(2999, 12, 31), date(2999, 12, 31))
 """A period without any spending. Its bill has the present usage and the server's time, and reads no history."""
@@ -106,7 +108,14 @@ async def read_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> l
 
 
 async def read_quota_bills(asker: Asker, query: BillQuery, *, past: bool = False) -> list[Bill]:
-    """Returns a bill for each of the person's own quotas that is not below another quota that they may read.
+    """Returns a bill for each of the person's own quotas that is not below another quota that they may read."""
+    return await read_topmost_quotas(
+        asker, lambda quota: read_bill(asker, replace(query, quota=quota), past=past)
+    )
+
+
+async def read_topmost_quotas(asker: Asker, read: Callable[[QuotaKey], Awaitable[T]]) -> list[T]:
+    """Returns the result of `read` for each of the person's own quotas, unless it succeeds for a quota above.
 
     Their parents are tried first, because department admins may read the usage of the quota that they divide, even
     though they cannot list it.
@@ -114,15 +123,15 @@ async def read_quota_bills(asker: Asker, query: BillQuery, *, past: bool = False
     parents = {key_of(quota): parent_of(quota) for quota in await own_quotas(asker)}
     outside = {parent for parent in parents.values() if parent and parent not in parents}
     waiting = sorted({*outside, *(key for key, parent in parents.items() if not parent)})
-    bills = []
+    answers = []
     while waiting:
         key = waiting.pop(0)
-        bill = await if_readable(read_bill(asker, replace(query, quota=key), past=past))
-        if bill is None:
+        answer = await if_readable(read(key))
+        if answer is None:
             waiting += sorted(child for child, parent in parents.items() if parent == key)
         else:
-            bills.append(bill)
-    return bills
+            answers.append(answer)
+    return answers
 
 
 async def _first_allowed(asker: Asker, query: BillQuery, extra: dict[str, str], past: bool) -> Bill:

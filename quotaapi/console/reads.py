@@ -1,4 +1,4 @@
-"""The kinds of reads: lists, UsageReports and bills. Each is a value, so the web UI can use it as a key of its cache."""
+"""The kinds of reads: lists, UsageReports, bills and refusals. Each is a value, so the web UI can use it as a key of its cache."""
 
 import asyncio
 from collections.abc import Mapping
@@ -141,4 +141,28 @@ class BillRead:
         return Listing(body["items"], next_page=body["metadata"].get("continue", ""))
 
 
-Read = ListRead | ReportsRead | BillRead
+@dataclass(frozen=True, slots=True)
+class RefusalsRead:
+    """A request for refusals, from the resource `refusals` or from a UsageReport.
+
+    With the parameter `limit`, only the first page is read.
+    """
+
+    visitor: Caller
+    path: str
+    parameters: tuple[tuple[str, str], ...]
+    past: bool = False
+
+    async def send(self) -> Listing:
+        """Raises KubeError."""
+        query = dict(self.parameters)
+        items: list[Object] = []
+        while True:
+            body = (await call(self.visitor.client, "GET", self.path, query=query)).body
+            items += body["refusals"] if "refusals" in body else body["items"]
+            query["continue"] = body.get("continue") or body["metadata"].get("continue", "")
+            if not query["continue"] or "limit" in query:
+                return Listing(items, complete=not query["continue"])
+
+
+Read = ListRead | ReportsRead | BillRead | RefusalsRead

@@ -6,6 +6,8 @@ usually set right soon after a start. Whichever replica leads at midnight (UTC) 
 
 Retired spending (`admission.quota.spending_ledgers`) is removed only after the history of its last day is gone, so it is
 protected from a wrong clock too.
+
+Old refusals (`admission.quota.refusal_records`) are removed at the same time. They are only statistics, so they all go at once.
 """
 
 from collections.abc import Sequence
@@ -17,12 +19,15 @@ from admission.quota.spending import day_of, millis_of, spending_of
 from apis.garden.storage_keys import (
     DAYS,
     MEMBERS,
+    REFUSALS,
     RETIRED_SPENDING,
     corrected_key,
     days_prefix,
     members_prefix,
     parse_day_key,
+    refusals_key,
 )
+from apis.garden.v1beta1 import refusal
 from apis.garden.v1beta1.correction import CORRECTION, DATE_INDEX
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Delete, Transaction
@@ -52,6 +57,7 @@ class _HistoryPruning:
             self._dates_left = DATES_PER_DAY
         self._today = today
         if self._dates_left:
+            await self._remove_all(REFUSALS, refusals_key(today - timedelta(refusal.KEPT_DAYS)))
             await self._prune(today - timedelta(KEPT_DAYS))
             self._dates_left = 0
         # Return a delay rather than a time, so that a clock that jumps ahead doesn't start pruning at once.
@@ -93,9 +99,10 @@ class _HistoryPruning:
         async for page in read_pages(self._context.backend, RETIRED_SPENDING, revision=revision):
             await self._remove([record for record in page if _last_day(record) < first_kept])
 
-    async def _remove_all(self, prefix: str) -> None:
-        revision = await self._context.backend.current_revision()
-        async for page in read_pages(self._context.backend, prefix, revision=revision):
+    async def _remove_all(self, prefix: str, end_before: str = "") -> None:
+        backend = self._context.backend
+        revision = await backend.current_revision()
+        async for page in read_pages(backend, prefix, revision=revision, end_before=end_before):
             await self._remove(page)
 
     async def _remove(self, records: Sequence[Record]) -> None:

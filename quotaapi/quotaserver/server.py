@@ -5,6 +5,7 @@ from collections.abc import Callable, Coroutine, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
+from itertools import chain
 from typing import Any
 
 from prometheus_client import Metric
@@ -18,7 +19,14 @@ from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.scheduler import QUEUE_NAME
 from admission.quota.view_cache import ViewCache
 from admission.shoots.reviewer import ShootReviewer
-from apis.garden.v1beta1.register import API_GROUP, APPLIED_QUOTA, BILL, QUOTA_REVIEW, SHOOT
+from apis.garden.v1beta1.register import (
+    API_GROUP,
+    APPLIED_QUOTA,
+    BILL,
+    QUOTA_REVIEW,
+    REFUSAL,
+    SHOOT,
+)
 from apis.meta import metrics
 from quotaapi.apiserver.composition import lifecycle
 from quotaapi.apiserver.composition.server import Implementation, Server
@@ -32,6 +40,8 @@ from quotaapi.quotaserver.computed.applied_quota_rest import AppliedQuotaRest
 from quotaapi.quotaserver.computed.bill_rest import BillRest
 from quotaapi.quotaserver.computed.biller import Biller
 from quotaapi.quotaserver.computed.quota_review_rest import QuotaReviewRest
+from quotaapi.quotaserver.computed.refusal_reader import RefusalReader
+from quotaapi.quotaserver.computed.refusal_rest import RefusalRest
 from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
 from quotaapi.quotaserver.config import QuotaConfig
 from quotaapi.quotaserver.lookups import (
@@ -43,6 +53,7 @@ from quotaapi.quotaserver.lookups import (
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from quotaapi.quotaserver.quota_metrics import quota_metrics
+from quotaapi.quotaserver.refusal_recorder import RefusalRecorder
 from quotaapi.quotaserver.resource_quotas import RESOURCE_QUOTAS, ClusterResourceQuotas
 from quotaapi.quotaserver.restore_guard import GuardedClaimKind
 from quotaapi.quotaserver.subresources.approval import approval
@@ -99,6 +110,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
     resolver = SelectionResolver(
         reader, transactor, server.sources.namespaces, views, config.billing_labels
     )
+    recorder = RefusalRecorder(reader, transactor, server.clock)
     dependencies = Dependencies(
         CacheReferenceIndex(reader),
         resolver,
@@ -107,6 +119,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         config.currency,
         PricedMetrics(reader).includes,
         max_claims=config.max_claims_per_namespace,
+        record_refusal=recorder.record,
     )
     evaluator = _evaluator(config, server, dependencies, views)
     quota = LimitRangeTracker(MeasuredAdmission("QuotaAdmission", evaluator), newest)
@@ -134,11 +147,21 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         rests={**{plural: Store(options) for plural, options in clients.items()}, **computed},
         post_start=partial(post_start, parts),
         subresources=_subresources(reporter, server.serving.access.references),
-        admission=evaluator.run,
+        admission=partial(_run_admission, evaluator, recorder),
         close_admission=evaluator.close,
         collectors=[_QueueCollector(evaluator)],
-        slow_metrics=partial(quota_metrics, reader, config.metrics_per_project, server.clock),
+        slow_metrics=lambda: chain(
+            quota_metrics(reader, config.metrics_per_project, server.clock), recorder.metrics()
+        ),
     )
+
+
+async def _run_admission(evaluator: QuotaEvaluator, recorder: RefusalRecorder) -> None:
+    """Runs quota admission until it is closed, and then stores its last refusals."""
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(recorder.run(), name="refusal recorder")
+        await evaluator.run()
+        recorder.close()
 
 
 def _evaluator(
@@ -209,10 +232,12 @@ def computed_kinds(
         shoots.transactor, dependencies, views, max_object_bytes=max_object_bytes
     )
     bounds = LimitRanger(newest, newest, newest).bounds if limit_ranges else _unbounded
+    refusals = RefusalReader(biller.backend, biller.namespaces)
     return {
         APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies, resolver, metered),
         BILL.plural: BillRest(biller, dependencies.clock),
         QUOTA_REVIEW.plural: QuotaReviewRest(shoots, reviewer, bounds),
+        REFUSAL.plural: RefusalRest(shoots.reader, refusals, dependencies.clock),
     }
 
 

@@ -23,6 +23,7 @@ from quotaapi.quotaserver.computed.biller import Biller
 from quotaapi.quotaserver.lookups import CacheReferenceIndex, NewestRecords
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
+from quotaapi.quotaserver.refusal_recorder import RefusalRecorder
 from quotaapi.quotaserver.server import computed_kinds
 from storage.interface import Reader
 from storage.stack import build
@@ -50,6 +51,8 @@ class StoredRegistry:
     resolver: SelectionResolver
     biller: Biller
     evaluator: QuotaEvaluator
+    recorder: RefusalRecorder
+    """It stores refusals only when a test calls `flush`."""
 
 
 @asynccontextmanager
@@ -77,7 +80,10 @@ async def a_stored_registry(
     resolver = SelectionResolver(
         stack.reader, stack.transactor, namespaces, ViewCache(), BILLING_LABELS
     )
-    dependencies = Dependencies(CacheReferenceIndex(stack.reader), resolver, clock, new_uid)
+    recorder = RefusalRecorder(stack.reader, stack.transactor, clock)
+    dependencies = Dependencies(
+        CacheReferenceIndex(stack.reader), resolver, clock, new_uid, record_refusal=recorder.record
+    )
     evaluator = QuotaEvaluator(stack.transactor, dependencies, CHARGED_KINDS)
     offload = ThreadOffload()
     stores = {
@@ -122,7 +128,15 @@ async def a_stored_registry(
     try:
         assert await stack.reflector.wait_until_synced(10.0)
         yield StoredRegistry(
-            served, backend, stack.reader, dependencies, namespaces, resolver, biller, evaluator
+            served,
+            backend,
+            stack.reader,
+            dependencies,
+            namespaces,
+            resolver,
+            biller,
+            evaluator,
+            recorder,
         )
     finally:
         for task in tasks:

@@ -12,6 +12,7 @@ from apis.meta.values import Object
 from tests.builders import a_binding, a_profile, a_quota, a_shoot, an_object
 from tests.fuzz.wire import Answer, Wire, request
 from tests.harness.api import path_of
+from tests.harness.etcd import count_writes
 from tests.harness.server import GROUP_PATH, ServerProcess
 
 SEED: Final[tuple[Object, ...]] = (
@@ -68,9 +69,8 @@ class Target:
                 self.wire.send(request("DELETE", path), method="DELETE")
 
     def revision(self) -> int:
-        """The current revision of etcd, which increases with every write."""
-        answer = self._etcd.post(f"{self._etcd_url}/v3/kv/range", json={"key": "AA=="}, timeout=10)
-        return int(answer.json()["header"]["revision"])
+        """A number that increases with every write of an object or a ledger."""
+        return count_writes(self._etcd_url, self._etcd)
 
     def check(
         self, answer: Answer | None, before: int, *, reads: bool, of_many: bool = False

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import requests
 
+from apis.garden.storage_keys import REFUSALS
 from apis.meta.encoding.codec import decode_json
 from quotaapi.cli.verify import command as verify_command
 from tests.etcd_process import EtcdProcess
@@ -60,6 +61,17 @@ def current_revision(etcd_url: str) -> int:
         # Any read returns the revision; key "\0" does not exist.
         answer = session.post(f"{etcd_url}/v3/kv/range", json={"key": "AA=="}, timeout=10).json()
     return int(answer["header"]["revision"])
+
+
+def count_writes(etcd_url: str, session: requests.Session | None = None) -> int:
+    """Returns a number that grows with every write, except those of refusals, which are stored at any later time."""
+    prefix = f"/registry/{REFUSALS}"
+    keys = {"key": _base64(prefix), "range_end": _base64(prefix[:-1] + "0"), "keys_only": True}
+    with requests.Session() as own:
+        own.trust_env = False
+        answer = (session or own).post(f"{etcd_url}/v3/kv/range", json=keys, timeout=10).json()
+    of_refusals = sum(int(stored["version"]) for stored in answer.get("kvs", ()))
+    return int(answer["header"]["revision"]) - of_refusals
 
 
 def most_keys(etcd_url: str, prefix: str, since: int) -> int:

@@ -12,6 +12,7 @@ from admission.quota.balances import Balances, QuotaAccount
 from admission.quota.charged_kind import ChargedKind, Cost
 from admission.quota.dependencies import NO_KEYS, RequiredKeys
 from admission.quota.refusal import refusal
+from admission.quota.refusal_records import Excess
 from admission.quota.usage import Usage, decode, difference, without_adjustments
 from admission.quota.view_cache import ViewCache
 from admission.quota.write_rules.change import ObjectChange
@@ -38,7 +39,7 @@ class Judgement:
 
     `cost` is None if nothing was priced. `asked` is checked against the limits, and `added` is
     posted to the ledgers. `refusal` builds the error; it is None if the quotas allow the write.
-    `tolerated` are the shortages of quotas that only warn.
+    `refused` are the shortages behind that error, and `tolerated` those of quotas that only warn.
     """
 
     cost: Cost | None
@@ -47,6 +48,7 @@ class Judgement:
     added: Usage
     refusal: Callable[[], StatusError] | None = None
     tolerated: Sequence[Shortage] = ()
+    refused: Sequence[Shortage] = ()
 
     def warnings(self) -> list[str]:
         texts = (account.warn(self.asked, self.tolerated) for account in self.accounts)
@@ -71,24 +73,45 @@ class ChargedChange(ObjectChange):
         creates = self._old is None
         self.path = ChargePath(attributes.namespace, self._bindings, reads, views, creates=creates)
         self.uses_ledgers = obj is None or self._needs_check(obj)
+        self._excess: Excess | None = None
+        self._refusal: StatusError | None = None
 
     def required_keys(self, known: Mapping[str, Snapshot], /) -> RequiredKeys:
         return self.path.required_keys(known) if self.uses_ledgers else NO_KEYS
 
     def apply(self, balances: Balances, *, enter: bool) -> None:
         self.warnings = ()
+        self._excess = None
+        self._refusal = None
         if not self.uses_ledgers or (self._obj is None and not enter):
             super().apply(balances, enter=enter)
             return
         balances.read(self.key)
         judgement = self.judge(balances)
+        self._excess = self._excess_of(judgement, balances)
         if judgement.refusal is not None:
-            raise judgement.refusal()
+            self._refusal = judgement.refusal()
+            raise self._refusal
         self.warnings = judgement.warnings()
         if enter:
             count = (self._obj is not None) - (self._old is not None)
             self.path.charge(balances, judgement.added, count=count)
             self._store(balances, self._header if judgement.cost is None else judgement.cost.header)
+
+    def excess(self, outcome: StatusError | None) -> Excess | None:
+        """Returns the limits and budgets that decided the request, if any. `outcome` is its error, or None if it succeeded.
+
+        Only the last evaluation counts, and only if the request did not fail for another reason afterwards.
+        """
+        return self._excess if outcome is self._refusal else None
+
+    def _excess_of(self, judgement: Judgement, balances: Balances) -> Excess | None:
+        if not (judgement.tolerated if judgement.refusal is None else judgement.refused):
+            return None
+        selection = balances.namespace_ledger(self.path.namespace).selection
+        quotas = [account.quota for account in judgement.accounts]
+        uid = selection.uid if selection is not None else ""
+        return Excess(judgement.refused, judgement.tolerated, quotas, uid)
 
     def judge(self, balances: Balances, variant: Object | None = None) -> Judgement:
         """Compares the write with the quotas, and enters nothing.
@@ -112,6 +135,7 @@ class ChargedChange(ObjectChange):
         accounts = self.path.accounts(balances)
         objections = self._kind.objections(self._attributes, obj, cost, accounts)
         refuse = None
+        refused: list[Shortage] = []
         needs_room = not cost.exempt and max(asked.values(), default=0) > 0
         if why := self._blocked(balances, needs_room=needs_room):
             refuse = partial(self._attributes.forbidden, why)
@@ -132,7 +156,7 @@ class ChargedChange(ObjectChange):
         tolerated = [
             found for account in accounts for found in account.tolerate(checked, prolonged)
         ]
-        return Judgement(cost, accounts, asked, added, refuse, tolerated)
+        return Judgement(cost, accounts, asked, added, refuse, tolerated, refused)
 
     def _needs_check(self, obj: Object) -> bool:
         return self._old is None or self._kind.needs_check(self._attributes, obj)

@@ -16,7 +16,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 from urllib.parse import quote, unquote
 
 from apis.garden.v1beta1.amounts import shown_amount
@@ -83,6 +83,7 @@ class _QuotaMetric:
 class ExceededLimit(_QuotaMetric):
     """A limit that has no room: what the write adds, what was used before, and the limit, in nanos."""
 
+    reason: ClassVar[str] = QUOTA_EXCEEDED
     requested: int
     used: int
     limited: int
@@ -97,7 +98,7 @@ class ExceededLimit(_QuotaMetric):
         pairs = self._pairs(
             self.currency, requested=self.requested, used=self.used, limited=self.limited
         )
-        return Cause(QUOTA_EXCEEDED, self.field, pairs + self.recourse.pairs())
+        return Cause(self.reason, self.field, pairs + self.recourse.pairs())
 
     def flag(self) -> str:
         """Returns the flag of `kubectl quota request` that asks for what is missing."""
@@ -116,6 +117,7 @@ class ExhaustedBudget(_QuotaMetric):
     `renews_at` is None if it never renews.
     """
 
+    reason: ClassVar[str] = BUDGET_SPENT
     spent: int
     budget: int
     renews_at: datetime | None
@@ -126,7 +128,7 @@ class ExhaustedBudget(_QuotaMetric):
         pairs = self._pairs(self.currency, spent=self.spent, budget=self.budget)
         if self.renews_at is not None:
             pairs += f",renewsAt={format_rfc3339(self.renews_at)}"
-        return Cause(BUDGET_SPENT, self.field, pairs + self.recourse.pairs())
+        return Cause(self.reason, self.field, pairs + self.recourse.pairs())
 
     def flag(self) -> str:
         """Returns the flag of `kubectl quota request`. Only the user knows how much longer the work will take."""
@@ -145,13 +147,14 @@ class ExhaustedBudget(_QuotaMetric):
 class TooFastForBudget(_QuotaMetric):
     """A budget that one write would spend whole within a minute. `requested` is in nanos, `budget` in nanos times hours."""
 
+    reason: ClassVar[str] = BUDGET_TOO_SMALL
     requested: int
     budget: int
     currency: str = ""
 
     def cause(self) -> Cause:
         pairs = self._pairs(self.currency, requested=self.requested, budget=self.budget)
-        return Cause(BUDGET_TOO_SMALL, self.field, pairs)
+        return Cause(self.reason, self.field, pairs)
 
     def __str__(self) -> str:
         requested, budget = (

@@ -11,6 +11,7 @@ from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM as QUOTA_CLAIM
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST as QUOTA_REQUEST
 from apis.garden.v1beta1.quotareview import QUOTA_REVIEW as QUOTA_REVIEW
 from apis.garden.v1beta1.quotausage import QUOTA_USAGE as QUOTA_USAGE
+from apis.garden.v1beta1.refusal import REFUSAL as REFUSAL
 from apis.garden.v1beta1.secretbindings import CROSS_SECRET_BINDING as CROSS_SECRET_BINDING
 from apis.garden.v1beta1.secretbindings import PRIVATE_SECRET_BINDING as PRIVATE_SECRET_BINDING
 from apis.garden.v1beta1.secretbindings import SECRET_BINDING as SECRET_BINDING
@@ -32,6 +33,7 @@ RESOURCES: tuple[Resource, ...] = (
     QUOTA_REQUEST,
     QUOTA_REVIEW,
     QUOTA_USAGE,
+    REFUSAL,
     SECRET_BINDING,
     SHOOT,
     SHOOT_LIMIT_RANGE,

@@ -1,7 +1,7 @@
 """UsageReport: who uses a quota at present. The subresource `usage` returns it.
 
 `quotas/NAME/usage` reports on all projects, and `appliedquotas/NAME/usage` only on the namespace of the request.
-The former can also include the quota's bill, for people who have no right to read the bills of its namespaces.
+The former can also include the quota's bill or its refusals, for people who have no right to read those of its namespaces.
 """
 
 from typing import Final
@@ -21,6 +21,7 @@ from apis.garden.v1beta1.division_sums import SUMS
 from apis.garden.v1beta1.quota import QUOTA, SCOPES
 from apis.garden.v1beta1.quotaclaim import INACTIVE, PENDING, QUOTA_CLAIM, RUNNING, STATE_DOC
 from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
+from apis.garden.v1beta1.refusal import DEFAULT_DAYS, REFUSAL_FIELDS
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, CROSS_SECRET_BINDING
 from apis.meta.resource import Resource
 from apis.meta.schema.common_fields import namespace_name, object_name
@@ -48,6 +49,9 @@ LISTS: Final = (GROUPS, "projects", "requests", "bindings", DESCENDANTS, "object
 
 BILL: Final = "bill"
 """The value of the parameter `include` that adds the field of this name. Pages return it after the lists."""
+
+REFUSALS: Final = "refusals"
+"""The value of the parameter `include` that returns the field of this name instead of all other parts."""
 
 WORKLOAD: Final = "workload"
 CREATOR: Final = "creator"
@@ -78,7 +82,8 @@ PARAMETERS: Final = {
     "groupBy": (
         "string",
         f"Add up the objects in `{GROUPS}`, by `{WORKLOAD}`, `{CREATOR}` or `{LABEL_PREFIX}KEY`. "
-        f"With `include={BILL}`, group the bill instead: by `{BY_NAMESPACE}`, `{LABEL_PREFIX}KEY` or `{BY_QUOTA}`.",
+        f"With `include={BILL}`, group the bill instead: by `{BY_NAMESPACE}`, `{LABEL_PREFIX}KEY` or `{BY_QUOTA}`. "
+        f"With `include={REFUSALS}`, add up the refusals by `{BY_NAMESPACE}` or `{BY_QUOTA}`.",
     ),
     "sortBy": (
         "string",
@@ -88,7 +93,8 @@ PARAMETERS: Final = {
     "include": (
         "string",
         f"The parts to return, separated by commas: {', '.join((*LISTS, BILL))}. Defaults to all lists; "
-        "with `groupBy` to the groups, and otherwise with `sortBy` to the objects.",
+        "with `groupBy` to the groups, and otherwise with `sortBy` to the objects. "
+        f"`{REFUSALS}` cannot be combined with other parts.",
     ),
     "limit": (
         "integer",
@@ -99,8 +105,14 @@ PARAMETERS: Final = {
     **{
         name: (kind, f"Only for `include={BILL}`. {description}")
         for name, (kind, description) in BILL_PARAMETERS.items()
-        if name in ("from", "to", "interval", "metrics")
+        if name in ("interval", "metrics")
     },
+    "from": (
+        "string",
+        f"The first day of the bill or of the refusals, in UTC. By default, a bill covers the month of `to`, "
+        f"and refusals cover {DEFAULT_DAYS} days.",
+    ),
+    "to": ("string", "The last day of the bill or of the refusals, in UTC. Defaults to today."),
 }
 """The query parameters, each with its type and description."""
 
@@ -216,6 +228,11 @@ USAGE_REPORT: Final = Struct(
             doc=f"The days that belong to this quota, if `include` has `{BILL}`. Days of an earlier quota "
             "with the same name are left out. It names only this quota and its descendants.",
             fields=BILL_FIELDS,
+        ),
+        REFUSALS: ListOf(
+            doc=f"The refusals by this quota and its descendants, newest first, if `include` is `{REFUSALS}`. "
+            "Those of an earlier quota with the same name are left out.",
+            items=Struct(doc="A Refusal.", fields={"metadata": _METADATA, **REFUSAL_FIELDS}),
         ),
         "continue": String(
             doc="Present if the report goes on in another page. Pass it as the parameter `continue`. "

@@ -79,12 +79,12 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> BillQue
 
     `continue_token` is that of the previous page, which is the first day of the next one.
     """
-    last = _date(given, "to") or now.date()
-    first = _date(given, "from") or last.replace(day=1)
+    last = date_parameter(given, "to") or now.date()
+    first = date_parameter(given, "from") or last.replace(day=1)
     if first > last:
         raise invalid("from", first.isoformat(), f"no later than the last day, {last}")
     if continue_token:
-        following = _parsed_date(continue_token)
+        following = parsed_date(continue_token)
         if following is None or following > last:
             raise invalid("continue", continue_token, "the token of the previous page")
         first = following
@@ -102,7 +102,7 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> BillQue
         group_by=group_by,
         by_day=interval == DAY,
         namespace=namespace_parameter(given, "namespace"),
-        quota=_quota(query.first(given, "quota")),
+        quota=quota_parameter(given),
         metrics=frozenset(metric_parameter("metrics", name) for name in metrics),
         objects=_object_grouping(given),
         proposed=_proposed_prices(given),
@@ -174,22 +174,26 @@ def _proposed_prices(given: Query) -> ProposedPrices | None:
     return ProposedPrices(meter, spec["prices"])
 
 
-def _quota(text: str) -> str:
+def quota_parameter(given: Query) -> str:
+    """Returns the parameter `quota` as `namespace/name`, or an empty string. Raises 400."""
+    text = query.first(given, "quota")
     namespace, _, name = text.partition("/")
     if text and (dns1123_label(namespace) or dns1123_subdomain(name)):
         raise invalid("quota", text, "the namespace and name of a quota, such as platform/research")
     return text
 
 
-def _date(given: Query, parameter: str) -> date | None:
+def date_parameter(given: Query, parameter: str) -> date | None:
+    """Returns the day that a parameter names, or None if it is absent. Raises 400."""
     text = query.first(given, parameter)
-    parsed = _parsed_date(text)
+    parsed = parsed_date(text)
     if text and parsed is None:
         raise invalid(parameter, text, "a day such as 2026-11-09")
     return parsed
 
 
-def _parsed_date(text: str) -> date | None:
+def parsed_date(text: str) -> date | None:
+    """Returns a day such as 2026-11-09, or None if the text is not one."""
     with suppress(ValueError):
         if _DATE.fullmatch(text):
             return date.fromisoformat(text)

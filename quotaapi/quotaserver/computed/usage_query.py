@@ -6,6 +6,7 @@ from datetime import datetime
 from apis.meta.types.selectors import FieldSelector
 from apis.meta.values import valueclass
 from quotaapi.quotaserver.computed.bill_query import BillQuery
+from quotaapi.quotaserver.computed.refusal_query import RefusalQuery
 
 Position = tuple[str, ...]
 """The place of an item in its list: its project and, unless it is one, its resource and name.
@@ -33,3 +34,5 @@ class UsageQuery:
     limit: int
     start: str
     after: Position
+    refusals: RefusalQuery | None = None
+    """If this is set, the report has no other part."""

@@ -32,7 +32,7 @@ from apis.garden.v1beta1.bill import GROUPS
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.register import APPLIED_QUOTA, BY_PLURAL, QUOTA, QUOTA_REQUEST, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.garden.v1beta1.usagereport import BILL, DESCENDANTS, KIND, LISTS
+from apis.garden.v1beta1.usagereport import BILL, DESCENDANTS, KIND, LISTS, REFUSALS
 from apis.meta import errors
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
@@ -46,6 +46,7 @@ from quotaapi.quotaserver.computed.biller import Biller
 from quotaapi.quotaserver.computed.descendants import Descendants
 from quotaapi.quotaserver.computed.ledger_indexes import selected_ledgers
 from quotaapi.quotaserver.computed.object_groups import RankedGroups
+from quotaapi.quotaserver.computed.refusal_reader import RefusalReader
 from quotaapi.quotaserver.computed.shares import reported_sums
 from quotaapi.quotaserver.computed.usage_objects import Items, position_of
 from quotaapi.quotaserver.computed.usage_query import Position, UsageQuery
@@ -83,6 +84,7 @@ class UsageReporter:
         self._biller = biller
         self._reader: Reader = biller.reader
         self._views = biller.views
+        self._refusal_reader = RefusalReader(biller.backend, biller.namespaces)
         self._dependencies = dependencies
         self._resolver = resolver
 
@@ -181,7 +183,18 @@ class UsageReporter:
             report |= groups.summary(following[1:] if following[:1] == (GROUPS,) else None)
         if following:
             return report | {"continue": "/".join(following)}
+        report |= await self._refusals(users.quota, query)
         return report | await self._bill(users.quota, query)
+
+    async def _refusals(self, quota: QuotaView, query: UsageQuery) -> Object:
+        """Returns the field `refusals` if it was requested, and the field `continue` if there is another page."""
+        if query.refusals is None:
+            return {}
+        name = f"{quota.namespace}/{quota.name}"
+        asked = replace(query.refusals, namespace=query.project, quota=name, quota_uid=quota.uid)
+        page = await self._refusal_reader.page(asked)
+        following = {"continue": page.continue_token} if page.continue_token else {}
+        return {REFUSALS: list(page.items), **following}
 
     async def _bill(self, quota: QuotaView, query: UsageQuery) -> Object:
         """Returns the field `bill` if it was requested, and the field `continue` if the bill has another page."""

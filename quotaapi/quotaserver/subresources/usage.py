@@ -19,6 +19,7 @@ from apis.garden.v1beta1.usagereport import (
     MAX_LIMIT,
     OBJECT_FIELDS,
     PARAMETERS,
+    REFUSALS,
     is_grouping,
 )
 from apis.meta.types.selectors import FieldSelector
@@ -39,6 +40,7 @@ from quotaapi.quotaserver.computed.bill_query import (
     namespace_parameter,
     refuse_unknown,
 )
+from quotaapi.quotaserver.computed.refusal_query import refusal_query
 from quotaapi.quotaserver.computed.usage_query import UsageQuery
 from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
 
@@ -68,6 +70,10 @@ async def own_usage(
         raise invalid("project", asked.project, "the namespace of the request, or absent")
     if asked.bill is not None:
         raise invalid("include", BILL, "one of the lists. For a namespace's bill, list its bills")
+    if asked.refusals is not None:
+        raise invalid(
+            "include", REFUSALS, "one of the lists. List the namespace's refusals instead"
+        )
     include = {GROUPS, "projects", "objects"}.intersection(asked.include)
     own = replace(asked, project=info.namespace, include=include)
     return _respond(exchange, representation, await reporter.of_applied_quota(info.name, own))
@@ -81,6 +87,10 @@ def _respond(exchange: Exchange, representation: Representation, report: Object)
 def usage_query(given: Query, now: datetime) -> UsageQuery:
     """Decodes `apis.garden.v1beta1.usagereport.PARAMETERS`. Raises a 400 that names the wrong one."""
     token = query.first(given, "continue")
+    if query.first(given, "include") == REFUSALS:
+        refuse_unknown(given, ("include", "project", "from", "to", "groupBy"))
+        whole = usage_query({"project": given.get("project", [])}, now)
+        return replace(whole, include=(), refusals=refusal_query(given, now, token))
     start, *after = (token or LISTS[0]).split("/")
     if start not in _PARTS:
         raise invalid("continue", token, "the field continue of the previous page")
@@ -131,5 +141,5 @@ def _fields(text: str) -> FieldSelector:
 def _parts(text: str) -> set[str]:
     parts = set(text.split(",") if text else LISTS)
     if unknown := parts.difference(_PARTS):
-        raise invalid("include", min(unknown), f"one of {', '.join(_PARTS)}")
+        raise invalid("include", min(unknown), f"one of {', '.join(_PARTS)}, or {REFUSALS} alone")
     return parts

@@ -11,7 +11,7 @@ import pytest_asyncio
 
 from tests.builders import a_binding, a_shoot, a_worker, an_object
 from tests.harness.api import Api, Object
-from tests.harness.etcd import current_revision
+from tests.harness.etcd import count_writes
 from tests.integration.quotas.review_cases import (
     NAMESPACE,
     WORLD,
@@ -64,9 +64,9 @@ async def test_review_dry_run_and_write_agree(world: Api, etcd_url: str) -> None
     for _ in range(EVERYDAY_CASES):
         await cases.disturb(world)
         shoot = cases.shoot()
-        before = current_revision(etcd_url)
+        before = count_writes(etcd_url)
         status = await review(world, shoot)
-        assert current_revision(etcd_url) == before
+        assert count_writes(etcd_url) == before
         await compare(world, shoot, status, outcomes)
 
     assert_varied(outcomes)

@@ -141,14 +141,18 @@ def test_a_subresource_is_documented_with_its_own_kind(document) -> None:
     assert {"metadata", "size"} <= set(definitions(document)[f"{PREFIX}Scale"]["properties"])
 
 
-def test_only_the_lists_of_bills_take_their_parameters() -> None:
+def test_only_the_lists_of_bills_and_refusals_take_their_parameters() -> None:
     def takes_group_by(operations: Object) -> bool:
         parameters = operations.get("get", {}).get("parameters", ())
         return any(parameter["name"] == "groupBy" for parameter in parameters)
 
     paths = {path for path, operations in V3["paths"].items() if takes_group_by(operations)}
 
-    assert paths == {f"{GROUP_PATH}/bills", f"{GROUP_PATH}/namespaces/{{namespace}}/bills"}
+    assert paths == {
+        f"{GROUP_PATH}/{place}{plural}"
+        for place in ("", "namespaces/{namespace}/")
+        for plural in ("bills", "refusals")
+    }
 
 
 def test_a_patch_offers_its_media_types_and_says_what_kubectl_looks_for() -> None:

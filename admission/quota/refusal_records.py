@@ -1,0 +1,182 @@
+"""The stored record of refusals: one for each namespace and day, under `~refusals/{date}/{namespace}`.
+
+**Each request is counted in exactly one row,** so rows add up to the number of requests. A request can exceed several
+limits of several quotas at once. Its row lists them all, because someone who reads one quota's refusals must not miss
+a request that another quota refused too.
+
+**A record is bounded,** although tenants choose the names of workloads and department admins those of quotas. When the
+rows with a workload are used up, a request is counted in the *remainder*, which keeps only the action and the quotas.
+So a flood of invented names can't hide a refusal from the quota's owner. If the remainder has too many combinations of
+quotas as well, only the action is kept.
+
+**Records merge.** Each replica collects rows in memory in the same form, and adds them to the stored ones.
+
+**A row says whom it belongs to,** as a day of the bill does. It has the uid of its namespace, and the names and uids
+of each quota and its ancestors at that time. Creating, deleting or moving quotas later reveals nothing.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime
+from typing import Final, NamedTuple
+
+from admission.quota.views import QuotaView
+from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.refusal import MAX_WORKLOAD_ROWS
+from apis.garden.v1beta1.refusal_causes import Shortage
+from apis.meta.encoding import codec
+from apis.meta.storage.record import Record
+from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.values import Object, valueclass
+
+MAX_CAUSES: Final = 8
+"""The maximum number of limits and budgets that a row names."""
+
+MAX_REMAINDER_ROWS: Final = 10
+"""The maximum number of rows in the remainder that name quotas."""
+
+
+class QuotaIdentity(NamedTuple):
+    """A quota's `namespace/name` and uid."""
+
+    name: str
+    uid: str
+
+
+@valueclass
+class RecordedCause:
+    """A limit or budget that was exceeded. `lineage` begins with the top-most ancestor of its quota, and ends with the quota."""
+
+    lineage: tuple[QuotaIdentity, ...]
+    metric: str = ""
+    reason: str = ""
+
+
+@valueclass
+class Subject:
+    """The properties that the requests of one row have in common. `workload` is empty in the remainder."""
+
+    action: Action
+    namespace_uid: str = ""
+    causes: tuple[RecordedCause, ...] = ()
+    workload: str = ""
+
+    def remainder(self) -> "Subject":
+        """Returns the subject without its workload and metrics."""
+        lineages = sorted({cause.lineage for cause in self.causes})
+        return replace(self, causes=tuple(map(RecordedCause, lineages)), workload="")
+
+
+class Tally(NamedTuple):
+    """A number of requests, and the time of the latest."""
+
+    requests: int
+    last_time: datetime
+
+    def plus(self, other: "Tally | None") -> "Tally":
+        if other is None:
+            return self
+        return Tally(self.requests + other.requests, max(self.last_time, other.last_time))
+
+
+class DayRefusals:
+    """The rows of one namespace on one day, in the order in which they first appeared."""
+
+    def __init__(self) -> None:
+        self.rows: dict[Subject, Tally] = {}
+
+    def add(self, subject: Subject, tally: Tally) -> None:
+        """Counts requests in the most detailed row that exists or still fits."""
+        if subject.workload and not self._fits(subject, MAX_WORKLOAD_ROWS):
+            subject = subject.remainder()
+        if not subject.workload and not self._fits(subject, MAX_REMAINDER_ROWS):
+            subject = Subject(subject.action)
+        self.rows[subject] = tally.plus(self.rows.get(subject))
+
+    def merge(self, other: "DayRefusals") -> None:
+        for subject, tally in other.rows.items():
+            self.add(subject, tally)
+
+    def _fits(self, subject: Subject, max_rows: int) -> bool:
+        if subject in self.rows:
+            return True
+        return sum(bool(row.workload) == bool(subject.workload) for row in self.rows) < max_rows
+
+    def encode(self) -> bytes:
+        """Returns the body of the record."""
+        return codec.encode({"rows": [_encode_row(*row) for row in self.rows.items()]})
+
+    @classmethod
+    def of_record(cls, record: Record | None) -> "DayRefusals":
+        """Decodes a record under `~refusals/`. None stands for a day without refusals."""
+        refusals = cls()
+        if record is not None:
+            refusals.rows = dict(map(_decode_row, record.object()["rows"]))
+        return refusals
+
+
+def _encode_row(subject: Subject, tally: Tally) -> Object:
+    causes = [
+        {"lineage": list(map(list, cause.lineage)), "metric": cause.metric, "reason": cause.reason}
+        for cause in subject.causes
+    ]
+    return {
+        "action": subject.action.value,
+        "namespaceUID": subject.namespace_uid,
+        "workload": subject.workload,
+        "causes": causes,
+        "count": tally.requests,
+        "lastTime": format_rfc3339(tally.last_time),
+    }
+
+
+def _decode_row(row: Object) -> tuple[Subject, Tally]:
+    causes = tuple(
+        RecordedCause(
+            tuple(map(QuotaIdentity._make, cause["lineage"])), cause["metric"], cause["reason"]
+        )
+        for cause in row["causes"]
+    )
+    subject = Subject(Action(row["action"]), row["namespaceUID"], causes, row["workload"])
+    return subject, Tally(row["count"], parse_rfc3339(row["lastTime"]))
+
+
+@valueclass
+class Excess:
+    """The limits and budgets that one request exceeds.
+
+    `refused` are those of quotas that deny, and `tolerated` those of quotas that only warn. `quotas` are all quotas of
+    the object, which include their ancestors.
+    """
+
+    refused: Sequence[Shortage]
+    tolerated: Sequence[Shortage]
+    quotas: Sequence[QuotaView]
+    namespace_uid: str
+
+    def subject(self, workload: str, *, is_admitted: bool) -> Subject:
+        """Returns the row of the request. A quota that only warns is never named as the cause of a denial."""
+        shortages = [*self.refused, *self.tolerated] if is_admitted else self.refused
+        action = Action.WARN if is_admitted else Action.DENY
+        return Subject(action, self.namespace_uid, self._causes(shortages), workload)
+
+    def _causes(self, shortages: Iterable[Shortage]) -> tuple[RecordedCause, ...]:
+        """Returns the first `MAX_CAUSES`. Every quota gets one before any gets a second, and ancestors come first."""
+        by_quota: dict[tuple[QuotaIdentity, ...], list[RecordedCause]] = {}
+        for shortage in shortages:
+            lineage = tuple(reversed(list(self._upwards(shortage.quota))))
+            cause = RecordedCause(lineage, shortage.name, shortage.reason)
+            by_quota.setdefault(lineage, []).append(cause)
+        ranked = {
+            (rank, len(lineage), lineage): cause
+            for lineage, causes in by_quota.items()
+            for rank, cause in enumerate(causes)
+        }
+        return tuple(ranked[order] for order in sorted(ranked)[:MAX_CAUSES])
+
+    def _upwards(self, name: tuple[str, str] | None) -> Iterator[QuotaIdentity]:
+        quotas = {(quota.namespace, quota.name): quota for quota in self.quotas}
+        while name in quotas:
+            quota = quotas.pop(name)
+            yield QuotaIdentity(f"{quota.namespace}/{quota.name}", quota.uid)
+            name = quota.parent

@@ -1,0 +1,205 @@
+"""Reads the recorded refusals for the plugin and the web UI, using whichever right the user has.
+
+Like the bill (`bills.py`), they are served for the whole cluster, for one namespace and for one quota, and a query tries
+these from the widest to the narrowest. If someone may read only some quotas and their own namespace, the answers for those are
+joined. Such answers can overlap, so for each namespace or quota only the answer with the most requests is used.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import date, datetime
+from typing import Final
+
+from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.refusal import REFUSAL
+from apis.garden.v1beta1.refusal_causes import QUOTA_EXCEEDED
+from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import list_at, text_at
+from apis.meta.values import Object
+from quotaapi.console.bills import read_topmost_quotas
+from quotaapi.console.calls import if_allowed, path_of
+from quotaapi.console.periods import DayRange
+from quotaapi.console.reader import Asker, QuotaKey
+from quotaapi.console.reads import RefusalsRead
+from quotaapi.console.usage_reports import usage_path
+from quotaapi.kube.errors import Forbidden
+
+OTHER_WORKLOADS: Final = "(other workloads)"
+"""How clients label the remainder, which has no workload."""
+
+
+@dataclass(frozen=True, slots=True)
+class RefusalQuery:
+    """A request for refusals. Without a `period`, it covers the server's last seven days.
+
+    `quota` includes its descendants. `quota` and `namespace` filter the refusals, unless they are empty.
+    """
+
+    period: DayRange | None = None
+    quota: QuotaKey | None = None
+    namespace: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Exceeded:
+    """A limit or a budget that was exceeded. `quota` has the form `namespace/name`; `metric` is empty in the remainder."""
+
+    quota: str
+    metric: str
+    is_budget: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """The API requests of one workload on one day. `workload` is empty in the remainder.
+
+    `exceeded` is never empty. `action` is Warn if the requests were admitted with a warning. `body` is the server's item.
+    """
+
+    namespace: str
+    date: date
+    workload: str
+    exceeded: tuple[Exceeded, ...]
+    action: Action
+    count: int
+    last_time: datetime
+    body: Object
+
+    @property
+    def quota(self) -> str:
+        """The first quota that was exceeded, as `namespace/name`."""
+        return self.exceeded[0].quota
+
+    @property
+    def metric(self) -> str:
+        """The first metric that was exceeded."""
+        return self.exceeded[0].metric
+
+
+@dataclass(frozen=True, slots=True)
+class RefusalCount:
+    """The number of API requests that were refused, and of those that were admitted with a warning."""
+
+    denied: int = 0
+    warned: int = 0
+
+    @property
+    def total(self) -> int:
+        return self.denied + self.warned
+
+
+async def read_refusals(asker: Asker, query: RefusalQuery, *, limit: int = 0) -> list[Refusal]:
+    """Returns the refusals that the person may see, newest first. A `limit` of 0 returns all.
+
+    Raises Forbidden if the person may see none, and KubeError for other failures.
+    """
+    answers = await _answers(asker, query, {"limit": str(limit)} if limit else {})
+    items = _joined(answers, ("metadata", "namespace"))
+    refusals = sorted(map(parse_refusal, items), key=lambda row: row.last_time, reverse=True)
+    return refusals[: limit or None]
+
+
+async def count_by_namespace(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:
+    """Returns the server's sum for each namespace that has refusals. Raises like `read_refusals`."""
+    return await _counts(asker, query, BY_NAMESPACE, ("metadata", "namespace"))
+
+
+async def count_by_quota(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:
+    """Returns the server's sum for each quota that has refusals, by `namespace/name`. Raises like `read_refusals`.
+
+    A quota's sum includes its descendants, so the sums overlap and have no total.
+    """
+    return await _counts(asker, query, BY_QUOTA, ("quota",))
+
+
+def parse_refusal(item: Object) -> Refusal:
+    exceeded = tuple(
+        Exceeded(cause["quota"], cause["metric"], cause["reason"] not in ("", QUOTA_EXCEEDED))
+        for cause in (item, *list_at(item, "alsoExceeded"))
+    )
+    return Refusal(
+        namespace=item["metadata"]["namespace"],
+        date=date.fromisoformat(item["date"]),
+        workload=item["workload"],
+        exceeded=exceeded,
+        action=Action(item["action"]),
+        count=item["count"],
+        last_time=parse_rfc3339(item["lastTime"]),
+        body=item,
+    )
+
+
+async def _counts(
+    asker: Asker, query: RefusalQuery, group_by: str, group_field: Sequence[str]
+) -> dict[str, RefusalCount]:
+    counts: dict[str, RefusalCount] = {}
+    for item in _joined(await _answers(asker, query, {"groupBy": group_by}), group_field):
+        group = text_at(item, *group_field)
+        field = "warned" if item["action"] == Action.WARN else "denied"
+        counts[group] = replace(counts.get(group, RefusalCount()), **{field: item["count"]})
+    return counts
+
+
+def _joined(answers: Iterable[Sequence[Object]], group_field: Sequence[str]) -> list[Object]:
+    """Returns the items of each group from the answer that counts the most requests in that group."""
+    best: dict[str, list[Object]] = {}
+    for answer in answers:
+        groups: dict[str, list[Object]] = {}
+        for item in answer:
+            groups.setdefault(text_at(item, *group_field), []).append(item)
+        for group, items in groups.items():
+            best[group] = max(best.get(group, []), items, key=_requests)
+    return [item for items in best.values() for item in items]
+
+
+def _requests(items: Sequence[Object]) -> int:
+    return sum(item["count"] for item in items)
+
+
+async def _answers(
+    asker: Asker, query: RefusalQuery, extra: Mapping[str, str]
+) -> list[list[Object]]:
+    """Returns the one answer to the query or, if that is forbidden, the parts that the person may read."""
+    try:
+        return [await _first_allowed(asker, query, extra)]
+    except Forbidden:
+        if query.quota:
+            raise
+        answers = await read_topmost_quotas(
+            asker, lambda quota: _first_allowed(asker, replace(query, quota=quota), extra)
+        )
+        if asker.home and not query.namespace:
+            at_home = replace(query, namespace=asker.home)
+            if (own := await if_allowed(_first_allowed(asker, at_home, extra))) is not None:
+                answers.append(own)
+        if not answers:
+            raise
+        return answers
+
+
+async def _first_allowed(
+    asker: Asker, query: RefusalQuery, extra: Mapping[str, str]
+) -> list[Object]:
+    """Sends the query to each place in turn. If all are forbidden, it raises the error for the quota or namespace."""
+    errors = []
+    days = query.period.parameters if query.period else {}
+    for path, scope in _places(query, asker.home):
+        given = tuple((name, value) for name, value in {**days, **scope, **extra}.items() if value)
+        try:
+            return (await asker.fetch(RefusalsRead(asker.visitor, path, given))).items
+        except Forbidden as error:
+            errors.append(error)
+    # The first error is about all namespaces, and the second about the quota or namespace that was asked for.
+    raise errors[1] if len(errors) > 1 else errors[0]
+
+
+def _places(query: RefusalQuery, home: str) -> Iterator[tuple[str, dict[str, str]]]:
+    """Yields each path that can answer the query, with its own parameters."""
+    quota = "/".join(query.quota or ())
+    yield path_of(REFUSAL.plural), {"quota": quota, "namespace": query.namespace}
+    if query.quota:
+        yield usage_path(*query.quota), {"include": REFUSAL.plural, "project": query.namespace}
+    # A team member who names a quota gets the refusals in their own namespace.
+    if namespace := query.namespace or (home if query.quota else ""):
+        yield path_of(REFUSAL.plural, namespace), {"quota": quota}

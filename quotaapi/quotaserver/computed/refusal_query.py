@@ -1,0 +1,70 @@
+"""Decodes the parameters of a request for refusals (`apis.garden.v1beta1.refusal.PARAMETERS`)."""
+
+from datetime import date, datetime
+from typing import Final
+
+from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.refusal import DEFAULT_DAYS
+from apis.meta.values import valueclass
+from quotaapi.apiserver.endpoints.request import query
+from quotaapi.apiserver.endpoints.request.query import Query
+from quotaapi.quotaserver.computed.bill_query import (
+    date_parameter,
+    invalid,
+    namespace_parameter,
+    parsed_date,
+    quota_parameter,
+)
+
+PAGE_ROWS: Final = 5000
+"""The default and the maximum of `RefusalQuery.limit`."""
+
+
+@valueclass
+class RefusalQuery:
+    """One page of refusals, as it was asked for. It covers the days from `first` to `last` inclusive.
+
+    The page ends after the day that takes it to `limit` rows. Sums by `group_by` always fit on one page.
+    `namespace` and `quota` are filters, which are off when they are empty. If their uids are set, other namespaces and
+    quotas that had the same name do not count.
+    """
+
+    now: datetime
+    first: date
+    last: date
+    limit: int = PAGE_ROWS
+    group_by: str = ""
+    namespace: str = ""
+    namespace_uid: str = ""
+    quota: str = ""
+    quota_uid: str = ""
+
+
+def refusal_query(given: Query, now: datetime, continue_token: str = "") -> RefusalQuery:
+    """Decodes the parameters of a list of refusals. Raises a 400 that names the wrong one.
+
+    `continue_token` is that of the previous page, which is the newest day of the next one.
+    """
+    last = date_parameter(given, "to") or now.date()
+    default_first = date.fromordinal(max(1, last.toordinal() - DEFAULT_DAYS + 1))
+    first = date_parameter(given, "from") or default_first
+    if first > last:
+        raise invalid("from", first.isoformat(), f"no later than the last day, {last}")
+    if continue_token:
+        following = parsed_date(continue_token)
+        if following is None or following > last:
+            raise invalid("continue", continue_token, "the token of the previous page")
+        last = following
+    group_by = query.first(given, "groupBy")
+    if group_by not in ("", BY_NAMESPACE, BY_QUOTA):
+        raise invalid("groupBy", group_by, f"{BY_NAMESPACE} or {BY_QUOTA}")
+    limit = query.integer(given, "limit") or 0
+    return RefusalQuery(
+        now=now,
+        first=first,
+        last=last,
+        limit=limit if 0 < limit < PAGE_ROWS else PAGE_ROWS,
+        group_by=group_by,
+        namespace=namespace_parameter(given, "namespace"),
+        quota=quota_parameter(given),
+    )

@@ -1,0 +1,180 @@
+"""Reads the recorded refusals (`admission.quota.refusal_records`) from etcd, and decides which of them a list may show.
+
+The rules are those of the bill. A right in a namespace shows nothing of an earlier namespace with the same name, and a
+list for one quota names only that quota and the quotas that were below it when the request was refused.
+
+Days are read from the newest to the oldest, one at a time. A list for one namespace reads one key for each day. Any other
+list passes over the records of all namespaces that had refusals on that day.
+"""
+
+import hashlib
+from collections.abc import AsyncIterator, Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import date, timedelta
+from typing import Final, NamedTuple
+
+from admission.quota.refusal_records import DayRefusals, RecordedCause, Subject, Tally
+from apis.garden.storage_keys import refusals_key
+from apis.garden.v1beta1.bill import BY_NAMESPACE
+from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.refusal import KEPT_DAYS
+from apis.meta.storage.record import Record
+from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object, valueclass
+from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
+from quotaapi.quotaserver.computed.refusal_query import RefusalQuery
+from storage.interface import Backend
+from storage.paging import read_pages
+
+_RECORDS_PER_READ: Final = 50
+"""Decoding this many full records takes about ten milliseconds, during which no other task runs."""
+
+_NO_CAUSE: Final = {"quota": "", "metric": "", "reason": ""}
+
+
+@valueclass
+class RefusalPage:
+    """Refusals without `apiVersion` and `kind`, and the token of the next page, which is empty if this is the last."""
+
+    items: Sequence[Object]
+    continue_token: str = ""
+
+
+class _Row(NamedTuple):
+    """A recorded row. Its subject has only the causes that the list may name."""
+
+    namespace: str
+    subject: Subject
+    tally: Tally
+
+
+@dataclass(frozen=True, slots=True)
+class RefusalReader:
+    """Reads pages of refusals. Its methods raise the errors of storage, and StatusError."""
+
+    backend: Backend
+    namespaces: NamespaceSource
+
+    async def page(self, query: RefusalQuery) -> RefusalPage:
+        """Returns a page with all refusals that match the query. The caller must have the right to see those."""
+        if query.group_by:
+            return RefusalPage(await self._sums(query))
+        items: list[Object] = []
+        for day in _days(query):
+            if len(items) >= query.limit:
+                return RefusalPage(items, day.isoformat())
+            rows = [row async for row in self._rows(query, day)]
+            rows.sort(key=lambda row: row.tally.last_time, reverse=True)
+            items += (_item(day, row) for row in rows)
+        return RefusalPage(items)
+
+    async def page_within_namespace(self, query: RefusalQuery) -> RefusalPage:
+        """Returns a page for someone whose right is only in `query.namespace`."""
+        namespace = await self.namespaces.live_namespace(query.namespace)
+        if namespace is None:
+            return RefusalPage(())
+        created = text_at(namespace, "metadata", "creationTimestamp")
+        first = max(query.first, parse_rfc3339(created).date()) if created else query.first
+        uid = text_at(namespace, "metadata", "uid")
+        return await self.page(replace(query, first=first, namespace_uid=uid))
+
+    async def _sums(self, query: RefusalQuery) -> list[Object]:
+        sums: dict[tuple[str, Action], Tally] = {}
+        for day in _days(query):
+            async for row in self._rows(query, day):
+                for group in _groups(query, row):
+                    key = (group, row.subject.action)
+                    sums[key] = row.tally.plus(sums.get(key))
+        return [_sum_item(query, *key, sums[key]) for key in sorted(sums)]
+
+    async def _rows(self, query: RefusalQuery, day: date) -> AsyncIterator[_Row]:
+        prefix = refusals_key(day)
+        async for record in self._records(prefix, query.namespace):
+            # Most records are other teams', and searching one is much faster than decoding it.
+            if query.quota.encode() not in record.body:
+                continue
+            # Rows that differ only in what the list may not show become one.
+            rows: dict[Subject, Tally] = {}
+            for subject, tally in DayRefusals.of_record(record).rows.items():
+                if (visible := _visible(query, subject)) is not None:
+                    rows[visible] = tally.plus(rows.get(visible))
+            for subject, tally in rows.items():
+                yield _Row(record.key.removeprefix(prefix), subject, tally)
+
+    async def _records(self, prefix: str, namespace: str) -> AsyncIterator[Record]:
+        if namespace:
+            _, snapshots = await self.backend.read([prefix + namespace])
+            if (stored := snapshots[prefix + namespace].record) is not None:
+                yield stored
+            return
+        async for page in read_pages(self.backend, prefix, revision=0, max_keys=_RECORDS_PER_READ):
+            for record in page:
+                yield record
+
+
+def _days(query: RefusalQuery) -> list[date]:
+    """Returns the days of the query that are kept, newest first."""
+    today = query.now.date()
+    kept = (today - timedelta(age) for age in range(KEPT_DAYS + 1))
+    return [day for day in kept if query.first <= day <= query.last]
+
+
+def _visible(query: RefusalQuery, subject: Subject) -> Subject | None:
+    """Returns a row's subject as the list may show it, or None if the row doesn't belong in the list."""
+    if query.namespace_uid and subject.namespace_uid not in ("", query.namespace_uid):
+        return None
+    if not query.quota:
+        return subject
+    causes = tuple(
+        replace(cause, lineage=cause.lineage[depth:])
+        for cause in subject.causes
+        for depth, quota in enumerate(cause.lineage)
+        if quota.name == query.quota and query.quota_uid in ("", quota.uid)
+    )
+    return replace(subject, causes=causes) if causes else None
+
+
+def _groups(query: RefusalQuery, row: _Row) -> set[str]:
+    if query.group_by == BY_NAMESPACE:
+        return {row.namespace}
+    return {quota.name for cause in row.subject.causes for quota in cause.lineage}
+
+
+def _item(day: date, row: _Row) -> Object:
+    first, *others = list(_cause_fields(row.subject.causes)) or [_NO_CAUSE]
+    return {
+        "metadata": {"name": f"{day}.{_digest(row.subject)}", "namespace": row.namespace},
+        "date": day.isoformat(),
+        "workload": row.subject.workload,
+        **first,
+        **({"alsoExceeded": others} if others else {}),
+        **_tally_fields(row.subject.action, row.tally),
+    }
+
+
+def _cause_fields(causes: Sequence[RecordedCause]) -> Iterator[Object]:
+    for cause in causes:
+        yield {"quota": cause.lineage[-1].name, "metric": cause.metric, "reason": cause.reason}
+
+
+def _sum_item(query: RefusalQuery, group: str, action: Action, tally: Tally) -> Object:
+    metadata = {"name": f"sum.{_digest((group, action.value))}"}
+    if query.group_by == BY_NAMESPACE:
+        return {"metadata": metadata | {"namespace": group}, **_tally_fields(action, tally)}
+    if query.namespace:
+        metadata["namespace"] = query.namespace
+    return {"metadata": metadata, "quota": group, **_tally_fields(action, tally)}
+
+
+def _tally_fields(action: Action, tally: Tally) -> Object:
+    return {
+        "action": action.value,
+        "count": tally.requests,
+        "lastTime": format_rfc3339(tally.last_time),
+    }
+
+
+def _digest(identity: object) -> str:
+    """Returns the part of an item's name that tells it from others, and that stays the same while its count grows."""
+    return hashlib.sha256(repr(identity).encode()).hexdigest()[:8]

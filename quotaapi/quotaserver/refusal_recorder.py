@@ -1,0 +1,199 @@
+"""Counts the requests that exceed a limit or a budget, and stores the counts in the background.
+
+A refusal must stay cheap, or one team's retries would slow down everybody else. So admission only adds to a tally in
+memory. A task adds each namespace's tally to its stored record (`admission.quota.refusal_records`), one transaction at
+a time, and then pauses. The number of writes therefore doesn't grow with the number of refusals.
+
+Every replica does this for its own requests. A transaction guards the record that it has read, so replicas don't lose
+each other's counts. A tally that could not be stored is kept for the next round. If the outcome of a write is unknown,
+its tally is dropped, because no request may be counted twice. A crash loses the tallies in memory.
+"""
+
+import asyncio
+import logging
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import Final
+
+from prometheus_client import Metric
+
+from admission.attributes import Attributes
+from admission.quota.refusal_records import DayRefusals, Excess, Tally
+from apis.garden.storage_keys import object_key, refusals_key, resource_prefix, split_object_key
+from apis.garden.v1beta1.claim_owners import resource_of
+from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.meter import METER, WARN
+from apis.garden.v1beta1.quota import QUOTA
+from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
+from apis.meta import metrics
+from apis.meta.storage.record import Record
+from apis.meta.storage.transaction import Put, Transaction, TransactionConflict, Unavailable
+from apis.meta.storage.transactor import Transactor
+from apis.meta.unstructured import dict_at, text_at
+from apis.meta.values import Object
+from storage.interface import Reader
+
+_log = logging.getLogger(__name__)
+
+PAUSE_SECONDS: Final = 2.0
+"""The pause after each round of writes."""
+
+MAX_PENDING_RECORDS: Final = 2000
+"""The maximum number of namespaces whose refusals wait in memory, for example while etcd is full."""
+
+_ATTEMPTS: Final = 3
+"""How often one round tries to write a record that other replicas are writing too."""
+
+_KINDS: Final = {
+    "pods": "Pod",
+    "persistentvolumeclaims": "PersistentVolumeClaim",
+    "resourceclaims": "ResourceClaim",
+    "services": "Service",
+}
+"""A claim names only its object's resource. Other resources appear as they are, which kubectl accepts too."""
+
+_REFUSALS = metrics.sampled(
+    "quotaapi_quota_refusals_total",
+    "API requests that exceeded a limit or a budget of a quota, without dry runs. `action` is `Deny` if they were "
+    "refused, and `Warn` if they were admitted with a warning. Each replica counts its own: use `sum by`.",
+    ("quota_namespace", "quota", "action"),
+)
+_DROPPED = metrics.counter(
+    "quotaapi_refusals_dropped_total",
+    "Refusals that may be missing from the resource `refusals`, because they could not be stored.",
+)
+
+
+class RefusalRecorder:
+    """Records the refusals of this replica. Nothing is stored unless `run` is running."""
+
+    def __init__(
+        self, reader: Reader, transactor: Transactor, clock: Callable[[], datetime]
+    ) -> None:
+        self._reader = reader
+        self._transactor = transactor
+        self._clock = clock
+        self._pending: dict[str, DayRefusals] = {}
+        self._by_quota = Counter[tuple[str, Action]]()
+        self._has_work = asyncio.Event()
+        self._closed = asyncio.Event()
+
+    def record(self, attributes: Attributes, excess: Excess) -> None:
+        """Counts a request that quota admission has refused, or admitted with a warning. It never waits."""
+        is_admitted = not excess.refused or self._meter_only_warns(attributes)
+        subject = excess.subject(_workload(attributes), is_admitted=is_admitted)
+        quotas = {cause.lineage[-1].name for cause in subject.causes}
+        self._by_quota.update((quota, subject.action) for quota in quotas)
+        now = self._clock().astimezone(UTC)
+        refusals = DayRefusals()
+        refusals.add(subject, Tally(1, now))
+        self._keep(refusals_key(now.date(), attributes.namespace), refusals)
+
+    def _meter_only_warns(self, attributes: Attributes) -> bool:
+        """Reports whether the object is a meter's claim, and the meter will admit the request although we refuse the claim."""
+        ref = _object_ref(attributes)
+        if not (attributes.obj and ref.get("cluster")):
+            return False
+        meter = self._transactor.known(object_key(METER.plural, "", resource_of(attributes.obj)))
+        if meter is None or meter.record is None:
+            return False
+        return text_at(meter.record.object(), "spec", "action") == WARN
+
+    def _keep(self, key: str, refusals: DayRefusals) -> None:
+        if key in self._pending:
+            self._pending[key].merge(refusals)
+        elif len(self._pending) < MAX_PENDING_RECORDS:
+            self._pending[key] = refusals
+        else:
+            _count_dropped(refusals)
+        self._has_work.set()
+
+    async def run(self) -> None:
+        """Stores the refusals until `close` is called, and then stores the last ones."""
+        while not self._closed.is_set():
+            await self._has_work.wait()
+            await self.flush()
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._closed.wait(), PAUSE_SECONDS)
+        await self.flush()
+
+    def close(self) -> None:
+        self._closed.set()
+        self._has_work.set()
+
+    async def flush(self) -> None:
+        """Tries once to store all refusals that are in memory."""
+        self._has_work.clear()
+        self._forget_deleted_quotas()
+        for key in list(self._pending):
+            refusals = self._pending.pop(key, None)
+            if refusals is None:
+                continue
+            try:
+                if not await self._store(key, refusals):
+                    self._keep(key, refusals)
+            except Unavailable:
+                self._keep(key, refusals)
+                return
+            except Exception as error:  # noqa: BLE001 - statistics must not stop the server
+                _log.warning("cannot store the refusals under %s: %r", key, error)
+                _count_dropped(refusals)
+
+    async def _store(self, key: str, refusals: DayRefusals) -> bool:
+        """Adds refusals to their record. Returns False if other replicas were faster each time."""
+        for _ in range(_ATTEMPTS):
+            stored = (await self._transactor.newest([key]))[key]
+            merged = DayRefusals.of_record(stored.record)
+            merged.merge(refusals)
+            with suppress(TransactionConflict):
+                write = Put(key, merged.encode())
+                await self._transactor.commit(Transaction({key: stored.mod_revision}, [write]))
+                return True
+        return False
+
+    def _forget_deleted_quotas(self) -> None:
+        for quota, action in list(self._by_quota):
+            known = self._transactor.known(resource_prefix(QUOTA.plural) + quota)
+            if known is not None and known.record is None:
+                del self._by_quota[quota, action]
+
+    def metrics(self) -> Iterator[Metric]:
+        """Returns the counter of each cached quota. The iterator may run in a thread."""
+        quotas = self._reader.cached(resource_prefix(QUOTA.plural)) or ()
+        return _counters(quotas, dict(self._by_quota))
+
+
+def _counters(
+    quotas: Sequence[Record], counts: Mapping[tuple[str, Action], int]
+) -> Iterator[Metric]:
+    """Yields zeros too, because Prometheus' `increase` misses the first refusal of a series that begins at 1."""
+    names = [split_object_key(record.key)[1:] for record in quotas]
+    yield _REFUSALS.by(
+        {
+            (*name, action.value): counts.get(("/".join(name), action), 0)
+            for name in names
+            for action in Action
+        }
+    )
+
+
+def _count_dropped(refusals: DayRefusals) -> None:
+    _DROPPED.inc(sum(tally.requests for tally in refusals.rows.values()))
+
+
+def _object_ref(attributes: Attributes) -> Object:
+    is_claim = attributes.resource.plural == QUOTA_CLAIM.plural
+    return dict(dict_at(attributes.obj, "spec", "objectRef")) if is_claim else {}
+
+
+def _workload(attributes: Attributes) -> str:
+    """Returns the workload that a claim names, or else the object that it stands for, or else the written object."""
+    ref = _object_ref(attributes)
+    if workload := text_at(ref, "workload"):
+        return workload
+    resource = text_at(ref, "resource")
+    if resource and (name := text_at(ref, "name")):
+        return f"{_KINDS.get(resource, resource)}/{name}"
+    return f"{attributes.resource.kind}/{attributes.name}"

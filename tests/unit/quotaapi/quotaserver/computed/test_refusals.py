@@ -1,0 +1,275 @@
+"""Refusals: which requests are recorded, how they are stored, and who may see which."""
+
+import asyncio
+from collections.abc import AsyncIterator, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from unittest.mock import patch
+
+import pytest
+import pytest_asyncio
+
+from apis.garden.storage_keys import REFUSALS
+from apis.garden.v1beta1.refusal import KEPT_DAYS, MAX_WORKLOAD_ROWS, REFUSAL
+from apis.meta.encoding.codec import Decoded
+from apis.meta.errors import StatusError
+from apis.meta.storage.transaction import OutcomeUnknown, Unavailable
+from apis.meta.table import cells
+from apis.meta.values import Object
+from quotaapi.apiserver.endpoints.request.list_options import list_query
+from quotaapi.apiserver.registry.request_options import WriteOptions
+from quotaapi.quotaserver import refusal_recorder
+from storage.cached_transactor import CachedTransactor
+from tests.builders import a_claim, a_meter, a_quota
+from tests.fakes.registry_rig import USER
+from tests.unit.quotaapi.quotaserver.computed.world import World, a_world
+
+RESEARCH = "platform/research"
+VISION = "leads/vision"
+AUDIT = "finance/audit"
+
+
+def a_selecting(name: str, metrics: Mapping[str, str], parent: str | None = None) -> Object:
+    namespace, short_name = name.split("/")
+    labels = {short_name: "yes"}
+    return a_quota(
+        name=short_name,
+        namespace=namespace,
+        scope="shared",
+        metrics=metrics,
+        selects=labels,
+        parent=parent,
+    )
+
+
+def a_pod(name: str, namespace: str, workload: str = "Job/train", **metrics: str) -> Object:
+    ref = {"cluster": "east", "resource": "pods", "name": name}
+    ref |= {"workload": workload} if workload else {}
+    return a_claim(name, metrics, namespace=namespace, binding=None, objectRef=ref)
+
+
+@pytest_asyncio.fixture
+async def world() -> AsyncIterator[World]:
+    """Research allows 10 CPUs, its child vision 4 CPUs and 1 GPU, and an unrelated quota that only warns 2 CPUs."""
+    async with a_world() as made:
+        audit = a_selecting(AUDIT, {"cpu": "2"})
+        audit["spec"]["action"] = "Warn"
+        await made.have(
+            a_selecting(RESEARCH, {"cpu": "10"}),
+            a_selecting(VISION, {"cpu": "4", "gpu": "1"}, RESEARCH),
+            audit,
+        )
+        await made.create_namespace("vision", "", research="yes", vision="yes", audit="yes")
+        await made.create_namespace("speech", "", research="yes")
+        yield made
+
+
+async def attempt(world: World, *claims: Object, dry_run: bool = False) -> None:
+    """Sends creates that may be refused, and stores the refusals."""
+    for claim in claims:
+        with suppress(StatusError):
+            await world.registry.served["quotaclaims"].create(
+                USER, claim["metadata"]["namespace"], Decoded(claim), WriteOptions(dry_run=dry_run)
+            )
+    await world.registry.recorder.flush()
+
+
+async def listed(world: World, parameters: str = "", *, within: str = "") -> list[Object]:
+    page = await world.registry.served[REFUSAL.plural].list(within, list_query(REFUSAL, parameters))
+    return [record.object() for record in page.records]
+
+
+def fields(items: list[Object], *names: str) -> list[tuple[object, ...]]:
+    return [tuple((item["metadata"] | item)[name] for name in names) for item in items]
+
+
+async def test_requests_are_counted_by_workload_and_listed_newest_first(world: World) -> None:
+    await attempt(world, a_pod("a", "vision", cpu="5"), a_pod("b", "vision", cpu="6"))
+    world.wait(hours=1)
+    await attempt(world, a_pod("bare", "speech", "", cpu="11"), a_pod("fits", "speech", cpu="1"))
+    world.wait(days=1)
+    await attempt(world, a_claim("db", {"cpu": "3"}, namespace="vision", binding=None))
+
+    items = await listed(world)
+
+    assert fields(items, "date", "namespace", "workload", "quota", "action", "count") == [
+        ("2026-01-30", "vision", "QuotaClaim/db", AUDIT, "Warn", 1),
+        ("2026-01-29", "speech", "Pod/bare", RESEARCH, "Deny", 1),
+        ("2026-01-29", "vision", "Job/train", VISION, "Deny", 2),
+    ]
+    assert "alsoExceeded" not in items[2], "a quota that only warns has denied nothing"
+    assert (REFUSAL.schema.prune(items[2]), REFUSAL.schema.validate(items[2])) == ([], [])
+    assert cells(REFUSAL, items[2], None, now=world.now)[1:] == [
+        *("Job/train", VISION, "cpu", "Deny", 2, "25h")
+    ]
+
+
+async def test_a_request_that_exceeds_several_limits_counts_once(world: World) -> None:
+    await attempt(world, a_pod("a", "vision", cpu="11", gpu="2"), a_pod("b", "vision", cpu="5"))
+
+    both, _ = await listed(world)
+
+    assert (both["quota"], both["metric"], both["count"]) == (RESEARCH, "cpu", 1)
+    assert both["alsoExceeded"] == [
+        {"quota": VISION, "metric": metric, "reason": "QuotaExceeded"} for metric in ("cpu", "gpu")
+    ]
+    by_namespace = await listed(world, "groupBy=namespace")
+    assert fields(by_namespace, "namespace", "action", "count") == [("vision", "Deny", 2)]
+    assert fields(await listed(world, "groupBy=quota"), "quota", "count") == [
+        *((VISION, 2), (RESEARCH, 2))
+    ]
+
+
+async def test_dry_runs_and_other_errors_are_not_recorded(world: World) -> None:
+    refused = a_pod("a", "vision", cpu="5")
+    await attempt(world, refused, a_pod("warned", "vision", cpu="3"), dry_run=True)
+    await attempt(world, a_pod("invalid", "vision", cpu="-5"))
+    with patch.object(CachedTransactor, "confirm", side_effect=Unavailable("etcd is away")):
+        await attempt(world, refused)
+
+    assert await listed(world) == []
+
+
+async def test_a_batch_that_is_evaluated_again_counts_once(world: World) -> None:
+    with patch.object(CachedTransactor, "confirm", side_effect=[False, False, True]) as confirm:
+        await attempt(world, a_pod("a", "vision", cpu="5"))
+
+    assert confirm.call_count == 3
+    assert fields(await listed(world), "count") == [(1,)]
+
+
+async def test_a_claim_that_a_warning_meter_will_admit_is_recorded_as_a_warning(
+    world: World,
+) -> None:
+    await world.have(a_meter(action="Warn"))
+    unmetered = a_claim("db", {"cpu": "5"}, namespace="vision", binding=None)
+
+    await attempt(world, a_pod("a", "vision", cpu="5"), unmetered)
+
+    pod, claim = await listed(world)
+    assert (pod["action"], claim["action"]) == ("Warn", "Deny")
+    assert [pod["quota"], pod["alsoExceeded"][0]["quota"]] == [AUDIT, VISION]
+
+
+async def test_the_right_of_a_quota_names_only_it_and_its_descendants(world: World) -> None:
+    await world.have(a_meter(action="Warn"))
+    await attempt(world, a_pod("a", "vision", cpu="11"), a_pod("b", "speech", cpu="11"))
+    await attempt(world, a_pod("c", "vision", cpu="5"))
+
+    of_team = await world.page(VISION, {"include": "refusals"})
+    sums = await world.page(VISION, {"include": "refusals", "groupBy": "quota"})
+    of_department = await world.page(RESEARCH, {"include": "refusals", "project": "vision"})
+
+    assert fields(of_team["refusals"], "namespace", "quota", "count") == [("vision", VISION, 2)]
+    assert fields(sums["refusals"], "quota", "count") == [(VISION, 2)]
+    assert "alsoExceeded" not in of_team["refusals"][0]
+    assert fields(of_department["refusals"], "quota") == [(RESEARCH,), (VISION,)]
+    assert AUDIT not in str(of_department)
+
+
+async def test_a_new_quota_does_not_see_the_refusals_of_its_namesake(world: World) -> None:
+    await attempt(world, a_pod("a", "vision", cpu="5"))
+    await world.delete("quotas", "leads", "vision")
+    await world.have(a_selecting(VISION, {"cpu": "4"}, RESEARCH))
+
+    assert (await world.page(VISION, {"include": "refusals"}))["refusals"] == []
+    assert len((await world.page(RESEARCH, {"include": "refusals"}))["refusals"]) == 1
+    assert len(await listed(world, f"quota={VISION}")) == 1
+
+
+@pytest.mark.parametrize("hours", [1, 24])
+async def test_a_new_namespace_does_not_see_the_refusals_of_its_namesake(
+    world: World, hours: int
+) -> None:
+    await attempt(world, a_pod("a", "speech", "Job/secret", cpu="11"))
+    await attempt(world, a_pod("b", "vision", cpu="11"))
+    world.wait(hours=hours)
+    await world.create_namespace("speech", "", research="yes")
+    await attempt(world, a_pod("c", "speech", "Job/own", cpu="11"))
+
+    assert fields(await listed(world, within="speech"), "workload") == [("Job/own",)]
+    assert len(await listed(world, "namespace=speech")) == 2
+    world.registry.namespaces.remove("speech")
+    assert await listed(world, within="speech") == []
+
+
+async def test_a_list_covers_a_week_by_default_and_never_more_than_is_kept(world: World) -> None:
+    for _ in range(KEPT_DAYS + 3):
+        world.wait(days=1)
+        await attempt(world, a_pod("a", "speech", cpu="11"))
+    rest = world.registry.served[REFUSAL.plural]
+    asked = list_query(REFUSAL, "limit=4")
+
+    first = await rest.list("", asked)
+    second = await rest.list("", replace(asked, continue_token=first.continue_token))
+
+    assert [record.object() for record in (*first.records, *second.records)] == await listed(world)
+    assert (len(first.records), len(second.records), second.continue_token) == (4, 3, "")
+    assert len(await listed(world, "from=0001-01-01&to=9999-12-31")) == KEPT_DAYS + 1
+    assert await listed(world, "to=0001-01-01") == []
+
+
+@pytest.mark.parametrize(
+    "parameters",
+    ["namespace=speech", "groupBy=workload", "quota=vision", "form=2026-01-01", "from=2027-01-01"],
+)
+async def test_a_wrong_parameter_is_refused(world: World, parameters: str) -> None:
+    with pytest.raises(StatusError) as raised:
+        await listed(world, parameters, within="vision")
+
+    assert raised.value.code == 400
+
+
+@pytest.mark.slow
+async def test_ten_thousand_invented_names_fill_one_small_record(world: World) -> None:
+    backend = world.registry.backend
+    for start in range(0, 10_000, 500):
+        names = (f"{number}-{'x' * 200}" for number in range(start, start + 500))
+        pods = (a_pod(name, "vision", f"Job/{name}", cpu="5") for name in names)
+        await asyncio.gather(*(world.have(pod) for pod in pods), return_exceptions=True)
+        await world.registry.recorder.flush()
+
+    (record,) = (await backend.range(REFUSALS)).records
+    rows = (await world.page(VISION, {"include": "refusals"}))["refusals"]
+
+    assert len(record.body) < 16 * 1024
+    assert len(rows) == MAX_WORKLOAD_ROWS + 1
+    assert [row["count"] for row in rows if not row["workload"]] == [10_000 - MAX_WORKLOAD_ROWS]
+
+
+@pytest.mark.parametrize(("fault", "stored"), [(Unavailable, 2), (OutcomeUnknown, 1)])
+async def test_a_failed_write_is_repeated_only_if_it_stored_nothing(
+    world: World, fault: type[Exception], stored: int
+) -> None:
+    with patch.object(CachedTransactor, "commit", side_effect=fault("etcd is away")):
+        await attempt(world, a_pod("a", "vision", cpu="5"))
+    await attempt(world, a_pod("b", "vision", cpu="5"))
+
+    assert fields(await listed(world), "count") == [(stored,)]
+
+
+async def test_memory_is_bounded_while_nothing_can_be_stored(
+    world: World, monkeypatch: pytest.MonkeyPatch, counted
+) -> None:
+    monkeypatch.setattr(refusal_recorder, "MAX_PENDING_RECORDS", 1)
+
+    await attempt(world, a_pod("a", "vision", cpu="11"), a_pod("b", "speech", cpu="11"))
+
+    assert fields(await listed(world), "namespace") == [("vision",)]
+    assert counted("quotaapi_refusals_dropped_total") == 1
+
+
+async def test_the_counter_has_a_series_for_each_quota_that_exists(world: World) -> None:
+    await attempt(world, a_pod("a", "vision", cpu="11"), a_pod("b", "vision", cpu="3"))
+    await world.delete("quotas", "leads", "vision")
+    await world.registry.reader.current_version()
+
+    (family,) = world.registry.recorder.metrics()
+
+    values = {(s.labels["quota"], s.labels["action"]): s.value for s in family.samples}
+    assert values == {
+        ("audit", "Deny"): 0,
+        ("audit", "Warn"): 1,
+        ("research", "Deny"): 1,
+        ("research", "Warn"): 0,
+    }
