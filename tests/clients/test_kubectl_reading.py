@@ -48,7 +48,7 @@ def test_api_versions_names_the_group(kubectl) -> None:
 def test_explain_shows_the_fields_of_a_field(kubectl) -> None:
     shown = kubectl.output("explain", "squota.spec")
 
-    assert "The limits." in shown
+    assert "The limits," in shown
     for field, type_ in (("clusterLifetimeDays", "<integer>"), ("scope", "<string>")):
         assert f"{field}\t{type_}" in shown
     assert shown.count("-required-") == 1

@@ -110,7 +110,7 @@ def test_a_quota_without_effect_gives_a_warning(kubectl, namespace) -> None:
     told = kubectl("create", "-f", "-", objects=[empty])
 
     assert told.returncode == 0
-    assert "Warning: spec.metrics: is empty: usage is not limited" in told.stderr
+    assert "Warning: spec.metrics: is empty, so usage is not limited" in told.stderr
 
 
 def test_a_generated_name_is_printed(kubectl, team) -> None:
@@ -416,5 +416,5 @@ def test_objects_that_only_the_server_writes_are_read_only(kubectl, namespace) -
 def test_apply_refuses_a_null_amount_in_a_new_and_in_a_stored_quota(kubectl, team) -> None:
     for _ in range(2):
         refusal = kubectl.error("apply", "-f", "-", objects=[with_cpu(team, None)])
-        assert "null is not an amount" in refusal
+        assert "null is not a valid amount" in refusal
         kubectl.output("apply", "-f", "-", objects=[team])

@@ -73,7 +73,7 @@ def test_a_member_who_watches_applied_quotas_is_told_what_to_watch(
 ) -> None:
     told = refusal(cluster.kubectl("get", "aq", "-w", "-n", namespace, config=editor, check=False))
 
-    assert "cannot be watched. Watch quotausages" in told
+    assert "cannot be watched. Instead, watch quotausages" in told
     assert "Forbidden" not in told
     cluster.kubectl(
         "auth", "can-i", "watch", f"quotausages.{GROUP}", "-n", namespace, config=editor
@@ -106,7 +106,7 @@ def test_helm_does_not_call_a_pending_request_ready(chart, namespace, editor) ->
     told = refusal(install(chart, namespace, editor, 10))
 
     assert "status: InProgress" in told
-    assert "Waiting for a sponsor's decision" in told
+    assert "Waiting for approval" in told
 
 
 def test_helm_waits_until_a_request_is_granted(cluster, chart, namespace, editor) -> None:

@@ -211,7 +211,7 @@ def test_a_refused_price_is_explained_at_its_field_although_rows_have_moved(pric
 
     prices.press("Save")
 
-    assert "add an entry for all other nodes" in prices.hint("Node labels 1")
+    assert "add an entry that covers all other nodes" in prices.hint("Node labels 1")
 
 
 def test_a_doubtful_price_must_be_confirmed(site, prices) -> None:
@@ -295,7 +295,7 @@ def test_a_request_begins_with_the_excess_and_its_warnings_must_be_confirmed(sit
 
     page.fill({"Memory": "200", "Reason": "Builds."})
     page.press("Send the request")
-    assert "is a suffix such as Gi missing?" in page.text()
+    assert "did you forget a suffix such as Gi?" in page.text()
     assert site.api("GET", path).json()["items"] == []
     page.press("Send it anyway")
 

@@ -117,7 +117,7 @@ def test_a_warning_of_the_api_comes_before_the_write(site, home) -> None:
     page.fill({"Name": "tiny", "memory": "200"})
     page.press("Create")
 
-    assert "200 is less than 1Mi: is a suffix such as Gi missing?" in page.text()
+    assert "200 is less than 1Mi; did you forget a suffix such as Gi?" in page.text()
     assert site.api("GET", f"namespaces/{home}/quotas/tiny").status_code == 404
 
 

@@ -42,11 +42,13 @@ def size_errors(path: str, value: Any) -> Iterator[FieldError]:
     """Rejects a size below one byte, such as 200m. Larger sizes may have a fraction: 12.1Gi is 12992276070.4 bytes."""
     nanos = parsed_nanos(value)
     if nanos is not None and 0 < nanos < NANOS:
-        detail = "must be 0 or at least one byte: m is the suffix of thousandths"
+        detail = (
+            "must be 0 or at least one byte (the suffix m means thousandths; use Mi for mebibytes)"
+        )
         yield field_errors.invalid(path, value, detail)
 
 
 def size_warnings(path: str, value: Any) -> Iterator[str]:
     nanos = parsed_nanos(value)
     if nanos is not None and NANOS <= nanos < FEWEST_BYTES * NANOS:
-        yield f"{path}: {value} is less than 1Mi: is a suffix such as Gi missing?"
+        yield f"{path}: {value} is less than 1Mi; did you forget a suffix such as Gi?"

@@ -27,33 +27,37 @@ MAX_PERCENT = 2**31 - 1
 """Usage can be any multiple of a limit that was set later, but clients have integers of a fixed size."""
 
 _SPEC = Struct(
-    doc="What the quota says.",
+    doc="A copy of the quota's settings.",
     fields={
-        "quotaRef": quota_reference("The quota."),
+        "quotaRef": quota_reference("The namespace and name of the quota."),
         "scope": String(
-            doc="Who shares the limits. `secret`: all projects whose bindings refer to "
-            "the quota. `shared`: those of all namespaces that it selects. `project`: this namespace alone.",
+            doc="How the limits are shared. With `shared`, they apply to all selected namespaces "
+            "together. With `project`, they apply to this namespace alone. With `secret`, they "
+            "apply to all namespaces whose bindings refer to the quota.",
             enum=SCOPES,
         ),
         "metrics": metric_quantities("The limits of the quota, by metric."),
         "budget": BUDGET,
         "clusterLifetimeDays": Integer(
-            doc="The number of days after its creation at which a cluster is deleted.",
+            doc="The number of days after which a Shoot is deleted, counted from its creation.",
             minimum=1,
             maximum=MAX_LIFETIME_DAYS,
         ),
         "machineTypes": ListOf(
-            doc="The machine types that clusters may use. If absent, all types of their CloudProfile.",
+            doc="The machine types that Shoots may use. If not set, they may use every type in "
+            "their CloudProfile.",
             items=String(doc="The name of a machine type."),
             semantics=ListType.SET,
         ),
         "currency": String(
-            doc="The currency of `cost`, such as `EUR`. It is the server's `--currency`, and absent without it."
+            doc="The currency of `cost`, such as `EUR`. Present only if the server runs with "
+            "`--currency`."
         ),
         "action": ACTION,
-        "contact": String(doc="Whom to ask about this quota."),
+        "contact": String(doc="The person or team to contact about this quota."),
         "warnAtPercent": Integer(
-            doc="The usage, in percent of a limit, from which writes that raise it cause a warning.",
+            doc="The percentage of a limit at which API requests that increase usage start to get "
+            "a warning.",
             minimum=1,
             maximum=100,
         ),
@@ -62,34 +66,36 @@ _SPEC = Struct(
 )
 
 _STATUS = Struct(
-    doc="Limits and usage at the object's resourceVersion.",
+    doc="The limits and the usage, as of this object's resourceVersion.",
     fields={
         "hard": metric_quantities(
-            "The limits for this namespace: the quota's own, and what QuotaRequests grant."
+            "The limits that apply to this namespace, including the amounts granted through "
+            "QuotaRequests."
         ),
         "clusterLifetimeDays": Integer(
-            doc="How many days the clusters of this namespace may live, grants included.", minimum=1
+            doc="The maximum lifetime of Shoots in this namespace, in days, including grants.",
+            minimum=1,
         ),
         "used": metric_quantities(
-            "What counts against the limits: for scope `secret` or `shared` the usage of all projects together, for "
-            "scope `project` that of this namespace."
+            "The usage that counts against the limits. For scope `shared` or `secret`, this is "
+            "the total of all namespaces. For scope `project`, it is the usage of this namespace."
         ),
         "usedHere": metric_quantities("The usage of this namespace."),
-        "left": metric_quantities("What is left of the limits, at least 0."),
+        "left": metric_quantities("The remaining quota, by metric. It is never negative."),
         "budget": budget_status(
-            "What counts against the budget at the time of the request: for scope `secret` or `shared` what "
-            "all projects have spent together, for scope `project` what this namespace has spent."
+            "The current spending against the budget. For scope `shared` or `secret`, this is the "
+            "total of all namespaces. For scope `project`, it is the spending of this namespace."
         ),
         "percent": Integer(
-            doc="How much of its limit or budget is used of the metric that is used most, in percent, "
-            "rounded down. Absent if nothing is limited.",
+            doc="The highest usage among all limits and budgets, as a percentage, rounded down. "
+            "Absent if the quota has no limit or budget.",
             minimum=0,
             maximum=MAX_PERCENT,
         ),
         "conditions": conditions(
-            "If the quota selects this namespace, `Enforced` says whether what exceeds a limit is refused "
-            "here, at the time of the request. No transitions are recorded: `lastTransitionTime` is the "
-            "creation of the quota."
+            "If the quota selects this namespace, the `Enforced` condition reports whether API "
+            "requests that exceed a limit are currently refused here. Transitions are not "
+            "recorded, so `lastTransitionTime` is the quota's creation time."
         ),
         "bindings": ListOf(
             doc="The names of the bindings in this namespace that refer to the quota. Empty if "
@@ -98,15 +104,17 @@ _STATUS = Struct(
             semantics=ListType.SET,
         ),
         "terminatingBindings": ListOf(
-            doc="Those of the bindings that are being deleted. They admit no growth, whatever is left.",
+            doc="The bindings that are being deleted. Usage cannot increase through these "
+            "bindings, even if there is quota remaining.",
             items=String(doc="The name of a binding."),
             semantics=ListType.SET,
         ),
         "shoots": Integer(
-            doc="The number of clusters in this namespace that are charged to the quota.", minimum=0
+            doc="The number of Shoots in this namespace that count against the quota.", minimum=0
         ),
         "quotaclaims": Integer(
-            doc="The number of claims in this namespace that are charged to the quota.", minimum=0
+            doc="The number of QuotaClaims in this namespace that count against the quota.",
+            minimum=0,
         ),
     },
 )
@@ -145,21 +153,23 @@ APPLIED_QUOTA = Resource(
     short_names=("aq",),
     schema=Schema(
         Struct(
-            doc="A quota that applies to this namespace: its limits, and how much of them is "
-            "used and left. Its name is `<namespace>.<name>` of the quota. "
-            "It is computed for each request, so it cannot be "
-            "watched.",
+            doc="An AppliedQuota is a read-only view of a quota that applies to this namespace. "
+            "It shows the limits, the usage and the remaining quota. It is named after the quota, "
+            "as `<namespace>.<name>`. AppliedQuotas are computed on demand, so you cannot watch "
+            "them.",
             fields={"spec": _SPEC, "status": _STATUS},
         )
     ),
     columns=(
         QUOTA_COLUMN,
-        Column("Scope", text_cell("spec", "scope"), description="Who shares the limits."),
-        Column("Used", _used, description="Usage and limit, by metric."),
         Column(
-            "Percent", _percent, description="How much is used of the metric that is used most."
+            "Scope",
+            text_cell("spec", "scope"),
+            description="How the limits are shared among namespaces.",
         ),
-        Column("Left", _left, description="What is left of the limits, by metric."),
+        Column("Used", _used, description="Usage and limit, by metric."),
+        Column("Percent", _percent, description="The highest usage among all limits and budgets."),
+        Column("Left", _left, description="The remaining quota, by metric."),
         BUDGET_COLUMN,
         ENFORCED_COLUMN,
         ACTION_COLUMN,
@@ -168,20 +178,21 @@ APPLIED_QUOTA = Resource(
             text_cell("status", "shoots"),
             type="integer",
             priority=1,
-            description="The number of clusters in this namespace that are charged.",
+            description="The number of Shoots in this namespace that count against the quota.",
         ),
         Column(
             "Claims",
             text_cell("status", "quotaclaims"),
             type="integer",
             priority=1,
-            description="The number of claims in this namespace that are charged.",
+            description="The number of QuotaClaims in this namespace that count against the quota.",
         ),
         AGE,
     ),
     verbs=("get", "list"),
-    watch_instead="they are computed for each request and cannot be watched. Watch quotausages for this "
-    "project's share, quotas (in the sponsor's namespace) for a shared total, or quotarequests for decisions",
+    watch_instead="they are computed on demand and cannot be watched. Instead, watch quotausages "
+    "for this namespace's usage, quotas (in the quota's namespace) for a shared total, or "
+    "quotarequests for decisions",
     selectable_fields={
         "spec.quotaRef.namespace": lambda obj: text_at(obj, "spec", "quotaRef", "namespace"),
         "spec.quotaRef.name": lambda obj: text_at(obj, "spec", "quotaRef", "name"),

@@ -72,17 +72,22 @@ PARAMETERS: Final = {
     "to": ("string", "The last day in UTC, which is included. Defaults to today."),
     "quota": (
         "string",
-        "Bill only the days that belong to a quota of this name, as `NAMESPACE/NAME`. The quota may have "
-        "been deleted.",
+        "Include only the spending under this quota, given as `NAMESPACE/NAME`. You can name a "
+        "quota that has been deleted.",
     ),
-    "namespace": ("string", "Bill only this namespace. It may have been deleted."),
+    "namespace": (
+        "string",
+        "Include only the spending of this namespace. You can name a namespace that has been "
+        "deleted.",
+    ),
     "groupBy": (
         "string",
-        f"What each row stands for: `{BY_NAMESPACE}` (the default), `{LABEL_PREFIX}KEY` or `{BY_QUOTA}`.",
+        f"How to group the rows: `{BY_NAMESPACE}` (the default), `{LABEL_PREFIX}KEY` or `{BY_QUOTA}`.",
     ),
     "interval": (
         "string",
-        f"With `{DAY}`, each day has rows of its own. By default, a row is the sum of all days.",
+        f"Set this to `{DAY}` to get separate rows for each day. By default, each row is the sum "
+        "of all days.",
     ),
     "metrics": ("string", "Return only these metrics, separated by commas."),
     "objectsBy": (
@@ -92,7 +97,7 @@ PARAMETERS: Final = {
     ),
     "sortBy": (
         "string",
-        "Return the groups with the largest running amount of this metric first. By default, they are ordered by name.",
+        "Sort the groups by their running amount of this metric, highest first. By default, they are sorted by name.",
     ),
     "maxGroups": (
         "integer",
@@ -127,8 +132,8 @@ _CORRECTION = Struct(
         "name": String(doc="The name of the Correction."),
         "namespace": String(doc="The namespace whose spending it corrects."),
         "date": String(doc="The day whose spending it corrects."),
-        "reason": String(doc="Why it was made."),
-        "createdBy": String(doc="The user who made it."),
+        "reason": String(doc="The reason for the Correction."),
+        "createdBy": String(doc="The user who created the Correction."),
     },
 )
 
@@ -142,7 +147,10 @@ _ROW = Struct(
             doc="The cost with two decimals, rounded so that the rows add up to `total.roundedCost` "
             "exactly. Absent if the row has no cost."
         ),
-        "net": _amounts("`spent` plus the group's corrections. Absent if it has none."),
+        "net": _amounts(
+            "The sum of `spent` and the group's corrections. Absent if the group has no "
+            "corrections."
+        ),
         "labels": MapOf(
             doc="The namespace's billing labels on the last day of this row. Present only with "
             f"`groupBy={BY_NAMESPACE}`.",
@@ -154,8 +162,8 @@ _ROW = Struct(
 
 _PRESENT = {
     "charged": _amounts("The amounts that are in use, whether running or pending."),
-    "running": _amounts("The amounts that are running, and so are being billed."),
-    "pending": _amounts("The part of `charged` that is still waiting, and so is not being billed."),
+    "running": _amounts("The amounts that are running. These are being billed."),
+    "pending": _amounts("The part of `charged` that is pending. It is not billed until it runs."),
 }
 
 
@@ -206,7 +214,7 @@ _PRICE_CHANGE = Struct(
 )
 
 _IN_USE = Struct(
-    doc="The usage at `asOf`, grouped like `rows`. Present only if `to` is today or later. The rows and their total "
+    doc="The amounts in use at `asOf`, grouped like `rows`. Present only if `to` is today or later. The rows and their total "
     "leave out the CPUs, memory and GPUs that pods request inside Shoots, because they include the Shoots' machines.",
     fields={
         "rows": ListOf(
@@ -239,13 +247,14 @@ _IN_USE = Struct(
 BILL_FIELDS: Final = {
     "from": String(doc="The first day that this bill covers, in UTC."),
     "to": String(doc="The last day that this bill covers, in UTC."),
-    "asOf": String(doc="The time until which spending is counted.", format=Format.DATE_TIME),
+    "asOf": String(doc="The time up to which spending is counted.", format=Format.DATE_TIME),
     "currency": String(
-        doc="The currency of `cost`. It is the server's `--currency`, if that is set."
+        doc="The currency of `cost`. Present only if the server runs with `--currency`."
     ),
-    "groupBy": String(doc="What each row stands for, as in the parameter of the same name."),
+    "groupBy": String(doc="How the rows are grouped. See the query parameter of the same name."),
     "billingLabels": _names(
-        "The labels of namespaces that are recorded with each day: the server's `--billing-labels`.",
+        "The namespace labels that are recorded with each day, as set by the server's "
+        "`--billing-labels` flag.",
         "The key of a label.",
     ),
     "units": MapOf(
@@ -257,7 +266,10 @@ BILL_FIELDS: Final = {
         "quota, only that quota and its descendants count.",
         "The name of a metric.",
     ),
-    "warnings": _names("Reasons why this bill may not be what you expect.", "A sentence."),
+    "warnings": _names(
+        "Warnings that explain why this bill may be incomplete or differ from what you expect.",
+        "A sentence.",
+    ),
     "rows": ListOf(
         doc="The groups and their corrections, ordered by date and name. They add up to `total`.",
         items=_ROW,
@@ -301,9 +313,10 @@ BILL: Final = Resource(
     singular="bill",
     schema=Schema(
         Struct(
-            doc="The spending of one namespace or of all namespaces, by default in the current month. "
-            "A list always has exactly one Bill, which the server computes from the query parameters "
-            f"{', '.join(PARAMETERS)}. `kubectl quota report` shows its rows.",
+            doc="A Bill reports the spending of one namespace or of all namespaces, by default in "
+            "the current month. A list always has exactly one Bill, which the server computes "
+            f"from the query parameters {', '.join(PARAMETERS)}. `kubectl quota report` shows its "
+            "rows.",
             fields=BILL_FIELDS,
         )
     ),
@@ -316,6 +329,6 @@ BILL: Final = Resource(
         ),
     ),
     verbs=("list",),
-    watch_instead="they are computed for each request and cannot be watched. List them again instead",
+    watch_instead="they are computed on demand and cannot be watched. List them again instead",
     list_parameters=PARAMETERS,
 )

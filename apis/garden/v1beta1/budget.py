@@ -46,8 +46,8 @@ MIN_GRACE_SECONDS: Final = 300
 
 
 UNITS_DOC: Final = (
-    "The unit is that of the metric times hours: `gpu: 500` is 500 GPU hours, and `memory: 100Gi` is 100 GiB "
-    "hours. `cost` is a price per hour, so its amount is money."
+    "Amounts are the metric multiplied by hours: `gpu: 500` means 500 GPU hours, and `memory: "
+    "100Gi` means 100 GiB hours. Because `cost` is a price per hour, its amount is money."
 )
 
 
@@ -57,9 +57,9 @@ def budget_amounts(doc: str) -> MapOf:
     They are stored as written, since the canonical form of 99.50 euros is 99500m.
     """
     amount = QuantityText(
-        doc="The amount of the metric, times hours.",
+        doc="The amount of the metric, multiplied by hours.",
         canonical=False,
-        instead_of_null="null is not an amount: leave the metric out",
+        instead_of_null="null is not a valid amount: omit the metric instead",
     )
     return MapOf(doc=f"{doc} {UNITS_DOC}", values=amount, max_properties=MAX_METRICS)
 
@@ -69,7 +69,7 @@ BUDGET: Final = Struct(
     "Shoots spend what they are charged. A spent budget refuses new usage of its metric. Whatever is already running "
     "keeps spending, so the budget can be overdrawn. `whenSpent` can stop that.",
     fields={
-        "metrics": budget_amounts("What may be spent in one period, by metric."),
+        "metrics": budget_amounts("The maximum spending in one period, by metric."),
         "period": String(
             doc="When the budget renews: at the start of each calendar `Day`, `Week` (on Monday), `Month`, `Quarter` or "
             "`Year`, in UTC. With `Once`, it never renews. If you change the period, the budget counts everything "
@@ -98,7 +98,7 @@ BUDGET: Final = Struct(
 
 def additional_budget(doc: str) -> Struct:
     """Returns the schema of the budget that is requested or granted."""
-    amounts = budget_amounts("The amounts on top of the quota's budget, by metric.")
+    amounts = budget_amounts("The amounts to add to the quota's budget, by metric.")
     return Struct(doc=doc, fields={"metrics": amounts}, required=("metrics",))
 
 
@@ -110,16 +110,17 @@ _METRIC_STATUS = Struct(
     doc="The budget of one metric.",
     fields={
         "state": String(
-            doc=f"`{NEAR_LIMIT}` from the quota's `warnAtPercent` on, and `{EXHAUSTED}` once the budget is spent.",
+            doc=f"`{NEAR_LIMIT}` once spending reaches the quota's `warnAtPercent`, and "
+            f"`{EXHAUSTED}` once the budget is spent.",
             enum=(BELOW_THRESHOLD, NEAR_LIMIT, EXHAUSTED),
         ),
-        "hard": _amount("What may be spent in this period, including grants."),
-        "spent": _amount("What was spent in this period until `asOf`, rounded down."),
-        "overdrawn": _amount("By how much `spent` exceeds `hard`. Absent if it does not."),
-        "rate": _amount("What is spent per hour at present."),
+        "hard": _amount("The maximum spending in this period, including grants."),
+        "spent": _amount("The spending in this period up to `asOf`, rounded down."),
+        "overdrawn": _amount("The amount by which `spent` exceeds `hard`, if it does."),
+        "rate": _amount("The current spending per hour."),
         "runsOutAt": String(
-            doc="The time at which the budget is spent at this rate, or `asOf` if it is spent already. "
-            "Absent if it lasts until it renews.",
+            doc="The time at which the budget will run out at the current rate, or `asOf` if it "
+            "has already run out. Absent if the budget will last until it renews.",
             format=Format.DATE_TIME,
         ),
     },
@@ -132,14 +133,15 @@ def budget_status(doc: str) -> Struct:
         doc=doc,
         fields={
             "asOf": String(
-                doc="The time at which the amounts hold. From then on, `spent` grows by `rate` per hour.",
+                doc="The time at which the amounts were computed. After that, `spent` increases "
+                "by `rate` every hour.",
                 format=Format.DATE_TIME,
             ),
             "period": String(
                 doc="The budget's period.", enum=tuple(period.value for period in Period)
             ),
             "renewsAt": String(
-                doc="The time at which `spent` starts again at 0. Absent if the period is `Once`.",
+                doc="The time at which `spent` is reset to 0. Absent if the period is `Once`.",
                 format=Format.DATE_TIME,
             ),
             "metrics": MapOf(

@@ -151,5 +151,5 @@ BUDGET_COLUMN: Final = Column(
     "Budget",
     lambda obj, _header: obj,
     as_of=_cell,
-    description="What is spent until now and the budget, by metric.",
+    description="The spending so far and the budget, by metric.",
 )

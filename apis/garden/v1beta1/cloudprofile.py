@@ -32,18 +32,22 @@ MACHINE_PRICE = "pricePerHour"
 VOLUME_PRICE = "pricePerGiHour"
 
 _PRICE_DOC = (
-    "It counts as the metric `cost`, also for existing clusters from when it is changed. A quota with a "
-    f"limit or budget on `cost` refuses a type without a price; 0 means free. {CONFIRMATION_DOC}"
+    "It counts as the metric `cost`, and a change also applies to existing clusters from then on. "
+    "A quota with a limit or budget for `cost` refuses types that have no price; set the price to "
+    f"0 if a type is free. {CONFIRMATION_DOC}"
 )
 
 _MACHINE_TYPE: dict[str, SchemaNode] = {
-    "name": String(doc="The name of the machine type, as workers refer to it.", min_length=1),
-    "cpu": QuantityText(doc="CPUs of a machine.", minimum="0", canonical=False),
-    "gpu": QuantityText(doc="GPUs of a machine (0 if omitted).", minimum="0", canonical=False),
-    "memory": QuantityText(doc="Memory of a machine.", minimum="0", canonical=False),
+    "name": String(doc="The name by which worker groups refer to the machine type.", min_length=1),
+    "cpu": QuantityText(doc="The number of CPUs per machine.", minimum="0", canonical=False),
+    "gpu": QuantityText(
+        doc="The number of GPUs per machine. Defaults to 0.", minimum="0", canonical=False
+    ),
+    "memory": QuantityText(doc="The amount of memory per machine.", minimum="0", canonical=False),
     "usable": Boolean(doc="Whether clusters may use this machine type."),
     MACHINE_PRICE: QuantityText(
-        doc=f"The price of one machine for one hour, with any volume that the type comes with. {_PRICE_DOC}",
+        doc="The price of one machine for one hour, including any volume that the type comes "
+        f"with. {_PRICE_DOC}",
         minimum="0",
         canonical=False,
     ),
@@ -77,7 +81,7 @@ _VOLUME_TYPES = ListOf(
         doc="A volume type.",
         fields={
             "name": String(
-                doc="The name of the volume type, as workers refer to it.", min_length=1
+                doc="The name by which worker groups refer to the volume type.", min_length=1
             ),
             "class": String(
                 doc="The volume class. Quotas limit it as the metric `storage.<class>`.",
@@ -85,7 +89,8 @@ _VOLUME_TYPES = ListOf(
             ),
             "usable": Boolean(doc="Whether clusters may use this volume type."),
             VOLUME_PRICE: QuantityText(
-                doc=f"The price of 1Gi for one hour: a monthly price divided by 730. {_PRICE_DOC}",
+                doc="The price of 1Gi for one hour. To convert a monthly price, divide it by 730. "
+                f"{_PRICE_DOC}",
                 minimum="0",
                 canonical=False,
             ),
@@ -125,7 +130,7 @@ def _provider(name: str) -> Struct:
         aliases={"machineTypes": (), "volumeTypes": ()},
     )
     return Struct(
-        doc=f"The offer of {name}.",
+        doc=f"The machine and volume types that {name} offers.",
         fields={"constraints": constraints},
         preserve_unknown=True,
         aliases={"constraints": ()},
@@ -204,7 +209,8 @@ CLOUD_PROFILE = Resource(
     short_names=("cprofile", "cpfl"),
     schema=Schema(
         Struct(
-            doc="The machine and volume types of a cloud provider. They determine what a cluster is charged.",
+            doc="A CloudProfile lists the machine and volume types of a cloud provider. They "
+            "determine how much quota a Shoot uses.",
             fields={
                 "spec": Struct(
                     doc="The machine and volume types, by provider.",

@@ -61,7 +61,7 @@ def metric_quantities(doc: str, *, minimum: str = "0", most: int = MAX_METRICS) 
     value = QuantityText(
         minimum=minimum,
         doc="The amount of the metric.",
-        instead_of_null="null is not an amount: use 0 for none, or leave the metric out; a quota then does not limit it",
+        instead_of_null="null is not a valid amount: use 0 to allow none, or omit the metric to leave it unlimited",
     )
     return MapOf(doc=doc, values=value, max_properties=most)
 
@@ -82,7 +82,7 @@ def metric_name_errors(
         elif canonical is None or (known is not None and not is_known(name, known)):
             yield _unknown_metric(f"{path}[{name}]", name, known)
         elif canonical in first:
-            detail = f"is the same metric as {first[canonical]}: only one of the two may be given"
+            detail = f"is the same metric as {first[canonical]}: specify only one of them"
             yield field_errors.invalid(f"{path}[{name}]", value, detail)
         else:
             first[canonical] = name
@@ -92,8 +92,8 @@ def _unknown_metric(path: str, name: str, known: tuple[str, ...] | None) -> Fiel
     """Returns the error for an unknown metric. Where any metric is accepted, it has a hint, since SUPPORTED is long."""
     if known is None:
         hint = (
-            "use a name of ResourceQuota such as requests.cpu, or a name with a domain; "
-            "`kubectl explain squota.spec.metrics` lists all"
+            "use a ResourceQuota name such as requests.cpu, or a domain-qualified name; see "
+            "`kubectl explain squota.spec.metrics`"
         )
         if near := get_close_matches(name.lower(), SUPPORTED, n=1, cutoff=0.8):
             hint = f'did you mean "{near[0]}"?'
@@ -151,13 +151,15 @@ def _enforced(obj: Object, _header: object) -> object:
 
 
 ENFORCED_COLUMN = Column(
-    ENFORCED, _enforced, description="Whether what exceeds the limits is refused, or else why not."
+    ENFORCED,
+    _enforced,
+    description="Whether API requests that exceed the limits are refused and, if not, the reason.",
 )
 
 STATUS = Column(
     "Status",
     lambda obj, _header: "Terminating" if "deletionTimestamp" in obj["metadata"] else "Active",
-    description="Active, or Terminating if the object was deleted and waits for its last user.",
+    description="Active, or Terminating if the object has been deleted but is still in use.",
 )
 
 
@@ -216,9 +218,10 @@ class Action(StrEnum):
 
 
 ACTION = String(
-    doc="What happens to a request that exceeds this quota's limits or its spent budget. `Deny`, the default, refuses it. "
-    "`Warn` admits it with a warning, and switches off the budget's `whenSpent`. Usage and spending are counted "
-    "either way, and all other quotas, including the parent, still apply.",
+    doc="What happens to an API request that exceeds this quota's limits or its spent budget. "
+    "`Deny`, the default, refuses it. `Warn` admits it with a warning, and disables the budget's "
+    "`whenSpent`. Usage and spending are counted either way, and all other quotas, including the "
+    "parent, still apply.",
     enum=tuple(action.value for action in Action),
 )
 
@@ -232,5 +235,5 @@ ACTION_COLUMN = Column(
     "Action",
     lambda obj, _header: action_of(obj).value,
     priority=1,
-    description="Whether a request that exceeds the quota is refused or only gets a warning.",
+    description="Whether an API request that exceeds the quota is refused or only gets a warning.",
 )

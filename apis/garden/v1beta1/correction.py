@@ -43,9 +43,9 @@ _SPEC = Struct(
         "metrics": MapOf(
             doc=f"The amounts to add, by metric. A negative amount is a credit. {UNITS_DOC}",
             values=QuantityText(
-                doc="The amount of the metric, times hours.",
+                doc="The amount of the metric, multiplied by hours.",
                 canonical=False,
-                instead_of_null="null is not an amount: leave the metric out",
+                instead_of_null="null is not a valid amount: omit the metric instead",
             ),
             max_properties=MAX_METRICS,
         ),
@@ -84,14 +84,14 @@ def _quote_numbers(correction: Object) -> None:
 def _rules(correction: Object, _old: Object | None) -> Iterator[FieldError]:
     written = at(correction, "spec", "date")
     if isinstance(written, str) and not _is_date(written):
-        yield field_errors.invalid("spec.date", written, "must be a day such as 2026-11-09")
+        yield field_errors.invalid("spec.date", written, "must be a date such as 2026-11-09")
     if at(correction, "spec", "metrics") == {}:
-        yield field_errors.required("spec.metrics", 'give an amount, such as cost: "-12.50"')
+        yield field_errors.required("spec.metrics", 'specify an amount, such as cost: "-12.50"')
     amounts = dict_at(correction, "spec", "metrics")
     yield from metric_name_errors("spec.metrics", amounts)
     for name, amount in amounts.items():
         if parsed_nanos(amount) == 0:
-            detail = "must not be 0: leave the metric out"
+            detail = "must not be 0: omit the metric instead"
             yield field_errors.invalid(f"spec.metrics[{name}]", amount, detail)
 
 
@@ -114,9 +114,10 @@ CORRECTION = Resource(
     namespaced=False,
     schema=Schema(
         Struct(
-            doc="Corrects the spending of one namespace on one day, for example after a wrong price. It is a row of "
-            "its own in every bill that covers that day, and it also changes the budgets of that day's quotas. A "
-            "Correction cannot be deleted. It is removed together with its day, after 400 days.",
+            doc="A Correction adjusts the spending of one namespace on one day, for example after "
+            "a wrong price. It appears as a separate row in every bill that covers that day, and "
+            "it also changes the budgets of that day's quotas. A Correction cannot be deleted. It "
+            "is removed together with its day, after 400 days.",
             fields={"spec": _SPEC, "status": _STATUS},
             required=("spec",),
         )

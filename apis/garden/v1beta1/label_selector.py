@@ -48,11 +48,17 @@ def label_selector(doc: str) -> Struct:
 def selector_errors(path: str, selector: object) -> Iterator[FieldError]:
     """Yields the errors that the schema does not find, as apimachinery's ValidateLabelSelector does."""
     if len(codec.encode(selector)) > MAX_SELECTOR_BYTES:
-        why = f"may not be more than {MAX_SELECTOR_BYTES} bytes: give the namespaces a common label"
+        why = (
+            f"may not be more than {MAX_SELECTOR_BYTES} bytes; consider giving the namespaces a "
+            "common label"
+        )
         yield field_errors.forbidden(path, why)
         return
     for name in sorted(dict_at(selector).keys() - {"matchLabels", "matchExpressions"}):
-        why = "a selector has only matchLabels and matchExpressions: put labels under matchLabels"
+        why = (
+            "a selector supports only matchLabels and matchExpressions; put labels under "
+            "matchLabels"
+        )
         yield field_errors.forbidden(f"{path}.{name}", why)
     yield from label_errors(f"{path}.matchLabels", dict_at(selector, "matchLabels"))
     for index, requirement in enumerate(list_at(selector, "matchExpressions")):

@@ -71,44 +71,48 @@ _SPEC = Struct(
     doc="Which objects are metered, and what they cost.",
     fields={
         "version": String(
-            doc="The API version of the resource in which expressions see its objects, such as `v1beta1`. "
-            "It is `v1` for the core group, and required for any other.",
+            doc="The API version in which expressions read the objects, such as `v1beta1`. It is "
+            "`v1` for the core group, and is required for all other groups.",
             max_length=63,
         ),
         "action": String(
-            doc="What happens to a write that exceeds a quota. `Deny` refuses it. `Warn` admits and "
-            "charges it, with a warning. `Observe` only counts what exists.",
+            doc="What happens to an API request that would exceed a quota. `Deny` refuses it. "
+            "`Warn` admits it with a warning, and counts its usage. `Observe` does not check API "
+            "requests, and only counts the objects that exist.",
             enum=(DENY, WARN, OBSERVE),
             default=DENY,
         ),
         "failurePolicy": String(
-            doc="What `Deny` does with a write while the meter or its server is unreachable or late, or "
-            "while existing objects are not charged yet. `Fail` refuses the write. `Ignore` admits it, "
-            "and charges it later, even beyond the limits.",
+            doc="With the action `Deny`, what happens to an API request that cannot be checked, "
+            "because the meter or the quota server is unreachable or slow, or because existing "
+            "objects are still being counted. `Fail` refuses the request. `Ignore` admits it and "
+            "counts it later, even if that exceeds the limits.",
             enum=(FAIL, IGNORE),
             default=FAIL,
         ),
         "namespaceSelector": label_selector(
-            "The namespaces of each cluster in which objects are metered; `{}` selects all. kube-system "
-            "and the namespaces of the meter and its server are never guarded. Only the Meter `nodes` "
-            "needs no selector."
+            "Selects the namespaces in which objects are metered, in every cluster. An empty "
+            "selector (`{}`) selects all namespaces. API requests are never refused in "
+            "kube-system, or in the namespaces of the meter and the quota server. Required, "
+            "except for the Meter `nodes`."
         ),
         "labels": ListOf(
-            doc="The keys of the labels that claims copy from their objects, so that usage can be grouped "
-            "by them. Sponsors can read their values.",
+            doc="The label keys to copy from each object to its QuotaClaim, so that usage can be "
+            "grouped by them. Anyone who can read a quota's usage can see their values.",
             items=String(doc="The key of a label, such as `team`."),
             semantics=ListType.SET,
             max_items=MAX_LABELS,
         ),
         "prices": PRICES,
         "gpuWeights": MapOf(
-            doc="For pods: how many GPUs one unit of an extended resource counts as, in `requests.nvidia.com/gpu`. "
-            "By default, `nvidia.com/mig-Ng.*` counts as N/7, and `nvidia.com/gpu.shared` as 1.",
+            doc="For pods, the number of GPUs that one unit of an extended resource counts as in "
+            "`requests.nvidia.com/gpu`. By default, `nvidia.com/mig-Ng.*` counts as N/7, and "
+            "`nvidia.com/gpu.shared` as 1.",
             values=QuantityText(
                 doc="The weight, such as `0.25`.",
                 minimum="0",
                 canonical=False,
-                instead_of_null="null is not a weight: leave the resource out to use its default",
+                instead_of_null="null is not a valid weight: omit the resource to use its default",
             ),
             max_properties=_MAX_GPU_WEIGHTS,
         ),
@@ -138,7 +142,10 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     if not group and version != "v1":
         yield field_errors.not_supported("spec.version", version, ("v1",))
     elif type(version) is str and not _VERSION.fullmatch(version):
-        detail = "must be a version such as v1 or v1beta2, without the group, which is in the name"
+        detail = (
+            "must be a version such as v1 or v1beta2, without the group (the group is part of the "
+            "Meter's name)"
+        )
         yield field_errors.invalid("spec.version", version, detail)
     if (selector := at(new, "spec", "namespaceSelector")) is not None:
         yield from selector_errors("spec.namespaceSelector", selector)
@@ -155,7 +162,7 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 def _gpu_weight_errors(weights: Mapping[str, object], *, of_pods: bool) -> Iterator[FieldError]:
     if weights and not of_pods:
-        yield field_errors.forbidden("spec.gpuWeights", "only the Meter pods can have them")
+        yield field_errors.forbidden("spec.gpuWeights", "may only be set in the Meter named pods")
     for name in weights:
         is_extended = "/" in name and not name.startswith("requests.") and not label_key(name)
         if not is_extended or name == "nvidia.com/gpu":
@@ -171,8 +178,9 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
     warnings = [*name_warnings(group_and_resource(name)[0]), *price_warnings(spec)]
     if fails_closed(spec) and name != NODES and not any(spec["namespaceSelector"].values()):
         warnings.append(
-            f"spec.namespaceSelector selects all namespaces: while the meter is down, {name} cannot be "
-            "created in any of them, not even for the webhooks that the meter's server calls"
+            f"spec.namespaceSelector selects all namespaces: while the meter is down, {name} "
+            "cannot be created in any of them, including the namespaces of webhooks that the "
+            "quota server depends on"
         )
     return warnings
 
@@ -212,8 +220,9 @@ METER = Resource(
     namespaced=False,
     schema=Schema(
         Struct(
-            doc="A resource whose objects `quotaapi meter` charges on quotas, through one QuotaClaim for "
-            "each object. The name is that of the resource: `pods`, or `<plural>.<group>`.",
+            doc="A Meter tells `quotaapi meter` to count the objects of one resource against "
+            "quotas. The meter keeps one QuotaClaim for each object. A Meter is named after its "
+            "resource: `pods`, or `<plural>.<group>`.",
             fields={"spec": _SPEC, "status": STATUS},
             required=("spec",),
         )
@@ -222,22 +231,24 @@ METER = Resource(
         Column(
             "Action",
             text_cell("spec", "action"),
-            description="What happens to a write that exceeds a quota.",
+            description="What happens to an API request that would exceed a quota.",
         ),
         Column(
-            "Ready", _ready, description="The clusters that are ready, and all that have reported."
+            "Ready",
+            _ready,
+            description="The number of clusters that are ready, out of all that have reported.",
         ),
         Column(
             "Objects",
             _sum_of("objects"),
             type="integer",
-            description="The metered objects of all clusters.",
+            description="The number of metered objects in all clusters.",
         ),
         Column(
             "Unpriced",
             _sum_of("unpricedObjects"),
             type="integer",
-            description="How many of them cannot be priced.",
+            description="The number of objects that cannot be priced.",
         ),
         Column(
             "Uncontrolled",
@@ -254,7 +265,7 @@ METER = Resource(
             "Message",
             lambda meter, _header: ready_condition(meter.get("status")).get("message"),
             priority=1,
-            description="The message of the condition Ready.",
+            description="The message of the Ready condition.",
         ),
         AGE,
     ),

@@ -12,7 +12,8 @@ from apis.meta.values import Object
 _IDENTIFIER: Final = r"^[_a-zA-Z][_a-zA-Z0-9]*$"
 
 _RESOURCE = Struct(
-    doc="A resource that the meter lists and watches. If a cluster lacks it, it has no objects.",
+    doc="A resource that the meter lists and watches. If a cluster doesn't have this resource, it "
+    "is treated as empty.",
     fields={
         "apiVersion": String(
             doc="The group and version, such as `core.gardener.cloud/v1beta1`, or `v1`.",
@@ -22,33 +23,39 @@ _RESOURCE = Struct(
         "resource": String(
             doc="The plural in lower case, such as `cloudprofiles`.", format=Format.DNS_LABEL
         ),
-        "kind": String(doc="The result of `objectKind` that selects this resource.", max_length=63),
+        "kind": String(
+            doc="This resource is selected when `objectKind` evaluates to this kind.", max_length=63
+        ),
     },
     required=("apiVersion", "resource"),
 )
 
 _REFERENCE = Struct(
-    doc="Another object of the cluster. Its expressions may use `object` and earlier references.",
+    doc="A reference to another object in the same cluster. Its expressions may use `object` and "
+    "earlier references.",
     fields={
         "name": String(
-            doc="Expressions see the object as `references.<name>`.",
+            doc="The name of the reference. Expressions access the object as `references.<name>`.",
             pattern=_IDENTIFIER,
             max_length=63,
         ),
         "resources": ListOf(
-            doc="The resource of the object, or several of which `objectKind` selects one.",
+            doc="The resource of the referenced object. If you list several, `objectKind` selects "
+            "one of them.",
             items=_RESOURCE,
             min_items=1,
             max_items=16,
         ),
-        "objectKind": String(doc="A CEL expression for the `kind` of one of the resources."),
+        "objectKind": String(
+            doc="A CEL expression that returns the `kind` of one of the resources."
+        ),
         "objectNamespace": String(
-            doc="A CEL expression for the namespace. The default is that of the metered object. It is "
-            "ignored if the resource has no namespaces."
+            doc="A CEL expression that returns the namespace. Defaults to the namespace of the "
+            "metered object. Ignored for cluster-scoped resources."
         ),
         "objectName": String(
-            doc="A CEL expression for the name. If there is none, the reference is null. For a list of "
-            "names, the reference is a map from name to object.",
+            doc="A CEL expression that returns the name. If it returns no name, the reference is "
+            "null. If it returns a list of names, the reference is a map from names to objects.",
             min_length=1,
         ),
         "optional": Boolean(
@@ -63,26 +70,27 @@ _VARIABLE = Struct(
     doc="A named value, such as a table of prices. It may use `object`, references and earlier variables.",
     fields={
         "name": String(
-            doc="Expressions see the value as `variables.<name>`.",
+            doc="The name of the variable. Expressions access its value as `variables.<name>`.",
             pattern=_IDENTIFIER,
             max_length=63,
         ),
-        "expression": String(doc="A CEL expression for the value.", min_length=1),
+        "expression": String(doc="A CEL expression that returns the value.", min_length=1),
     },
     required=("name", "expression"),
 )
 
 _CHARGE = Struct(
-    doc="One part of what an object costs.",
+    doc="One component of an object's usage.",
     fields={
         "forEach": String(
-            doc="A CEL expression for a list or a map. The entry counts for each `item` of it; the items "
-            "of a map have a `key` and a `value`."
+            doc="A CEL expression that returns a list or a map. The entry is evaluated once for "
+            "each element, which is available as `item`. The items of a map have a `key` and a "
+            "`value`."
         ),
-        "times": String(doc="A CEL expression for a number by which the amounts are multiplied."),
+        "times": String(doc="A CEL expression that returns a number to multiply the amounts by."),
         "metrics": String(
-            doc="A CEL expression for a map from metric names to amounts: numbers, quantities, or strings "
-            "such as `10Gi`.",
+            doc="A CEL expression that returns a map from metric names to amounts. An amount is a "
+            "number, a quantity, or a string such as `10Gi`.",
             min_length=1,
         ),
     },
@@ -92,10 +100,12 @@ _CHARGE = Struct(
 REFERENCES: Final = ListOf(
     doc="Other objects that the expressions need.", items=_REFERENCE, max_items=8
 )
-VARIABLES: Final = ListOf(doc="Values that the charges share.", items=_VARIABLE, max_items=32)
+VARIABLES: Final = ListOf(
+    doc="Named values that can be used in `charges`.", items=_VARIABLE, max_items=32
+)
 CHARGES: Final = ListOf(
-    doc="What an object costs: the sum of all entries. Every object is also charged 1 of "
-    "count/<name of the Meter>.",
+    doc="Defines how much quota an object uses, as the sum of all entries. In addition, every "
+    "object counts as 1 in count/<name of the Meter>.",
     items=_CHARGE,
     max_items=32,
 )
@@ -106,7 +116,9 @@ def charge_errors(meter: Object) -> Iterator[FieldError]:
     for key in ("references", "variables"):
         entries = list_at(meter, "spec", key)
         if entries and not list_at(meter, "spec", "charges"):
-            yield field_errors.required("spec.charges", f"only charges can use the {key}")
+            yield field_errors.required(
+                "spec.charges", f"must be set, because {key} can only be used by charges"
+            )
         yield from _duplicates(f"spec.{key}", entries, "name")
     for index, reference in enumerate(list_at(meter, "spec", "references")):
         path = f"spec.references[{index}]"
@@ -116,9 +128,13 @@ def charge_errors(meter: Object) -> Iterator[FieldError]:
             for position, resource in enumerate(resources):
                 if not text_at(resource, "kind"):
                     field = f"{path}.resources[{position}].kind"
-                    yield field_errors.required(field, "objectKind selects a resource by it")
+                    yield field_errors.required(
+                        field, "needed so that objectKind can select this resource"
+                    )
         elif len(resources) > 1:
-            yield field_errors.required(f"{path}.objectKind", "it selects one of the resources")
+            yield field_errors.required(
+                f"{path}.objectKind", "needed to select one of the resources"
+            )
 
 
 def _duplicates(path: str, entries: list[Object], key: str) -> Iterator[FieldError]:

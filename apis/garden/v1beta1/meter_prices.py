@@ -24,9 +24,9 @@ _MEGABYTE: Final = 10**6 * NANOS
 _PRICE = Struct(
     doc="The price of one metric.",
     fields={
-        "metric": String(doc="A metric that the Meter charges, such as `requests.cpu`."),
+        "metric": String(doc="A metric that the Meter counts, such as `requests.cpu`."),
         "perHour": QuantityText(
-            doc=f"What `per` of the metric costs for one hour, such as `0.04`. {CONFIRMATION_DOC}",
+            doc=f"The price of the amount in `per` for one hour, such as `0.04`. {CONFIRMATION_DOC}",
             minimum="0",
             canonical=False,
         ),
@@ -36,8 +36,8 @@ _PRICE = Struct(
             canonical=False,
         ),
         "nodeLabels": MapOf(
-            doc="For pods: the labels that a node must have for this price to apply. The last entry of "
-            "a metric has none.",
+            doc="For pods, the labels that a node must have for this price to apply. The last "
+            "entry for each metric must have no labels.",
             values=String(doc="The value of the label."),
         ),
     },
@@ -45,9 +45,9 @@ _PRICE = Struct(
 )
 
 PRICES: Final = ListOf(
-    doc="Prices, which add up to the metric `cost`. For each metric, the first entry that matches applies. "
-    "A pod is admitted at the highest price that its nodeSelector leaves possible. When it starts, the "
-    "labels of its node choose the price.",
+    doc="The prices from which the metric `cost` is computed. For each metric, the first matching "
+    "entry applies. A pod is admitted at the highest price that its nodeSelector allows. Once it "
+    "starts, the labels of its node determine the price.",
     items=_PRICE,
     max_items=MAX_PRICES,
 )
@@ -85,13 +85,18 @@ def price_errors(prices: list[Object], *, of_pods: bool) -> Iterator[FieldError]
             why = f"{name} is measured in bytes, so its price needs a unit, such as 1Gi"
             yield field_errors.required(f"{path}.per", why)
         if labels and not of_pods:
-            yield field_errors.forbidden(f"{path}.nodeLabels", "only pods have a node")
+            yield field_errors.forbidden(
+                f"{path}.nodeLabels", "may only be set in the Meter named pods"
+            )
         elif labels and last[metric] == index:
-            why = f"the last price of {name} must have none: add an entry for all other nodes"
+            why = (
+                f"the last price for {name} must not have nodeLabels: add an entry that covers "
+                "all other nodes"
+            )
             yield field_errors.forbidden(f"{path}.nodeLabels", why)
         yield from label_errors(f"{path}.nodeLabels", labels)
     if len({key for each in prices for key in dict_at(each, "nodeLabels")}) > MAX_LABEL_KEYS:
-        why = f"all nodeLabels together may have at most {MAX_LABEL_KEYS} different keys"
+        why = f"all prices together may use at most {MAX_LABEL_KEYS} different keys in nodeLabels"
         yield field_errors.forbidden("spec.prices", why)
 
 
@@ -160,5 +165,5 @@ def price_warnings(spec: Object) -> Iterator[str]:
         for earlier, other in enumerate(prices[:index]):
             is_wider = dict_at(other, "nodeLabels").items() <= labels
             if is_wider and metrics[earlier] == metrics[index]:
-                yield f"{path}: never applies, since spec.prices[{earlier}] matches first"
+                yield f"{path}: never applies, because spec.prices[{earlier}] matches first"
                 break

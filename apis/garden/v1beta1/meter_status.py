@@ -43,7 +43,9 @@ _UNPRICED = Struct(
     fields={
         "namespace": String(doc="The namespace of the object, if it has one.", max_length=63),
         "name": String(doc="The name of the object.", max_length=253),
-        "message": String(doc="Why it cannot be priced.", max_length=MAX_UNPRICED_MESSAGE),
+        "message": String(
+            doc="The reason why the object cannot be priced.", max_length=MAX_UNPRICED_MESSAGE
+        ),
     },
     required=("name", "message"),
 )
@@ -58,7 +60,7 @@ _UNCONTROLLED = Struct(
 )
 
 _CLUSTER = Struct(
-    doc="What the meter of one cluster reports.",
+    doc="The status reported by the meter in one cluster.",
     fields={
         "name": String(
             doc="The name of the cluster, as in `spec.objectRef.cluster` of its claims.",
@@ -66,8 +68,8 @@ _CLUSTER = Struct(
             max_length=CLUSTER_LENGTH,
         ),
         "shoot": Struct(
-            doc="The Shoot that the cluster is charged with, if any. The server removes the entry when "
-            "that Shoot is gone.",
+            doc="The Shoot that this cluster's usage belongs to, if any. The server removes the "
+            "entry when that Shoot is deleted.",
             fields={
                 "namespace": namespace_name("The namespace of the Shoot."),
                 "name": object_name("The name of the Shoot."),
@@ -77,16 +79,17 @@ _CLUSTER = Struct(
             atomic=True,
         ),
         "observedGeneration": Integer(
-            doc="The metadata.generation that the meter follows.", minimum=0
+            doc="The most recent metadata.generation that this cluster's meter has applied.",
+            minimum=0,
         ),
         "conditions": conditions(
-            "`Ready` is true if the webhook is in force and all that exists is charged."
+            "`Ready` is True if the webhook is active and all existing objects have been counted."
         ),
         "mayEvict": Boolean(
             doc="True for the Meter `pods` if the meter has the rights that `whenSpent: Evict` needs."
         ),
         "objects": Integer(doc="The number of objects that are metered.", minimum=0),
-        "unpricedObjects": Integer(doc="How many of them cannot be priced.", minimum=0),
+        "unpricedObjects": Integer(doc="The number of objects that cannot be priced.", minimum=0),
         "unpriced": ListOf(
             doc=f"Up to {MAX_UNPRICED} of the objects that cannot be priced.",
             items=_UNPRICED,
@@ -112,11 +115,12 @@ STATUS = Struct(
             keys=("name",),
         ),
         "conditions": conditions(
-            "`Ready` is true if at least one cluster reports, and all are ready. Only the server sets it."
+            "`Ready` is True if at least one cluster has reported, and all clusters are ready. "
+            "Set by the server."
         ),
         "observedGeneration": Integer(
-            doc="The oldest metadata.generation that a cluster follows. While it is behind, `Ready` "
-            "is about an earlier spec. Only the server sets it.",
+            doc="The oldest metadata.generation that any cluster has applied. While it is lower "
+            "than metadata.generation, `Ready` describes an earlier spec. Set by the server.",
             minimum=0,
         ),
     },
@@ -176,7 +180,7 @@ def _verdict(clusters: Sequence[object]) -> tuple[str, str, str]:
     if not behind and all(map(is_skipped, clusters)):
         return "True", SKIPPED, f"nothing is metered: {_complaint(clusters[0])}"
     if not behind:
-        return "True", "AllClustersReady", "every cluster that reports is ready"
+        return "True", "AllClustersReady", "all reporting clusters are ready"
     named = "; ".join(
         f"cluster {text_at(each, 'name')[:CLUSTER_LENGTH]}: {_complaint(each)}"
         for each in behind[:_NAMED_CLUSTERS]

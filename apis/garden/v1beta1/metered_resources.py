@@ -20,9 +20,9 @@ _CORE: Final = (
 )  # fmt: skip
 """The resources of the core group that can be metered. Nobody can add to that group."""
 
-_NEEDED: Final = "the meter and its server need this resource in order to start"
+_NEEDED: Final = "the meter and the quota server need this resource in order to start"
 _REFUSED_GROUPS: Final = {
-    GROUP: "this server counts its own objects: limit a metric such as quotaclaims, or use "
+    GROUP: "this server already counts its own objects; limit a metric such as quotaclaims, or use "
     "count/<resource> in a ResourceQuota",
     "admissionregistration.k8s.io": _NEEDED,
     "apiregistration.k8s.io": _NEEDED,
@@ -31,8 +31,8 @@ _REFUSED_GROUPS: Final = {
 }
 _REFUSED: Final = {
     "namespaces": _NEEDED,
-    "leases.coordination.k8s.io": "while the meter is down, nodes and controllers could not renew "
-    "their leases, and nothing would start it again",
+    "leases.coordination.k8s.io": "while the meter is down, nodes and controllers would be unable to renew their leases, so "
+    "nothing could restart the meter",
 }
 
 
@@ -42,8 +42,8 @@ def name_errors(group: str, resource: str) -> Iterator[FieldError]:
         yield field_errors.forbidden(_NAME, f"{name} cannot be metered: {why}")
     elif not _RESOURCE.fullmatch(resource) or not (group or resource in _CORE):
         detail = (
-            "must be <plural>.<group>, such as deployments.apps, as `kubectl api-resources -o name` "
-            f"lists it, or one of these resources of the core group: {', '.join(_CORE)}"
+            "must be <plural>.<group>, such as deployments.apps, as shown by `kubectl "
+            f"api-resources -o name`, or one of these core resources: {', '.join(_CORE)}"
         )
         yield field_errors.invalid(_NAME, name, detail)
 
@@ -52,6 +52,6 @@ def name_warnings(group: str) -> Iterator[str]:
     # Only a warning, since a group may begin like a version: v2.edp.epam.com.
     if _NO_GROUP.fullmatch(group):
         yield (
-            f'{_NAME}: "{group}" is taken for an API group. The name has no version, and no group '
-            "for core resources: pods, deployments.apps"
+            f'{_NAME}: "{group}" is interpreted as an API group. A Meter\'s name contains no '
+            "version, and no group for core resources, for example pods or deployments.apps"
         )

@@ -68,11 +68,13 @@ METRICS: tuple[QuotaMetric, ...] = (
     QuotaMetric("memory", "memory of all machines", format="BinarySI"),
     QuotaMetric(
         "storage.<class>",
-        "volumes of this class of all machines",
+        "all machines' volumes of this class",
         alias="disk.<class>",
         format="BinarySI",
     ),
-    QuotaMetric("pvc.<class>", "volume claims of this class inside a cluster", format="BinarySI"),
+    QuotaMetric(
+        "pvc.<class>", "persistent volume claims of this class inside a cluster", format="BinarySI"
+    ),
     QuotaMetric("loadbalancer", "load balancers", alias="loadbalancers", integer=True),
     QuotaMetric("machines", "machines of all worker groups", integer=True),
     QuotaMetric("shoots", "clusters", integer=True),
@@ -140,10 +142,11 @@ def describe_metrics() -> str:
     """Lists the metrics for `kubectl explain`, those of pods first."""
     of_shoots = ", ".join(f"{metric.name} ({metric.doc})" for metric in METRICS)
     return (
-        "the names of a ResourceQuota (such as requests.cpu, pods and count/deployments.apps), any qualified "
-        f"name (such as example.com/licenses), {CLAIM_COUNT} (the number of QuotaClaims), and nodes.cpu, nodes.gpu "
-        "and nodes.memory (the capacity of metered nodes). A Meter's prices add up to cost, per hour. "
-        f"Gardener's clusters are charged {of_shoots}"
+        "the names used by ResourceQuota (such as requests.cpu, pods and count/deployments.apps), "
+        f"any qualified name (such as example.com/licenses), {CLAIM_COUNT} (the number of "
+        "QuotaClaims), and nodes.cpu, nodes.gpu and nodes.memory (the capacity of metered nodes). "
+        "The metric cost is the price per hour, computed from the prices in Meters. Gardener's "
+        f"Shoots use {of_shoots}"
     )
 
 

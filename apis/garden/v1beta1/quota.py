@@ -95,64 +95,72 @@ MAX_LIFETIME_DAYS = 36_500
 DEFAULT_WARN_AT_PERCENT = 80
 
 NEAR_LIMIT_DOC = (
-    f"`{NEAR_LIMIT}` is the server's own: it is True while usage is at least `warnAtPercent` "
-    "of a limit, or spending is at least that much of a budget."
+    f"The server sets `{NEAR_LIMIT}` to True while usage or spending is at or above "
+    "`warnAtPercent` of a limit or budget."
 )
 
 _SPEC = Struct(
-    doc="The limits.",
+    doc="The limits, the budget, and the namespaces that they apply to.",
     fields={
         "scope": String(
-            doc="Who shares the limits. `shared`: all namespaces that `namespaceSelector` selects, together. "
-            "`project`: each namespace separately, whether it is selected or has a binding. `secret`, only with "
-            "Gardener: all clusters and claims whose bindings refer to this quota, across all projects.",
+            doc="How the limits are shared. With `shared`, they apply to all selected namespaces "
+            "together. With `project`, they apply to each namespace separately, whether it is "
+            "selected or has a binding. With `secret`, which is only for Gardener, they apply to "
+            "the total of all Shoots and claims whose bindings refer to this quota.",
             enum=SCOPES,
             immutable=True,
         ),
         "namespaceSelector": label_selector(
-            "Selects namespaces by their labels; `{}` selects all. The quota then applies to everything "
-            "that is charged in them, and no binding may refer to it. Scope `shared` needs a selector, "
-            "and scope `secret` allows none. It can be changed, but neither added nor removed. Setting "
-            "it needs the right to update quotas in all namespaces or, with `parentRef`, the verb "
-            f"`{DIVIDE}` on the parent."
+            "Selects the namespaces that this quota applies to, by their labels. An empty "
+            "selector (`{}`) selects all namespaces. It is required for scope `shared`, and not "
+            "allowed for scope `secret`. Bindings cannot refer to a quota that has a selector. "
+            "After the quota is created, you can change the selector, but you cannot add or "
+            "remove it. To set it, you need permission to update quotas in all namespaces or, for "
+            f"a child quota, the `{DIVIDE}` verb on the parent."
         ),
         "parentRef": quota_reference(
-            "The quota of which this one is a part. It has scope `shared`, is in another namespace, and may "
-            "be created later. This quota needs a `namespaceSelector`, and applies only to namespaces that "
-            "all its ancestors select too. Their limits go on applying. A quota may have "
-            f"{MAX_CHILDREN} children, and a tree {MAX_DEPTH} levels."
+            "Makes this quota a child of another quota. The parent must have scope `shared` and "
+            "be in a different namespace; it doesn't have to exist yet. A child quota needs a "
+            "`namespaceSelector`, and applies only to namespaces that all of its ancestors also "
+            f"select. The ancestors' limits still apply. A quota can have up to {MAX_CHILDREN} "
+            f"children, and a tree of quotas up to {MAX_DEPTH} levels."
         ),
         "metrics": metric_quantities(
-            "The most that may be used at once, by metric. A metric that is not listed is unlimited; 0 allows none. "
-            f"Metrics: {describe_metrics()}. Clusters count at their maximum number of machines. "
-            "null is rejected, except in merge patches, where it removes "
-            "the metric. Required unless the quota has a budget."
+            "The maximum usage at any one time, by metric. A metric that is not listed is "
+            "unlimited, and a limit of 0 allows no usage. Required unless the quota has a budget. "
+            f"The available metrics are {describe_metrics()}. Shoots are counted at their maximum "
+            "number of machines. A null value is rejected, except in a merge patch, where it "
+            "removes the metric."
         ),
         "budget": BUDGET,
         "action": ACTION,
         "clusterLifetimeDays": Integer(
-            doc="The number of days after its creation at which a cluster is deleted. A new cluster "
-            f"gets the annotation shoot.{GROUP}/expirationTimestamp accordingly. Project members may "
-            "move it to any time until then, and users who may update this quota to any time. If "
-            "absent, clusters are not deleted automatically. A new or shorter lifetime also applies "
-            "to existing clusters, which stay for at least a day (`--lifetime-grace`). A longer one "
-            "does not change their expiration, but allows members to move it to a later time.",
+            doc="The number of days after which a Shoot is deleted, counted from its creation. If "
+            "not set, Shoots are not deleted automatically. Each new Shoot gets its deadline in "
+            f"the annotation shoot.{GROUP}/expirationTimestamp. Users can change the annotation "
+            "to any time within the lifetime, and a quota owner can choose any "
+            "time. A new or shorter lifetime also applies to existing Shoots, but they are kept "
+            "for at least a day (`--lifetime-grace`). A longer lifetime does not change their "
+            "expiration, but lets users postpone it.",
             minimum=1,
             maximum=MAX_LIFETIME_DAYS,
         ),
         "machineTypes": ListOf(
-            doc="The machine types that clusters may use. If absent, all types of their CloudProfile.",
+            doc="The machine types that Shoots may use. If not set, they may use every type in "
+            "their CloudProfile.",
             items=String(doc="The name of a machine type.", min_length=1),
             semantics=ListType.SET,
         ),
         "contact": String(
-            doc="Whom projects should ask about this quota, such as a name, an address or a chat channel. "
-            "Their members see it in the AppliedQuota and in refusals. Alerts about its limits, budget and requests carry it as a label.",
+            doc="The person or team to contact about this quota, such as a name, an email address "
+            "or a chat channel. Users see it in the AppliedQuota and in refusals. It is also "
+            "added as a label to alerts about the quota's limits, budget and quota requests.",
             max_length=256,
         ),
         "warnAtPercent": Integer(
-            doc="The usage, in percent of a limit or budget, from which writes that raise it are answered "
-            f"with a warning and the condition {NEAR_LIMIT} is True. {DEFAULT_WARN_AT_PERCENT} if absent.",
+            doc=f"The percentage of a limit or budget at which the {NEAR_LIMIT} condition becomes "
+            "True, and API requests that increase usage start to get a warning. Defaults to "
+            f"{DEFAULT_WARN_AT_PERCENT}.",
             minimum=1,
             maximum=100,
         ),
@@ -161,27 +169,31 @@ _SPEC = Struct(
 )
 
 _STATUS = Struct(
-    doc="The current usage. The server updates it in the transaction that creates, changes or "
-    "deletes a cluster or a claim.",
+    doc="The current usage. The server updates it in the same transaction that creates, changes "
+    "or deletes a QuotaClaim or a Shoot.",
     fields={
-        "hard": metric_quantities("The limits of `spec.metrics`, plus what QuotaRequests grant."),
+        "hard": metric_quantities(
+            "The effective limits: `spec.metrics` plus the amounts granted through QuotaRequests."
+        ),
         "used": metric_quantities(
-            "The usage of all namespaces, for scope `secret` or `shared`. For scope `project`, see the "
-            "QuotaUsage in each project's namespace."
+            "The total usage of all namespaces, for scope `shared` or `secret`. For scope "
+            "`project`, see the QuotaUsage in each namespace."
         ),
         "budget": budget_status(
-            "What all namespaces had spent at the last write, for scope `secret` or `shared`. For scope "
-            "`project`, see the QuotaUsages."
+            "The total spending of all namespaces as of the last update, for scope `shared` or "
+            "`secret`. For scope `project`, see the QuotaUsage in each namespace."
         ),
         "observedGeneration": Integer(
-            doc="The metadata.generation to which `hard` belongs.", minimum=0
+            doc="The metadata.generation that `hard` is based on.", minimum=0
         ),
         "conditions": conditions(
-            f"Conditions of the quota. {NEAR_LIMIT_DOC} It is set for scope `secret` or `shared`; for "
-            f"scope `project`, see the QuotaUsages. `{READY}` is the server's own if the quota has a selector: "
-            "it is True once all namespaces follow the present selector, and False while a child selects "
-            f"nothing because of its `parentRef`. Such a quota also has `{ENFORCED}`, which is False if a write that "
-            "exceeds a limit would not be refused, as when a Meter is missing. All others are set by controllers."
+            f"The conditions of the quota. {NEAR_LIMIT_DOC} For scope `project`, that condition "
+            "is on each namespace's QuotaUsage instead. If the quota has a selector, the server "
+            f"also sets `{READY}` and `{ENFORCED}`. `{READY}` is True once the current selector "
+            "has been applied to all namespaces, and False while a child quota selects nothing "
+            f"because of its `parentRef`. `{ENFORCED}` is False if an API request that exceeds a "
+            "limit would not be refused, for example because a Meter is missing. Other "
+            "controllers can add their own conditions."
         ),
     },
 )
@@ -218,11 +230,14 @@ def _parent_rules(quota: Object) -> Iterator[FieldError]:
     if (parent := parent_of(quota)) is None:
         return
     if parent[0] == own_namespace(quota):
-        why = "must not be the quota's own namespace: whoever writes quotas there could raise the parent"
+        why = (
+            "must not be the quota's own namespace, because anyone who can edit the child quota "
+            "could then raise the parent"
+        )
         yield field_errors.invalid("spec.parentRef.namespace", parent[0], why)
     # Scope shared has an error of its own for this.
     if selector_of(quota) is None and text_at(quota, "spec", "scope") != Scope.SHARED:
-        why = "a quota with a parent needs one; {} selects all namespaces of the parent"
+        why = "a child quota needs a selector; use {} to select all of the parent's namespaces"
         yield field_errors.required(_SELECTOR, why)
 
 
@@ -230,21 +245,27 @@ def _selector_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     selector = selector_of(new)
     scope = text_at(new, "spec", "scope")
     if old is not None and (selector is None) != (selector_of(old) is None):
-        why = "can be changed, but neither added nor removed: create another quota"
+        why = "can be changed, but cannot be added or removed; create a new quota instead"
         yield field_errors.forbidden(_SELECTOR, why)
     elif selector is None:
         if scope == Scope.SHARED:
             yield field_errors.required(
-                _SELECTOR, "scope shared needs one; {} selects all namespaces"
+                _SELECTOR, "scope shared needs a selector; use {} to select all namespaces"
             )
     elif scope == Scope.SECRET:
-        why = "not allowed with scope secret: use scope shared for one sum over the selected namespaces"
+        why = (
+            "not allowed with scope secret; use scope shared to limit the total of the selected "
+            "namespaces"
+        )
         yield field_errors.forbidden(_SELECTOR, why)
     else:
         yield from selector_errors(_SELECTOR, selector)
         for name in ("clusterLifetimeDays", "machineTypes"):
             if at(new, "spec", name) is not None:
-                why = f"not allowed with {_SELECTOR}: it is for the quotas of trial clusters"
+                why = (
+                    f"not allowed together with {_SELECTOR}, because it applies only to "
+                    "Gardener's trial clusters"
+                )
                 yield field_errors.forbidden(f"spec.{name}", why)
 
 
@@ -260,8 +281,8 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     if type(at(new, "spec")) is dict and "metrics" not in new["spec"]:
         yield field_errors.required(_METRICS, "")
     if at(new, "spec", "budget", "metrics") == {}:
-        yield field_errors.required(_BUDGET, "name a metric, or remove spec.budget")
-    instead = "to allow none of a metric, give it a limit of 0"
+        yield field_errors.required(_BUDGET, "specify at least one metric, or remove spec.budget")
+    instead = "to forbid a metric entirely, give it a limit of 0"
     yield from budget_errors(_BUDGET, budget_metrics(new, "spec"), instead=instead)
     yield from eviction_errors(new)
     metrics = dict_at(new, "spec", "metrics")
@@ -281,8 +302,8 @@ def _unlimited_budgets(new: Object, old: Object | None) -> Iterator[str]:
     """Yields a warning for each metric that gets a budget without a limit, or keeps its budget and loses its limit."""
     for name in sorted(unlimited_budgets(new) - unlimited_budgets(old)):
         yield (
-            f"{_BUDGET}[{name}]: has no limit in {_METRICS}: "
-            "one write can spend all of it in just over a minute, and go on at that rate"
+            f"{_BUDGET}[{name}]: has no limit in {_METRICS}, so a single workload could spend the "
+            "whole budget in just over a minute, and keep spending at that rate"
         )
 
 
@@ -294,7 +315,7 @@ def _limit_warnings(new: Object, old: Object | None) -> Iterable[str]:
     if not metrics and "budget" not in new["spec"]:
         others = [name for name in ("clusterLifetimeDays", "machineTypes") if name in new["spec"]]
         effect = f"limited only by {' and '.join(others)}" if others else "not limited"
-        return [f"{_METRICS}: is empty: usage is {effect}"]
+        return [f"{_METRICS}: is empty, so usage is {effect}"]
     return _changed_amounts(_METRICS, metrics, before)
 
 
@@ -305,7 +326,7 @@ def _changed_amounts(
     verb = "spent" if path == _BUDGET else "used"
     for name in sorted(before):
         if canonical_metric(name) not in named:
-            yield f"{path}[{name}]: was removed: any amount of it may be {verb}"
+            yield f"{path}[{name}]: was removed, so any amount of it can now be {verb}"
     yield from amount_warnings(path, metrics, before)
 
 
@@ -346,8 +367,9 @@ QUOTA = Resource(
     in_use_finalizer=IN_USE,
     schema=Schema(
         Struct(
-            doc="Limits and a budget for what namespaces use, together or each by itself: pods and other metered "
-            "objects, claims, and trial clusters.",
+            doc="A Quota sets limits and a budget for a group of namespaces, either for all of "
+            "them together or for each one separately. It applies to pods and other metered "
+            "objects, to QuotaClaims, and to Gardener's Shoots.",
             fields={"spec": _SPEC, "status": _STATUS},
             required=("spec",),
         )
@@ -356,7 +378,7 @@ QUOTA = Resource(
         Column(
             "Scope",
             text_cell("spec", "scope"),
-            description="Who shares the limits: a secret's users, the selected namespaces, or each project.",
+            description="How the limits are shared among namespaces.",
         ),
         Column(
             "Cluster Lifetime",
@@ -368,18 +390,18 @@ QUOTA = Resource(
         ENFORCED_COLUMN,
         STATUS,
         ACTION_COLUMN,
-        Column("Selector", _selector, priority=1, description="The selector of namespaces."),
+        Column("Selector", _selector, priority=1, description="The namespace selector."),
         Column(
             "Parent",
             lambda obj, _header: next(iter(_parent_index(obj)), None),
             priority=1,
-            description="The quota of which this one is a part.",
+            description="The parent quota.",
         ),
         Column(
             READY,
             lambda obj, _header: at(ready_condition(obj), "status"),
             priority=1,
-            description="Whether all namespaces follow the selector.",
+            description="Whether the selector has been applied to all namespaces.",
         ),
         AGE,
     ),

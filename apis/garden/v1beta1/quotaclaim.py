@@ -44,8 +44,9 @@ RUNNING: Final = "Running"
 PENDING: Final = "Pending"
 INACTIVE: Final = "Inactive"
 STATE_DOC: Final = (
-    f"For an object of a cluster: `{RUNNING}` if it spends; `{PENDING}` if it holds room and spends nothing, since "
-    f"its write has not landed or it has not started; `{INACTIVE}` for a pod that is gated or has finished."
+    f"The state of a metered object. `{RUNNING}` means that it is spending. `{PENDING}` means "
+    "that it has reserved quota but is not spending, because it has not been stored or has not "
+    f"started yet. `{INACTIVE}` means that the pod has a scheduling gate or has finished."
 )
 
 
@@ -108,7 +109,10 @@ def _complete_status(claim: Object) -> None:
 
 def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     if dict_at(new, *_RUNNING) and not _is_of_a_cluster(new):
-        why = "a claim without spec.objectRef.cluster always spends its charge"
+        why = (
+            "may only be set together with spec.objectRef.cluster; any other claim always spends "
+            "status.charged"
+        )
         yield field_errors.forbidden("status.running", why)
     for path in (_ASKED, _OBSERVED, _RUNNING):
         metrics = dict_at(new, *path)
@@ -123,7 +127,7 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     # The format allows `t` and `z`, but a Go client could not decode any list with such a claim.
     expires = text_at(new, "spec", "expirationTime")
     if expires != expires.upper():
-        detail = "must be written like 2030-01-01T12:00:00Z, with capital letters"
+        detail = "must have the format 2030-01-01T12:00:00Z, with an uppercase T and Z"
         yield field_errors.invalid("spec.expirationTime", expires, detail)
 
 
@@ -131,7 +135,7 @@ def _metered_errors(ref: Mapping[str, Any]) -> Iterator[FieldError]:
     """Checks that `spec.objectRef` names a cluster, which protects the claim, and a possible Meter."""
     for field in ("cluster", "resource"):
         if not ref.get(field):
-            why = f"a claim with the finalizer {METER_FINALIZER} needs it"
+            why = f"required for a claim that has the finalizer {METER_FINALIZER}"
             yield field_errors.required(f"spec.objectRef.{field}", why)
     for field in ("group", "resource"):
         if text := text_at(ref, field):
@@ -212,41 +216,56 @@ QUOTA_CLAIM = Resource(
     short_names=("qc",),
     schema=Schema(
         Struct(
-            doc="Amounts that a program holds on quotas for as long as the claim exists. It is admitted "
-            "on all of its quotas or on none. The meter keeps one for each object that it charges.",
+            doc="A QuotaClaim reserves quota for as long as it exists. It is admitted only if it "
+            "fits into every quota that applies to it. The meter keeps one claim for each metered "
+            "object, and your own programs can create claims too.",
             fields={"spec": SPEC, "status": STATUS},
             required=("spec",),
         )
     ),
     columns=(
-        Column("Charged", _amounts("status", "charged"), description="What counts on quotas."),
-        Column("Object", _object, description="The object that the claim stands for."),
+        Column(
+            "Charged",
+            _amounts("status", "charged"),
+            description="The amounts that count against quotas.",
+        ),
+        Column("Object", _object, description="The object that the claim represents."),
         Column("State", lambda claim, _header: state_of(claim), description=STATE_DOC),
         Column(
             "Expires",
             _expires,
-            description="The time at which the claim is deleted, or Terminating once its deletion has begun.",
+            description="The time at which the claim expires, or Terminating if it is being deleted.",
         ),
-        Column("Asked", _amounts(*_ASKED), priority=1, description="What is asked for."),
-        Column("Observed", _amounts(*_OBSERVED), priority=1, description="What really exists."),
-        Column("Running", _amounts(*_RUNNING), priority=1, description="What the object spends."),
+        Column("Asked", _amounts(*_ASKED), priority=1, description="The requested amounts."),
+        Column(
+            "Observed",
+            _amounts(*_OBSERVED),
+            priority=1,
+            description="The amounts that actually exist.",
+        ),
+        Column(
+            "Running",
+            _amounts(*_RUNNING),
+            priority=1,
+            description="The amounts that are running, and so are spending.",
+        ),
         Column(
             "Cluster",
             text_cell("spec", "objectRef", "cluster"),
             priority=1,
-            description="The cluster that has the object.",
+            description="The cluster that the object is in.",
         ),
         Column(
             "Binding",
             text_cell("spec", "secretBindingRef", "name"),
             priority=1,
-            description="The binding on whose quotas the claim is also charged.",
+            description="The binding whose quotas also apply to the claim.",
         ),
         Column(
             "Shoot",
             text_cell("spec", "shootRef", "name"),
             priority=1,
-            description="The Shoot that the claim goes with.",
+            description="The Shoot that the claim belongs to.",
         ),
         AGE,
     ),

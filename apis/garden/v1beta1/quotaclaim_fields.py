@@ -19,11 +19,12 @@ MAX_LABELS: Final = 8
 """The most labels of its object that a claim keeps."""
 
 _OBJECT_REF = Struct(
-    doc="The object that the claim stands for. The server does not look it up.",
+    doc="The object that the claim represents. The server does not check that it exists.",
     fields={
         "cluster": String(
-            doc="The cluster that has the object. Writing or deleting a claim with this field also "
-            "needs the verb update on quotaclaims/status. Such a claim spends only `status.running`.",
+            doc="The cluster that the object is in. To create, change or delete a claim with this "
+            "field, you also need permission to update quotaclaims/status. Such a claim spends "
+            "only the amounts in `status.running`.",
             min_length=1,
             max_length=CLUSTER_LENGTH,
         ),
@@ -34,15 +35,16 @@ _OBJECT_REF = Struct(
         "namespace": String(doc="The namespace of the object, if it has one.", max_length=63),
         "name": String(doc="The name of the object.", max_length=253),
         "uid": String(
-            doc="The uid of the object, as a meter last read it. It tells objects of one name apart.",
+            doc="The uid of the object when the meter last read it. It distinguishes objects that "
+            "have the same name.",
             max_length=128,
         ),
         "workload": String(
-            doc="The controller of the object, such as `Deployment/web`. It only informs reports.",
+            doc="The controller of the object, such as `Deployment/web`. Used only in reports.",
             max_length=63 + 1 + 253,
         ),
         "labels": MapOf(
-            doc="The labels of the object that its Meter lists. They only inform reports.",
+            doc="The object's labels, limited to the keys that its Meter lists. Used only in reports.",
             values=String(doc="The value of the label.", max_length=63),
             max_properties=MAX_LABELS,
         ),
@@ -50,16 +52,18 @@ _OBJECT_REF = Struct(
 )
 
 SPEC: Final = Struct(
-    doc="What is asked for.",
+    doc="The amounts to reserve, and the object that they are for.",
     fields={
         "metrics": metric_quantities(
-            "The amounts, by metric. Growth must fit into all quotas of the claim; shrinking is always "
-            f"allowed. Metrics: {describe_metrics()}. The server itself counts shoots and {CLAIM_COUNT}.",
+            "The amounts to reserve, by metric. An increase must fit into every quota that "
+            "applies to the claim; a decrease is always allowed. The available metrics are "
+            f"{describe_metrics()}. You cannot claim shoots or {CLAIM_COUNT}, because the server "
+            "counts those itself.",
             most=MAX_CLAIMED_METRICS,
         ),
         "secretBindingRef": Struct(
-            doc="A binding in the claim's namespace. The claim is charged on its quotas, besides those "
-            "that select the namespace. It cannot be added, changed or removed later.",
+            doc="A binding in the claim's namespace. The claim counts against the binding's "
+            "quotas, in addition to the quotas that select the namespace. Cannot be updated.",
             fields={
                 "kind": String(
                     doc="The kind of the binding.",
@@ -73,8 +77,8 @@ SPEC: Final = Struct(
         ),
         "objectRef": _OBJECT_REF,
         "shootRef": Struct(
-            doc="A Shoot in the claim's namespace that the claim goes with. The server deletes the claim "
-            "when that Shoot is gone. It cannot be added, changed or removed later.",
+            doc="A Shoot in the claim's namespace that the claim belongs to. The server deletes "
+            "the claim once that Shoot is gone. Cannot be updated.",
             fields={
                 "name": object_name("The name of the Shoot."),
                 "uid": String(doc="The uid of the Shoot.", min_length=1, max_length=63),
@@ -83,24 +87,28 @@ SPEC: Final = Struct(
             immutable=True,
         ),
         "expirationTime": String(
-            doc="The time after which the server deletes the claim, so that a program that has crashed "
-            "does not hold it forever. It can be changed at any time before.",
+            doc="The time after which the server deletes the claim, so that a crashed program "
+            "does not reserve quota forever. You can change it until the claim expires.",
             format=Format.DATE_TIME,
         ),
     },
 )
 
 _NODE = Struct(
-    doc="The node of a running pod, as it was when the pod began to spend. It chooses among a Meter's prices.",
+    doc="The node of a running pod, recorded when the pod started to spend. It determines which "
+    "of the Meter's prices apply.",
     fields={
         "podUID": String(doc="The uid of the pod.", max_length=128),
         "labels": ListOf(
-            doc="The labels that the prices name.",
+            doc="The node labels that the Meter's prices refer to.",
             items=Struct(
                 doc="A label.",
                 fields={
                     "key": String(doc="The key of the label.", max_length=317),
-                    "value": String(doc="Its value. Absent if the node lacked it.", max_length=63),
+                    "value": String(
+                        doc="The value of the label. Absent if the node did not have the label.",
+                        max_length=63,
+                    ),
                 },
                 required=("key",),
             ),
@@ -127,23 +135,24 @@ _EVICTION = Struct(
 )
 
 STATUS: Final = Struct(
-    doc="What exists, and what is charged.",
+    doc="The observed amounts, and the amounts that count against quotas.",
     fields={
         "observed": metric_quantities(
-            "The amounts that really exist. They are written through the subresource status, and are "
-            "charged even beyond the limits.",
+            "The amounts that actually exist. They are set through the status subresource, and "
+            "are counted even if they exceed the limits.",
             most=MAX_CLAIMED_METRICS,
         ),
         "running": metric_quantities(
-            "The amounts that a claim with `spec.objectRef.cluster` spends of budgets. They are written "
-            "through the subresource status. Any other claim spends its charge.",
+            "The amounts that are running, and so count against budgets. They are set through the "
+            "status subresource, and only for a claim with `spec.objectRef.cluster`. Any other "
+            "claim spends the amounts in `charged`.",
             most=MAX_CLAIMED_METRICS,
         ),
         "node": _NODE,
         "eviction": _EVICTION,
         "charged": metric_quantities(
-            "The amounts that count on quotas: for each metric, the larger of `spec.metrics` and "
-            "`observed`. Only the server sets it."
+            "The amounts that count against quotas: for each metric, the larger of `spec.metrics` "
+            "and `observed`. Set by the server."
         ),
     },
 )

@@ -26,28 +26,32 @@ DENY: Final = "Deny"
 
 DECISION: Final = Schema(
     Struct(
-        doc="A decision about a QuotaRequest. A later decision replaces it: `Deny` takes a grant back. If "
-        "`metadata` has a uid or resourceVersion, they must be those of the request.",
+        doc="A QuotaDecision approves or denies a QuotaRequest. A later decision replaces an "
+        "earlier one, so `Deny` revokes a grant. If `metadata` contains a uid or resourceVersion, "
+        "it must match the QuotaRequest.",
         fields={
-            "decision": String(doc="The decision.", enum=(GRANT, DENY)),
+            "decision": String(
+                doc="Whether to approve or deny the QuotaRequest.", enum=(GRANT, DENY)
+            ),
             "metrics": metric_quantities(
-                "What is granted. If absent, everything that is requested; otherwise, only the metrics that "
-                "are listed."
+                "The amounts to grant. If not set, everything that was requested is granted. "
+                "Otherwise, only the listed metrics are granted."
             ),
             "budget": additional_budget(
-                "The budget that is granted. If absent, all that is requested; otherwise, only the metrics "
-                "that are listed."
+                "The budget to grant. If not set, the whole requested budget is granted. "
+                "Otherwise, only the listed metrics are granted."
             ),
             "additionalLifetimeDays": Integer(
-                doc="The days that are granted. If absent, all that are requested; 0 grants none.",
+                doc="The number of days to grant. Defaults to the requested number; use 0 to "
+                "grant none.",
                 minimum=0,
                 maximum=MAX_LIFETIME_DAYS,
             ),
             "until": String(
-                doc="The end of the grant. If absent, the one that is requested, if any.",
+                doc="The time at which the grant ends. Defaults to the requested time, if there is one.",
                 format=Format.DATE_TIME,
             ),
-            "message": String(doc="An explanation for the project.", max_length=4096),
+            "message": String(doc="An explanation for the requester.", max_length=4096),
         },
         required=("decision",),
     )
@@ -98,14 +102,14 @@ def _decision_errors(decision: Object, spec: Object, now: datetime) -> Iterator[
     if decision["decision"] == DENY:
         for name in _TERMS:
             if name in decision:
-                yield field_errors.forbidden(name, "a denial grants nothing")
+                yield field_errors.forbidden(name, "may not be set when the request is denied")
         return
     metrics = decision.get("metrics") or {}
     yield from metric_name_errors("metrics", metrics)
     yield from amount_errors("metrics", metrics, {})
     yield from _excess("metrics", metrics, spec.get("metrics") or {})
     budget = budget_metrics(decision)
-    yield from budget_errors("budget.metrics", budget, instead="leave the metric out")
+    yield from budget_errors("budget.metrics", budget, instead="omit the metric instead")
     yield from _excess("budget.metrics", budget, budget_metrics(spec))
     days = decision.get("additionalLifetimeDays", 0)
     most = spec.get("additionalLifetimeDays", 0)
@@ -113,9 +117,7 @@ def _decision_errors(decision: Object, spec: Object, now: datetime) -> Iterator[
         detail = f"must not be more than requested ({most})"
         yield field_errors.invalid("additionalLifetimeDays", days, detail)
     if raises_nothing(granted_terms(decision, {"spec": spec})):
-        yield field_errors.required(
-            "metrics", "this would grant nothing; to refuse, deny the request"
-        )
+        yield field_errors.required("metrics", "this would grant nothing; deny the request instead")
     until = _term(decision, spec, "until")
     latest = spec.get("until")
     if until is not None and parse_rfc3339(until) <= now:

@@ -48,35 +48,40 @@ def _amounts(verb: str) -> dict[str, SchemaNode]:
     """Returns the fields that describe what is requested or granted."""
     return {
         "metrics": metric_quantities(
-            f"What is {verb} on top of the quota's own limits, by metric. Only metrics that the quota "
-            "limits can be raised."
+            f"The amounts that are {verb} in addition to the quota's own limits, by metric. Only "
+            "metrics that the quota limits can be raised."
         ),
         "budget": additional_budget(
-            f"What is {verb} on top of the quota's own budget. A budget that renews is raised in every period "
-            "until the grant ends. What was spent meanwhile stays spent."
+            f"The amounts that are {verb} in addition to the quota's own budget. If the budget "
+            "renews, it is raised in every period until the grant ends. Spending still counts "
+            "after the grant has ended."
         ),
         "additionalLifetimeDays": Integer(
-            doc=f"The days that are {verb} on top of the quota's clusterLifetimeDays.",
+            doc=f"The number of days that are {verb} in addition to the quota's clusterLifetimeDays.",
             minimum=1,
             maximum=MAX_LIFETIME_DAYS,
         ),
         "until": String(
-            doc="The end of the grant. If absent, it lasts until it is taken back.",
+            doc="The time at which the grant ends. If not set, the grant lasts until it is revoked.",
             format=Format.DATE_TIME,
         ),
     }
 
 
 _SPEC = Struct(
-    doc="What is requested. It cannot be changed: delete the request and create another one.",
+    doc="The requested increase. It cannot be changed; delete the QuotaRequest and create a new "
+    "one instead.",
     fields={
         "quotaRef": quota_reference(
-            "A quota that applies to this namespace. With scope `project`, a grant raises the limits of this "
-            "namespace. With scope `shared`, it raises the total for all namespaces that the quota selects."
+            "The quota to raise. It must apply to this namespace. With scope `project`, a grant "
+            "raises the limits of this namespace. With scope `shared`, it raises the total for "
+            "all namespaces that the quota selects."
         ),
         **_amounts("requested"),
         "reason": String(
-            doc="Why the project needs more, for those who decide.", min_length=1, max_length=4096
+            doc="Why you need more quota. This is shown to the approvers.",
+            min_length=1,
+            max_length=4096,
         ),
     },
     required=("quotaRef", "reason"),
@@ -84,7 +89,8 @@ _SPEC = Struct(
 )
 
 _STATUS = Struct(
-    doc="The decision. Only the server writes it; sponsors decide through the subresource `approval`.",
+    doc="The decision, set by the server. Approvers make their decision through the `approval` "
+    "subresource.",
     fields={
         "phase": String(doc="The state of the request.", enum=(PENDING, GRANTED, DENIED, EXPIRED)),
         "conditions": conditions(
@@ -93,7 +99,8 @@ _STATUS = Struct(
         ),
         "requestedBy": String(doc="The name of the user who created the request."),
         "granted": Struct(
-            doc="What is granted: at most what is requested.", fields=_amounts("granted")
+            doc="The granted amounts, which are never more than was requested.",
+            fields=_amounts("granted"),
         ),
         "decidedBy": String(doc="The name of the user who decided."),
         "decidedAt": String(doc="The time of the decision.", format=Format.DATE_TIME),
@@ -104,14 +111,18 @@ _STATUS = Struct(
 
 def _initial_status(user: str, timestamp: str) -> Object:
     return {
-        **phase_fields({}, PENDING, "Waiting for a sponsor's decision", timestamp),
+        **phase_fields({}, PENDING, "Waiting for approval", timestamp),
         "requestedBy": user,
     }
 
 
 def expired_status(status: Object, now: datetime) -> Object:
     """Returns the status of a pending or granted request that has reached its end."""
-    message = "The grant has ended" if "granted" in status else "Nobody has decided in time"
+    message = (
+        "The grant has ended"
+        if "granted" in status
+        else "The request expired before it was approved or denied"
+    )
     kept = {name: value for name, value in status.items() if name != "granted"}
     return kept | phase_fields(status, EXPIRED, message, format_rfc3339(now))
 
@@ -128,11 +139,14 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     metrics = dict_at(new, "spec", "metrics")
     budget = budget_metrics(new, "spec")
     if raises_nothing(dict_at(new, "spec")):
-        detail = "ask for more than 0 of a metric, for budget, or for days of lifetime"
+        detail = (
+            "request a positive amount of at least one metric, a budget, or additional days of "
+            "lifetime"
+        )
         yield field_errors.required("spec.metrics", detail)
     yield from metric_name_errors("spec.metrics", metrics)
     yield from amount_errors("spec.metrics", metrics, {})
-    yield from budget_errors("spec.budget.metrics", budget, instead="leave the metric out")
+    yield from budget_errors("spec.budget.metrics", budget, instead="omit the metric instead")
 
 
 def _warnings(new: Object, old: Object | None) -> list[str]:
@@ -207,21 +221,22 @@ QUOTA_REQUEST = Resource(
     short_names=("qreq",),
     schema=Schema(
         Struct(
-            doc="A project's request for more of a quota, for some time or for good. Who "
-            "may `approve` the quota decides, by PUT or PATCH of the subresource `approval`.",
+            doc="A QuotaRequest asks for a temporary or permanent increase of a quota. Anyone who "
+            "has the `approve` verb on the quota can approve or deny it, with a PUT or PATCH to "
+            "the `approval` subresource.",
             fields={"spec": _SPEC, "status": _STATUS},
             required=("spec",),
         )
     ),
     columns=(
         QUOTA_COLUMN,
-        Column("Requested", _requested, description="What is requested on top of the quota."),
+        Column("Requested", _requested, description="The requested increase."),
         Column("Phase", text_cell("status", "phase"), description="The state of the request."),
-        Column("Granted", _granted, description="What is granted on top of the quota."),
+        Column("Granted", _granted, description="The granted increase."),
         Column(
             "Until",
             text_cell("status", "granted", "until"),
-            description="The end of the grant, if it has one.",
+            description="The time at which the grant ends, if any.",
         ),
         Column(
             "Decided By",
@@ -232,10 +247,13 @@ QUOTA_REQUEST = Resource(
             "Requested By",
             text_cell("status", "requestedBy"),
             priority=1,
-            description="The user who asked.",
+            description="The user who created the request.",
         ),
         Column(
-            "Reason", text_cell("spec", "reason"), priority=1, description="Why it is requested."
+            "Reason",
+            text_cell("spec", "reason"),
+            priority=1,
+            description="The reason for the request.",
         ),
         AGE,
     ),

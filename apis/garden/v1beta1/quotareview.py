@@ -30,14 +30,14 @@ from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 
 _SPEC = Struct(
-    doc="The question. Set either `metrics` or `shoot`.",
+    doc="The amounts or the Shoot to check. Set either `metrics` or `shoot`.",
     fields={
         "metrics": metric_quantities(
             "Amounts that would be added to the usage of the namespace, such as the resource requests of "
             "new pods. They are checked against all limits and budgets, like a new QuotaClaim."
         ),
         "secretBindingRef": Struct(
-            doc="With `metrics`: a binding in the namespace whose quotas are checked too.",
+            doc="A binding in the namespace whose quotas are also checked. Used only with `metrics`.",
             fields={
                 "kind": String(
                     doc="The kind of the binding.",
@@ -60,12 +60,13 @@ _METRIC = Struct(
     doc="The amounts of one metric.",
     fields={
         "requested": QuantityText(
-            doc="What the write adds; negative if it needs less than the stored Shoot."
+            doc="The amount that would be added. It is negative if the Shoot would use less than "
+            "it does now."
         ),
-        "used": QuantityText(doc="What counts against the limit before the write."),
+        "used": QuantityText(doc="The current usage."),
         "hard": QuantityText(doc="The limit."),
-        "left": QuantityText(doc="What is left of the limit before the write, at least 0."),
-        "after": QuantityText(doc="What would count against the limit after the write."),
+        "left": QuantityText(doc="The remaining quota before the change. It is never negative."),
+        "after": QuantityText(doc="The usage after the change."),
     },
 )
 
@@ -81,7 +82,7 @@ _QUOTA = Struct(
             max_properties=MAX_METRICS,
         ),
         "budget": budget_status(
-            "The budget at the time of the review. `rate` and `runsOutAt` are as they would be after the write."
+            "The budget at the time of the review. `rate` and `runsOutAt` include the change."
         ),
     },
 )
@@ -91,8 +92,9 @@ _WORKER = Struct(
     fields={
         "name": String(doc="The name of the worker group."),
         "largestAutoScalerMax": Integer(
-            doc="The largest autoScalerMax that would be admitted for this group while everything else "
-            f"stays as it is. {MAX_MACHINES}: nothing limits it. Absent if no number would be admitted.",
+            doc="The largest autoScalerMax that would be admitted for this group if nothing else "
+            f"changed. {MAX_MACHINES} means that it is unlimited. Absent if no value would be "
+            "admitted.",
             minimum=0,
             maximum=MAX_MACHINES,
         ),
@@ -100,37 +102,38 @@ _WORKER = Struct(
 )
 
 _CAUSE = Struct(
-    doc="One of several reasons, as in the `details.causes` of a Status.",
+    doc="One reason for the refusal, in the same format as `details.causes` in a Status.",
     fields={
-        "reason": String(doc="The kind of the cause, such as `QuotaExceeded`."),
+        "reason": String(doc="The type of the cause, such as `QuotaExceeded`."),
         "message": String(doc="A description of the cause."),
-        "field": String(doc="The field, or the quota and metric, that causes it."),
+        "field": String(doc="The field, or the quota and metric, that the cause refers to."),
     },
 )
 
 _STATUS = Struct(
-    doc="The answer. It is the server's own.",
+    doc="The result of the review. Set by the server.",
     fields={
         "allowed": Boolean(doc="Whether the amounts or the Shoot would be admitted."),
         "reason": String(doc="The message of the refusal. Absent if `allowed` is true."),
         "causes": ListOf(doc="The causes of the refusal.", items=_CAUSE),
         "quotas": ListOf(
-            doc="The quotas that would be charged. Absent if nothing can be charged, for example because "
-            "the Shoot is invalid.",
+            doc="The quotas that would apply. Absent if the usage cannot be computed, for example "
+            "because the Shoot is invalid.",
             items=_QUOTA,
         ),
         "workers": ListOf(
-            doc="How large each worker group could be. Of a Shoot with hundreds of groups, only the first.",
+            doc="The maximum possible size of each worker group. If a Shoot has hundreds of "
+            "groups, only the first ones are listed.",
             items=_WORKER,
         ),
         "expires": String(
             doc="The time at which the cluster would be deleted.", format=Format.DATE_TIME
         ),
         "warnings": ListOf(
-            doc="The warnings that the write would cause.", items=String(doc="A warning.")
+            doc="The warnings that the change would produce.", items=String(doc="A warning.")
         ),
         "resourceVersion": String(
-            doc="The version of the stored objects at which all of it holds."
+            doc="The resourceVersion of the stored objects that the review is based on."
         ),
     },
 )
@@ -167,8 +170,9 @@ QUOTA_REVIEW = Resource(
     singular="quotareview",
     schema=Schema(
         Struct(
-            doc="Asks whether additional amounts or a Shoot would fit, without creating anything. The answer is in `status`. "
-            "Nothing is stored, so QuotaReviews can only be created.",
+            doc="A QuotaReview checks whether additional amounts or a Shoot would fit into the "
+            "quotas, without creating anything. The result is in `status`. Nothing is stored, so "
+            "QuotaReviews can only be created.",
             fields={
                 "spec": _SPEC,
                 "status": _STATUS,
@@ -184,7 +188,11 @@ QUOTA_REVIEW = Resource(
             description="Whether the amounts or the Shoot would be admitted.",
         ),
         Column("Largest", _largest, description="The largest autoScalerMax of each worker group."),
-        Column("Expires", text_cell("status", "expires"), description="When it would be deleted."),
+        Column(
+            "Expires",
+            text_cell("status", "expires"),
+            description="The time at which the Shoot would be deleted.",
+        ),
         Column("Reason", _reason, description="The message of the refusal."),
     ),
     rules=lambda new, old: list(_rules(new, old)),

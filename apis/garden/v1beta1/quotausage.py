@@ -37,7 +37,8 @@ QUOTA_USAGE = Resource(
     short_names=("qu",),
     schema=Schema(
         Struct(
-            doc="How much of one quota the clusters and claims of this namespace use. Maintained by the server.",
+            doc="A QuotaUsage records how much of one quota this namespace uses. It is maintained "
+            "by the server.",
             fields={
                 "spec": Struct(
                     doc="The quota that is used.",
@@ -45,8 +46,9 @@ QUOTA_USAGE = Resource(
                         "quotaRef": quota_reference("A reference to the quota."),
                         "scope": String(doc="The scope of the quota.", enum=SCOPES, immutable=True),
                         "quotaUID": String(
-                            doc="The uid of the quota, if that has a selector. Such a quota is deleted "
-                            "without waiting for its QuotaUsages, which follow within seconds."
+                            doc="The uid of the quota, if the quota has a selector. Deleting such "
+                            "a quota does not wait for its QuotaUsages; they are removed a few "
+                            "seconds later."
                         ),
                     },
                     required=("quotaRef", "scope"),
@@ -56,11 +58,12 @@ QUOTA_USAGE = Resource(
                     fields={
                         "used": metric_quantities("The usage of this namespace."),
                         "hard": metric_quantities(
-                            "The limits, for a quota of scope `project`. Any other quota "
-                            "is shared with other namespaces; its limits are in the Quota."
+                            "The limits, for a quota of scope `project`. For other scopes, the "
+                            "limits are shared with other namespaces, and are in the Quota."
                         ),
                         "budget": budget_status(
-                            "What this namespace had spent at the last write, for a quota of scope `project`."
+                            "The spending of this namespace as of the last update, for a quota of "
+                            "scope `project`."
                         ),
                         "conditions": conditions(
                             f"Conditions, for a quota of scope `project`. {NEAR_LIMIT_DOC}"
@@ -75,7 +78,9 @@ QUOTA_USAGE = Resource(
         QUOTA_COLUMN,
         Column("Scope", text_cell("spec", "scope"), description="The scope of the quota."),
         Column(
-            "Used", _used, description="Usage and, for quotas of scope `project`, limit, by metric."
+            "Used",
+            _used,
+            description="The usage by metric and, for quotas of scope `project`, the limit.",
         ),
         BUDGET_COLUMN,
         AGE,

@@ -64,7 +64,10 @@ def missing_reference(path: str, kind: str, namespace: str, name: str) -> FieldE
 
 def missing_warning(path: str, kind: str, namespace: str, name: str) -> str:
     """Returns the warning that replaces `missing_reference` if the binding allows it."""
-    return f"{path}: the {kind} {namespace}/{name} does not exist; until it does, this binding admits nothing"
+    return (
+        f"{path}: the {kind} {namespace}/{name} does not exist; until it is created, everything "
+        "that uses this binding is refused"
+    )
 
 
 def _default_namespaces(obj: Object) -> None:
@@ -136,7 +139,8 @@ def _schema(doc: str, secret: Struct) -> Schema:
         required=("name",),
     )
     quotas = ListOf(
-        doc="The quotas to which the clusters and claims of this binding are charged: at most one of each scope.",
+        doc="The quotas that apply to the Shoots and claims that use this binding. You can list "
+        "at most one quota of each scope.",
         items=quota,
         max_items=MAX_QUOTAS,
     )
@@ -186,7 +190,7 @@ def _binding(
             Column(
                 "Quotas",
                 _quotas_cell,
-                description="The quotas to which clusters and claims are charged.",
+                description="The quotas that apply to the binding's Shoots and claims.",
             ),
             STATUS,
             AGE,
@@ -204,7 +208,7 @@ PRIVATE_SECRET_BINDING = _binding(
     "PrivateSecretBinding",
     short_name="psb",
     schema=_schema(
-        "Attaches quotas to a cloud-provider secret of the same namespace.", _LOCAL_SECRET
+        "Attaches quotas to a cloud provider secret in the same namespace.", _LOCAL_SECRET
     ),
     defaults=_default_namespaces,
     rules=_private_rules,
@@ -216,7 +220,7 @@ PRIVATE_SECRET_BINDING = _binding(
 CROSS_SECRET_BINDING = _binding(
     "CrossSecretBinding",
     short_name="csb",
-    schema=_schema("Attaches quotas to a cloud-provider secret of another namespace.", _ANY_SECRET),
+    schema=_schema("Attaches quotas to a cloud provider secret in another namespace.", _ANY_SECRET),
     defaults=_default_all_namespaces,
     rules=_cross_rules,
 )
@@ -225,7 +229,7 @@ SECRET_BINDING = _binding(
     "SecretBinding",
     short_name="sb",
     schema=_schema(
-        "Attaches quotas to a cloud-provider secret of the same or of another namespace.",
+        "Attaches quotas to a cloud provider secret in the same namespace or in another one.",
         _ANY_SECRET,
     ),
     defaults=_default_all_namespaces,

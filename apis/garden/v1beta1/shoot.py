@@ -49,19 +49,20 @@ CREATION_TIME = f"quota.{GROUP}/creationTime"
 DEFAULT_BINDING_KIND = "SecretBinding"
 
 _CLOUD = Struct(
-    doc="Where the cluster runs. Exactly one provider must be given.",
+    doc="Where the cluster runs. Exactly one provider must be specified.",
     fields={
         "profile": object_name(
-            "The name of the CloudProfile, which determines what the cluster is charged.",
+            "The name of the CloudProfile, which determines how much quota the cluster uses.",
             immutable=True,
         ),
         "region": String(doc="The region, as the provider names it.", min_length=1, immutable=True),
         "secretBindingRef": Struct(
-            doc="The binding whose secret the cluster uses and to whose quotas it is charged. It is in "
-            "the shoot's namespace.",
+            doc="A binding in the Shoot's namespace. The cluster uses the binding's secret, and "
+            "counts against its quotas.",
             fields={
                 "kind": String(
-                    doc=f"The kind of the binding ({DEFAULT_BINDING_KIND} if omitted). Immutable.",
+                    doc=f"The kind of the binding. Defaults to {DEFAULT_BINDING_KIND}. Cannot be "
+                    "updated.",
                     enum=tuple(BINDING_PLURALS),
                 ),
                 "name": object_name("The name of the binding.", immutable=True),
@@ -80,11 +81,11 @@ _SPEC = Struct(
     fields={
         "cloud": _CLOUD,
         "kubernetes": Struct(
-            doc="Settings of the cluster's Kubernetes.",
+            doc="The cluster's Kubernetes settings.",
             fields={
-                "version": String(doc="The version of Kubernetes.", min_length=1),
+                "version": String(doc="The Kubernetes version.", min_length=1),
                 "allowPrivilegedContainers": Boolean(
-                    doc="Whether the cluster may run privileged containers (true if omitted)."
+                    doc="Whether the cluster may run privileged containers. Defaults to true."
                 ),
             },
             required=("version",),
@@ -94,7 +95,7 @@ _SPEC = Struct(
             doc="Add-ons that are installed into the cluster.",
             fields={
                 "nginx-ingress": Struct(
-                    doc="The NGINX ingress controller. It is charged as one load balancer.",
+                    doc="The NGINX ingress controller. It counts as one load balancer.",
                     fields={"enabled": Boolean(doc="Whether the ingress controller is installed.")},
                     preserve_unknown=True,
                     aliases={"enabled": ()},
@@ -126,8 +127,8 @@ def _provider_errors(cloud: Object) -> list[FieldError]:
         return []
     choice = ", ".join(PROVIDERS)
     if not first:
-        return [field_errors.required("spec.cloud", f"exactly one of {choice} must be given")]
-    detail = f"{first} is given already: exactly one of {choice} must be given"
+        return [field_errors.required("spec.cloud", f"exactly one of {choice} must be specified")]
+    detail = f"{first} is already set: exactly one of {choice} must be specified"
     return [field_errors.forbidden(f"spec.cloud.{other}", detail) for other in others]
 
 
@@ -165,7 +166,7 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
         return []
     stored = {worker["name"]: worker.get("dataVolumes") for _, worker in workers_of(old or {})}
     return [
-        f"{path}.dataVolumes: it counts for nothing; quotas are charged only for a machine's own volume"
+        f"{path}.dataVolumes: is ignored; only a machine's own volume counts against quotas"
         for path, worker in with_volumes
         if worker["dataVolumes"] != stored.get(worker["name"])
     ][: field_errors.MAX_ERRORS]
@@ -224,12 +225,12 @@ SHOOT = Resource(
     singular="shoot",
     schema=Schema(
         Struct(
-            doc="A Kubernetes cluster. It is deleted at the time in its annotation "
-            f"{EXPIRATION} (RFC 3339). That is at most its creation time plus the shortest "
-            "clusterLifetimeDays of its quotas, unless a sponsor sets a later time. To keep a cluster "
-            "longer within these limits, set the annotation to a later time. Fields that are "
-            "not described here are preserved. spec and status may have at most 512 KiB of JSON. "
-            "Project members can write at most 128 KiB, with metadata.",
+            doc="A Shoot is a Kubernetes cluster managed by Gardener. It is deleted at the time "
+            f"in its annotation {EXPIRATION} (RFC 3339). To keep a cluster longer, set the "
+            "annotation to a later time. You can postpone it up to the creation time plus the "
+            "shortest clusterLifetimeDays of its quotas; only a quota owner can set a later time. "
+            "Fields that are not described here are preserved. spec and status are limited to 512 "
+            "KiB of JSON. For project members, the limit is 128 KiB, including metadata.",
             fields={
                 "spec": _SPEC,
                 "status": Struct(doc="The observed state of the cluster.", preserve_unknown=True),
@@ -241,23 +242,27 @@ SHOOT = Resource(
         Column(
             "CloudProfile",
             text_cell("spec", "cloud", "profile"),
-            description="The CloudProfile, which determines the charge.",
+            description="The CloudProfile, which determines how much quota the cluster uses.",
         ),
         Column(
             "Version",
             text_cell("spec", "kubernetes", "version"),
-            description="The version of Kubernetes.",
+            description="The Kubernetes version.",
         ),
         Column(
             "Binding",
             text_cell("spec", "cloud", "secretBindingRef", "name"),
-            description="The binding to whose quotas the cluster is charged.",
+            description="The binding whose quotas apply to the cluster.",
         ),
-        Column("Charge", _charge, description="The charge, at the maximum number of machines."),
+        Column(
+            "Charge",
+            _charge,
+            description="The quota that the cluster uses, at its maximum number of machines.",
+        ),
         Column(
             "Expires",
             _expires,
-            description="The time at which the cluster is deleted, or Terminating once its deletion has begun.",
+            description="The time at which the cluster is deleted, or Terminating if it is being deleted.",
         ),
         Column(
             "Seed", text_cell("spec", "cloud", "seed"), priority=1, description="The seed cluster."

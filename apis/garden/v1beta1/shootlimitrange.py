@@ -66,17 +66,18 @@ _LIMIT = Struct(
             "The maximum that an object may use. It is computed for autoScalerMax machines."
         ),
         "default": metric_quantities(
-            "Defaults for worker groups that leave the field out: `machines` of a Worker for "
-            "autoScalerMax, `storage.<class>` of a Machine for volumeSize. If absent, max is used."
+            "Default limits for worker groups that omit the field. For type Worker, `machines` "
+            "sets autoScalerMax. For type Machine, `storage.<class>` sets volumeSize. If not set, "
+            "`max` is used."
         ),
         "defaultRequest": metric_quantities(
-            "Defaults for worker groups that specify neither request nor limit: `machines` of a "
-            "Worker for autoScalerMin, `storage.<class>` of a Machine for volumeSize. If absent, "
-            "default is used, then max, then min."
+            "Default requests for worker groups that specify neither a request nor a limit. For "
+            "type Worker, `machines` sets autoScalerMin. For type Machine, `storage.<class>` sets "
+            "volumeSize. If not set, `default` is used, then `max`, then `min`."
         ),
         "maxLimitRequestRatio": metric_quantities(
-            "The maximum ratio of limit to request: of the amount for autoScalerMax machines to that "
-            "for autoScalerMin."
+            "The maximum ratio of limit to request, that is, the amount for autoScalerMax "
+            "machines divided by the amount for autoScalerMin machines."
         ),
     },
     required=("type",),
@@ -115,21 +116,24 @@ def _default_errors(path: str, limited: str, amounts: Mapping[str, Any]) -> Iter
             continue
         if not is_known(canonical, _DEFAULTED[limited]):
             choice = _DEFAULTED[limited][0]
-            detail = f"worker groups have no field for it; type {limited} can only have a default for {choice}"
+            detail = (
+                f"worker groups have no field for this metric; type {limited} supports a default "
+                f"only for {choice}"
+            )
             yield field_errors.forbidden(f"{path}[{metric}]", detail)
         elif canonical == "machines":
             if value is not None and whole_machines(value) is None:
-                detail = f"must be a whole number of machines, {MAX_MACHINES} at most"
+                detail = f"must be a whole number of machines, no greater than {MAX_MACHINES}"
                 yield field_errors.invalid(f"{path}[{metric}]", text, detail)
         elif value is not None and whole_gibi(value) is None:
-            detail = "must be a whole number of Gi, at least 1Gi, like volumeSize"
+            detail = "must be a whole number of Gi and at least 1Gi, as for volumeSize"
             yield field_errors.invalid(f"{path}[{metric}]", text, detail)
 
 
 def _warnings(new: Object, old: Object | None) -> list[str]:
     limits = list_at(new, "spec", "limits")
     if not (_has_amounts(limits) or new.get("spec", {}).keys() - {"limits"}):
-        return ["spec: has no limits and no defaults, and therefore no effect"]
+        return ["spec: has no limits and no defaults, so it has no effect"]
     stored = {text_at(limit, "type"): limit for limit in list_at(old, "spec", "limits")}
     found = (
         text
@@ -232,7 +236,7 @@ SHOOT_LIMIT_RANGE = Resource(
     short_names=("slr",),
     schema=Schema(
         Struct(
-            doc="Limits and defaults for the shoots of a namespace.",
+            doc="A ShootLimitRange sets limits and defaults for each Shoot in a namespace.",
             fields={
                 "spec": Struct(
                     doc="The limits and defaults.",

@@ -74,10 +74,14 @@ OBJECT_FIELDS: Final = (
 
 PARAMETERS: Final = {
     "project": ("string", "Report only on this namespace."),
-    "expiresBefore": ("string", "Only the objects that expire before this time, in RFC 3339."),
+    "expiresBefore": (
+        "string",
+        "Return only the objects that expire before this time, given in RFC 3339 format.",
+    ),
     "fieldSelector": (
         "string",
-        f"Only the objects that match. It may name {', '.join(OBJECT_FIELDS)}.",
+        "Return only the objects that match this selector. The supported fields are "
+        f"{', '.join(OBJECT_FIELDS)}.",
     ),
     "groupBy": (
         "string",
@@ -87,21 +91,23 @@ PARAMETERS: Final = {
     ),
     "sortBy": (
         "string",
-        "Return the objects or groups with the largest running amount of this metric first. `cpu` includes `requests.cpu`, "
+        "Sort the objects or groups by their running amount of this metric, highest first. `cpu` includes `requests.cpu`, "
         "and so on; `gpu` includes `requests.*/gpu`.",
     ),
     "include": (
         "string",
-        f"The parts to return, separated by commas: {', '.join((*LISTS, BILL))}. Defaults to all lists; "
-        "with `groupBy` to the groups, and otherwise with `sortBy` to the objects. "
+        f"The parts of the report to return, separated by commas: {', '.join((*LISTS, BILL))}. By "
+        "default, all lists are returned. If `groupBy` is set, the default is the groups. If only "
+        "`sortBy` is set, it is the objects. "
         f"`{REFUSALS}` cannot be combined with other parts.",
     ),
     "limit": (
         "integer",
-        f"The most items in all lists together: {DEFAULT_LIMIT} by default, {MAX_LIMIT} at most. "
-        "A page with very many metrics has fewer.",
+        f"The maximum number of items in all lists together. Defaults to {DEFAULT_LIMIT}, and can "
+        f"be at most {MAX_LIMIT}. A page has fewer items if they have a very large number of "
+        "metrics.",
     ),
-    "continue": ("string", "The `continue` of the previous page."),
+    "continue": ("string", "The `continue` token from the previous page."),
     **{
         name: (kind, f"Only for `include={BILL}`. {description}")
         for name, (kind, description) in BILL_PARAMETERS.items()
@@ -122,12 +128,15 @@ METADATA_FIELDS: Final = ("namespace", "name", "uid", "creationTimestamp", "dele
 _METADATA = Struct(
     doc="Part of the object's metadata.",
     fields={
-        "namespace": namespace_name("The namespace of the object, which is its project."),
+        "namespace": namespace_name("The namespace of the object."),
         "name": object_name("The name of the object."),
         "uid": String(doc="The uid of the object."),
-        "creationTimestamp": String(doc="The time of its creation.", format=Format.DATE_TIME),
+        "creationTimestamp": String(
+            doc="The time at which the object was created.", format=Format.DATE_TIME
+        ),
         "deletionTimestamp": String(
-            doc="The time of its deletion, if it is terminating.", format=Format.DATE_TIME
+            doc="The time at which the object was deleted, if it is terminating.",
+            format=Format.DATE_TIME,
         ),
     },
 )
@@ -150,8 +159,13 @@ _PROJECT = Struct(
     doc="A namespace to which the quota applies.",
     fields={
         "name": namespace_name("The name of the namespace."),
-        "charged": _amounts("What it is charged now, of all metrics, limited or not."),
-        "rate": _amounts("What it spends now. Unlike `charged`, this leaves out pods that wait."),
+        "charged": _amounts(
+            "The amounts that the namespace has in use, including metrics that have no limit."
+        ),
+        "rate": _amounts(
+            "The amounts that are running, and so are spending. Unlike `charged`, this excludes "
+            "pending pods."
+        ),
         "applied": _field(APPLIED_QUOTA, "status"),
     },
 )
@@ -176,13 +190,15 @@ _BINDING = Struct(
 )
 
 _DESCENDANT = Struct(
-    doc="A child of the quota, or a child of one of those.",
+    doc="A child quota, or one of its descendants.",
     fields={
         "metadata": _METADATA,
         "spec": _field(QUOTA, "spec"),
         "status": _field(QUOTA, "status"),
         "namespaces": Integer(doc="The number of namespaces to which it applies.", minimum=0),
-        "charged": _amounts("The total in use in those namespaces. It also counts on the parent."),
+        "charged": _amounts(
+            "The total in use in those namespaces. It also counts against the parent."
+        ),
         "sums": SUMS,
     },
 )
@@ -192,12 +208,16 @@ _OBJECT = Struct(
     fields={
         "kind": String(doc="The kind of the object.", enum=("QuotaClaim", "Shoot")),
         "metadata": _METADATA,
-        "createdBy": String(doc="The user who created it, unless it is of a cluster."),
-        "binding": String(doc="The name of the binding through which it is charged, if any."),
-        "charged": _amounts("What it is charged, by metric."),
+        "createdBy": String(
+            doc="The user who created the object. Absent for the claims of metered objects."
+        ),
+        "binding": String(doc="The name of the binding that the object uses, if any."),
+        "charged": _amounts("The amounts that the object has in use, by metric."),
         "running": _amounts("The amounts that are being billed. Absent if they equal `charged`."),
         "state": String(doc=STATE_DOC, enum=(INACTIVE, PENDING, RUNNING)),
-        "expires": String(doc="The time at which it is deleted.", format=Format.DATE_TIME),
+        "expires": String(
+            doc="The time at which the object expires and is deleted.", format=Format.DATE_TIME
+        ),
         "eviction": _field(QUOTA_CLAIM, "status", "eviction"),
         "objectRef": _field(QUOTA_CLAIM, "spec", "objectRef"),
         "shootRef": _field(QUOTA_CLAIM, "spec", "shootRef"),
@@ -205,7 +225,7 @@ _OBJECT = Struct(
 )
 
 USAGE_REPORT: Final = Struct(
-    doc="Who uses a quota at present. It is computed for each request.",
+    doc="A UsageReport shows who is currently using a quota. It is computed on demand.",
     fields={
         "quotaRef": quota_reference("The quota."),
         "scope": String(doc="The scope of the quota.", enum=SCOPES),
@@ -213,20 +233,23 @@ USAGE_REPORT: Final = Struct(
         "spec": _field(APPLIED_QUOTA, "spec"),
         "asOf": String(doc="The time that this report describes.", format=Format.DATE_TIME),
         "projects": ListOf(
-            doc="The projects, by name. `applied` is the status of a project's AppliedQuota, with its "
-            "limits, grants and budget.",
+            doc="The namespaces that the quota applies to, sorted by name. `applied` is the "
+            "status of the namespace's AppliedQuota, including its limits, grants and budget.",
             items=_PROJECT,
         ),
-        "requests": ListOf(doc="The requests for more of the quota.", items=_REQUEST),
-        "bindings": ListOf(doc="The bindings that name the quota.", items=_BINDING),
+        "requests": ListOf(doc="The QuotaRequests for this quota.", items=_REQUEST),
+        "bindings": ListOf(doc="The bindings that refer to the quota.", items=_BINDING),
         "sums": SUMS,
-        DESCENDANTS: ListOf(doc="The quotas into which it is divided.", items=_DESCENDANT),
-        "objects": ListOf(doc="The objects that are charged on the quota.", items=_OBJECT),
-        GROUPS: ListOf(doc="The sums of all objects that match, by `groupBy`.", items=OBJECT_GROUP),
+        DESCENDANTS: ListOf(doc="The child quotas and their descendants.", items=_DESCENDANT),
+        "objects": ListOf(doc="The objects that count against the quota.", items=_OBJECT),
+        GROUPS: ListOf(
+            doc="The totals of all matching objects, grouped by `groupBy`.", items=OBJECT_GROUP
+        ),
         **GROUP_SUMMARY,
         BILL: Struct(
-            doc=f"The days that belong to this quota, if `include` has `{BILL}`. Days of an earlier quota "
-            "with the same name are left out. It names only this quota and its descendants.",
+            doc=f"The bill for this quota. Present only if `include` contains `{BILL}`. It "
+            "excludes the spending under any earlier quota with the same name, and mentions only "
+            "this quota and its descendants.",
             fields=BILL_FIELDS,
         ),
         REFUSALS: ListOf(
@@ -235,8 +258,8 @@ USAGE_REPORT: Final = Struct(
             items=Struct(doc="A Refusal.", fields={"metadata": _METADATA, **REFUSAL_FIELDS}),
         ),
         "continue": String(
-            doc="Present if the report goes on in another page. Pass it as the parameter `continue`. "
-            "Each page shows the state at the time of its own request."
+            doc="Present if there are more results. Pass it as the `continue` parameter to get "
+            "the next page. Each page shows the state at the time when that page was requested."
         ),
     },
 )

@@ -31,28 +31,31 @@ OWN_VOLUMES = frozenset({"openstack"})
 """Providers on which the machine type determines the volume."""
 
 _PERCENTAGE = r"^(100|[0-9]{1,2})%$"
-_NOT_A_PERCENTAGE = "must be a whole number without quotes, or a percentage from 0% to 100%"
+_NOT_A_PERCENTAGE = "must be an unquoted integer, or a percentage from 0% to 100%"
 
 _WORKER: dict[str, SchemaNode] = {
     "name": String(doc="The name of the worker group.", format=Format.DNS_LABEL),
-    "machineType": String(doc="The machine type, one of the CloudProfile's.", min_length=1),
+    "machineType": String(
+        doc="The machine type. It must be listed in the CloudProfile.", min_length=1
+    ),
     "autoScalerMin": Integer(
         doc="The minimum number of machines.", minimum=0, maximum=MAX_MACHINES
     ),
     "autoScalerMax": Integer(
-        doc="The maximum number of machines. Quotas are charged for this number.",
+        doc="The maximum number of machines. This is the number that counts against quotas.",
         minimum=0,
         maximum=MAX_MACHINES,
     ),
     "maxSurge": IntOrString(
-        doc="The number, or percentage, of machines that a rolling update may add temporarily (1 if omitted). "
-        "One of them is free; quotas are charged for the others.",
+        doc="The number or percentage of machines that a rolling update may add temporarily. "
+        "Defaults to 1. The first of them is free, and the others count against quotas.",
         minimum=0,
         pattern=_PERCENTAGE,
         pattern_error=_NOT_A_PERCENTAGE,
     ),
     "maxUnavailable": IntOrString(
-        doc="The number, or percentage, of machines that may be unavailable during a rolling update (0 if omitted).",
+        doc="The number or percentage of machines that may be unavailable during a rolling "
+        "update. Defaults to 0.",
         minimum=0,
         pattern=_PERCENTAGE,
         pattern_error=_NOT_A_PERCENTAGE,
@@ -60,7 +63,9 @@ _WORKER: dict[str, SchemaNode] = {
 }
 
 _WORKER_VOLUME: dict[str, SchemaNode] = {
-    "volumeType": String(doc="The volume type, one of the CloudProfile's.", min_length=1),
+    "volumeType": String(
+        doc="The volume type. It must be listed in the CloudProfile.", min_length=1
+    ),
     "volumeSize": String(
         doc="The size of the volume of each machine, such as `50Gi`.",
         pattern=r"^[1-9][0-9]{0,9}Gi$",
@@ -83,7 +88,7 @@ def provider_schema(name: str) -> Struct:
     volume = {} if name in OWN_VOLUMES else _WORKER_VOLUME
     volume_aliases = {} if name in OWN_VOLUMES else _WORKER_VOLUME_ALIASES
     worker = Struct(
-        doc="A group of machines of one type.",
+        doc="A group of machines of the same type.",
         fields={**_WORKER, **volume},
         required=("name", "machineType", *volume, "autoScalerMin", "autoScalerMax"),
         preserve_unknown=True,

@@ -146,7 +146,7 @@ async def test_amounts_are_shown_in_the_format_of_their_limit(
         ({LICENSES: "1e300"}, "must be less than or equal to 9223372036854775807"),
         ({LICENSES: "many"}, "quantities must match"),
         ({"count/pods": "500m"}, "must be an integer"),
-        ({"licenses": "1"}, "a name with a domain"),
+        ({"licenses": "1"}, "a domain-qualified name"),
         ({"shoots": "1"}, "the server counts these objects itself"),
         ({"cpu": "1", "cpus": "1"}, "is the same metric"),
         ({f"example.com/{'x' * 5000}": "1"}, "no more than 317 characters"),

@@ -73,7 +73,7 @@ def test_explain_knows_every_field_of_a_kind(kubectl, resource) -> None:
 def test_explain_describes_a_field(kubectl) -> None:
     shown = kubectl.output("explain", "quotas.spec.clusterLifetimeDays")
 
-    assert "days after its creation at which a cluster is deleted" in shown
+    assert "days after which a Shoot is deleted" in shown
     assert "<integer>" in shown
 
 

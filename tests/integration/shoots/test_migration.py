@@ -45,7 +45,7 @@ async def test_the_namespace_may_be_left_to_the_path(api: Api) -> None:
         ({}, "spec.metrics: Required value"),
         (
             {"metrics": {"cpu": None}},
-            "use 0 for none, or leave the metric out; a quota then does not limit it",
+            "use 0 to allow none, or omit the metric to leave it unlimited",
         ),
         ({"metrics": {"nodes": "1"}}, 'Unsupported value: "nodes"'),
         ({"metrics": {}, "clusterLifetimeDays": 0}, "spec.clusterLifetimeDays: Invalid value: 0"),

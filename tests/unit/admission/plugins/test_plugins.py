@@ -586,7 +586,7 @@ async def test_an_annotated_binding_may_precede_its_secret(lookups: FakeLookups)
     await referring(lookups).validate(attributes)
 
     assert attributes.warnings == [
-        f"secretRef.name: the Secret {NAMESPACE}/core does not exist; until it does, this binding admits nothing"
+        f"secretRef.name: the Secret {NAMESPACE}/core does not exist; until it is created, everything that uses this binding is refused"
     ]
     with pytest.raises(StatusError, match="there is no Secret"):
         await referring(lookups).validate(updating(a_binding(), a_waiting_binding()))

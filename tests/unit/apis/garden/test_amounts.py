@@ -111,8 +111,8 @@ def test_countable_metrics_have_no_fractions(metric: str) -> None:
 @pytest.mark.parametrize("metric", ["memory", "storage.x", "disk.x", "pvc.x"])
 def test_a_size_is_at_least_one_byte(metric: str) -> None:
     assert faults(quota(**{metric: "200m"})) == [
-        f'spec.metrics[{metric}]: Invalid value: "200m": must be 0 or at least one byte: '
-        "m is the suffix of thousandths"
+        f'spec.metrics[{metric}]: Invalid value: "200m": must be 0 or at least one byte (the '
+        "suffix m means thousandths; use Mi for mebibytes)"
     ]
 
 
@@ -127,7 +127,7 @@ def test_plausible_amounts_cause_no_warning(metrics: dict[str, str]) -> None:
 @pytest.mark.parametrize("amount", ["64", "1500m", "1023Ki"])
 def test_a_size_without_a_suffix_causes_a_warning(amount: str) -> None:
     assert warnings(quota(memory=amount)) == [
-        f"spec.metrics[memory]: {amount} is less than 1Mi: is a suffix such as Gi missing?"
+        f"spec.metrics[memory]: {amount} is less than 1Mi; did you forget a suffix such as Gi?"
     ]
 
 
@@ -155,7 +155,7 @@ def test_a_quota_without_metrics_causes_a_warning(more: dict[str, Any], rest: st
     new = quota()
     new["spec"] |= more
 
-    assert warnings(new) == [f"spec.metrics: is empty: usage is {rest}"]
+    assert warnings(new) == [f"spec.metrics: is empty, so usage is {rest}"]
     assert warnings(new, quota(cpu="1")) == warnings(new)
     assert warnings(new, quota()) == []
 
@@ -164,12 +164,12 @@ def test_removing_a_metric_causes_a_warning_under_either_of_its_names() -> None:
     old = quota(cpu="1", gpus="0")
 
     assert warnings(quota(gpu="0"), old) == [
-        "spec.metrics[cpu]: was removed: any amount of it may be used"
+        "spec.metrics[cpu]: was removed, so any amount of it can now be used"
     ]
 
 
 def test_a_limit_range_without_effect_causes_a_warning() -> None:
-    told = ["spec: has no limits and no defaults, and therefore no effect"]
+    told = ["spec: has no limits and no defaults, so it has no effect"]
 
     assert warnings(limit_range(max={})) == told
     assert warnings(an_object("ShootLimitRange", name="a", spec={})) == told
@@ -183,7 +183,7 @@ def test_a_machine_type_with_an_implausible_size_causes_a_warning() -> None:
     [fault] = faults(profile({"memory": "200m"}))
     assert fault.startswith(f'{path}: Invalid value: "200m": must be 0 or at least one byte')
     assert warnings(profile({"memory": "8"})) == [
-        f"{path}: 8 is less than 1Mi: is a suffix such as Gi missing?"
+        f"{path}: 8 is less than 1Mi; did you forget a suffix such as Gi?"
     ]
     assert warnings(profile({"memory": "8"}), profile({"memory": "8"})) == []
     assert warnings(profile({"memory": "8", "x": 1}), profile({"memory": "8"})) == []
@@ -205,7 +205,7 @@ def test_amounts_of_limit_ranges_are_validated_like_those_of_quotas() -> None:
     ]
     assert faults(limit_range(maxLimitRequestRatio={"machines": "1.5"})) == []
     assert warnings(limit_range(max={"memory": "64"})) == [
-        "spec.limits[0].max[memory]: 64 is less than 1Mi: is a suffix such as Gi missing?"
+        "spec.limits[0].max[memory]: 64 is less than 1Mi; did you forget a suffix such as Gi?"
     ]
     old = limit_range(max={"machines": "1500m", "memory": "64"})
     assert warnings(limit_range(max={"machines": "1500m", "memory": "64", "cpu": "1"}), old) == []

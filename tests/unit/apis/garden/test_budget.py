@@ -63,8 +63,8 @@ def test_a_size_without_a_suffix_and_a_removed_metric_cause_warnings() -> None:
     new["spec"]["metrics"] = old["spec"]["metrics"] = {"memory": "8Gi"}
 
     assert QUOTA.warnings(new, old) == [
-        "spec.budget.metrics[gpu]: was removed: any amount of it may be spent",
-        "spec.budget.metrics[memory]: 500 is less than 1Mi: is a suffix such as Gi missing?",
+        "spec.budget.metrics[gpu]: was removed, so any amount of it can now be spent",
+        "spec.budget.metrics[memory]: 500 is less than 1Mi; did you forget a suffix such as Gi?",
     ]
 
 
@@ -74,7 +74,7 @@ def test_a_budget_without_a_limit_causes_a_warning_when_it_comes_about() -> None
 
     [warning] = QUOTA.warnings(unlimited, None)
 
-    assert warning.startswith("spec.budget.metrics[gpus]: has no limit in spec.metrics: one write")
+    assert warning.startswith("spec.budget.metrics[gpus]: has no limit in spec.metrics, so")
     assert warning in QUOTA.warnings(unlimited, limited)
     assert QUOTA.warnings(unlimited, unlimited) == QUOTA.warnings(limited, None) == []
 

@@ -25,10 +25,10 @@ def test_any_resource_can_be_counted(name: str) -> None:
     [
         (a_meter("deployments"), "must be <plural>.<group>, such as deployments.apps"),
         (a_meter("1x.example.com"), "must be <plural>.<group>"),
-        (a_meter("quotaclaims.garden.sapcloud.io"), "this server counts its own objects"),
+        (a_meter("quotaclaims.garden.sapcloud.io"), "this server already counts its own objects"),
         (a_meter("namespaces"), "need this resource in order to start"),
         (a_meter("apiservices.apiregistration.k8s.io"), "need this resource in order to start"),
-        (a_meter("leases.coordination.k8s.io"), "could not renew their leases"),
+        (a_meter("leases.coordination.k8s.io"), "unable to renew their leases"),
         (a_meter(version="v2"), 'spec.version: Unsupported value: "v2"'),
         (a_meter("jobs.batch", version="batch/v1"), "v1beta2, without the group"),
         (a_meter("jobs.batch", version=None), "spec.version: Required"),
@@ -58,7 +58,7 @@ def test_the_meter_of_nodes_needs_no_field() -> None:
     ("meter", "warning"),
     [
         (a_meter(), "selects all namespaces"),
-        (a_meter("deployments.v1.apps", action="Warn"), '"v1.apps" is taken for an API group'),
+        (a_meter("deployments.v1.apps", action="Warn"), '"v1.apps" is interpreted as an API group'),
         (a_meter("pods.core", action="Warn"), "no group for core resources"),
         (a_meter(action="Warn"), ""),
         (a_meter(failurePolicy="Ignore"), ""),
@@ -75,7 +75,7 @@ def test_likely_mistakes_get_a_warning(meter: Object, warning: str) -> None:
     ("reasons", "column", "message"),
     [
         (["Skipped"], "1/1 (1 skipped)", "nothing is metered: it is absent"),
-        (["Skipped", "Charged"], "2/2 (1 skipped)", "every cluster that reports is ready"),
+        (["Skipped", "Charged"], "2/2 (1 skipped)", "all reporting clusters are ready"),
     ],
 )
 def test_a_meter_that_is_skipped_says_so(reasons: list[str], column: str, message: str) -> None:

@@ -47,9 +47,7 @@ def test_a_misspelt_metric_is_answered_with_the_nearest_name(name: str, meant: s
 def test_an_unknown_metric_is_told_where_the_known_ones_are_listed() -> None:
     [fault] = faults(with_spec(metrics={"ram": "1"}))
 
-    assert fault.startswith(
-        'spec.metrics[ram]: Unsupported value: "ram": use a name of ResourceQuota'
-    )
+    assert fault.startswith('spec.metrics[ram]: Unsupported value: "ram": use a ResourceQuota name')
     assert "kubectl explain squota.spec.metrics" in fault
 
 
@@ -60,7 +58,7 @@ def test_an_unknown_metric_is_told_where_the_known_ones_are_listed() -> None:
 def test_a_metric_has_one_of_its_two_names(first: str, second: str) -> None:
     assert faults(with_spec(metrics={first: "1", second: "1"})) == [
         f'spec.metrics[{second}]: Invalid value: "1": is the same metric as {first}: '
-        "only one of the two may be given"
+        "specify only one of them"
     ]
 
 
@@ -72,8 +70,8 @@ def test_numbers_are_quantities() -> None:
 
 def test_null_is_not_an_amount() -> None:
     assert faults(with_spec(metrics={"cpu": None, "gpu": "1"})) == [
-        'spec.metrics[cpu]: Invalid value: "null": null is not an amount: use 0 for none, '
-        "or leave the metric out; a quota then does not limit it"
+        'spec.metrics[cpu]: Invalid value: "null": null is not a valid amount: use 0 to allow '
+        "none, or omit the metric to leave it unlimited"
     ]
 
 

@@ -117,7 +117,7 @@ def test_budget_is_granted_as_requested_or_in_part(terms: Object, granted: str) 
         ("Grant", {"cpu": "1"}, "must not be more than requested (0)"),
         ("Grant", {"gpu": "-1"}, "must be greater than 0"),
         ("Grant", {}, "this would grant nothing"),
-        ("Deny", {"gpu": "1"}, "a denial grants nothing"),
+        ("Deny", {"gpu": "1"}, "may not be set when the request is denied"),
     ],
 )
 def test_a_decision_grants_only_budget_that_was_requested(

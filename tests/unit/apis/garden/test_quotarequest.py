@@ -13,7 +13,7 @@ def test_a_request_for_nothing_is_refused(metrics: dict[str, str]) -> None:
 
     [fault] = QUOTA_REQUEST.rules(request, None)
 
-    assert str(fault).startswith("spec.metrics: Required value: ask for more than 0 of a metric")
+    assert str(fault).startswith("spec.metrics: Required value: request a positive amount")
 
 
 def test_an_amount_of_0_is_valid_beside_something_else() -> None:
@@ -29,5 +29,5 @@ def test_a_size_without_a_suffix_causes_a_warning_once() -> None:
 
     [warning] = QUOTA_REQUEST.warnings(request, None)
 
-    assert warning.endswith("8 is less than 1Mi: is a suffix such as Gi missing?")
+    assert warning.endswith("8 is less than 1Mi; did you forget a suffix such as Gi?")
     assert QUOTA_REQUEST.warnings(request, request) == []

@@ -38,7 +38,7 @@ def test_a_cluster_runs_on_some_provider() -> None:
 def test_a_cluster_runs_on_one_provider_only() -> None:
     [fault] = faults(with_cloud(local={}))
 
-    assert fault.startswith("spec.cloud.local: Forbidden: aws is given already: exactly one of ")
+    assert fault.startswith("spec.cloud.local: Forbidden: aws is already set: exactly one of ")
 
 
 def test_a_null_provider_is_none() -> None:

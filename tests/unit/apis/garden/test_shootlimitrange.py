@@ -110,26 +110,36 @@ def test_a_default_that_no_field_of_a_worker_could_hold_is_forbidden(
 ) -> None:
     assert faults(limits({"type": limited, name: {metric: "1Gi"}})) == [
         f"spec.limits[0].{name}[{metric}]: Forbidden: "
-        f"worker groups have no field for it; type {limited} can only have a default for {only}"
+        f"worker groups have no field for this metric; type {limited} supports a default only for {only}"
     ]
 
 
 @pytest.mark.parametrize(
     ("limited", "metric", "amount", "detail"),
     [
-        ("Worker", "machines", "1500m", "must be a whole number of machines, 2147483647 at most"),
-        ("Worker", "machines", "3G", "must be a whole number of machines, 2147483647 at most"),
+        (
+            "Worker",
+            "machines",
+            "1500m",
+            "must be a whole number of machines, no greater than 2147483647",
+        ),
+        (
+            "Worker",
+            "machines",
+            "3G",
+            "must be a whole number of machines, no greater than 2147483647",
+        ),
         (
             "Machine",
             "storage.a",
             "1500Mi",
-            "must be a whole number of Gi, at least 1Gi, like volumeSize",
+            "must be a whole number of Gi and at least 1Gi, as for volumeSize",
         ),
         (
             "Machine",
             "storage.a",
             "0",
-            "must be a whole number of Gi, at least 1Gi, like volumeSize",
+            "must be a whole number of Gi and at least 1Gi, as for volumeSize",
         ),
     ],
 )

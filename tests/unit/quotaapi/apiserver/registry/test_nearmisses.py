@@ -197,5 +197,5 @@ async def test_data_volumes_get_one_warning_that_they_count_for_nothing() -> Non
     labelled = await rig.patch("a", merging({"metadata": {"labels": {"a": "b"}}}))
 
     [warning] = created.warnings
-    assert warning.startswith(f"{WORKER}.dataVolumes: it counts for nothing")
+    assert warning.startswith(f"{WORKER}.dataVolumes: is ignored")
     assert labelled.warnings == ()

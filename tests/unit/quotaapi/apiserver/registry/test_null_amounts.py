@@ -17,9 +17,7 @@ from quotaapi.apiserver.registry.object_validation import applied_null_errors
 from tests.builders import a_quota, an_object
 from tests.fakes.registry_rig import NAMESPACE, Rig
 
-TOLD = (
-    "null is not an amount: use 0 for none, or leave the metric out; a quota then does not limit it"
-)
+TOLD = "null is not a valid amount: use 0 to allow none, or omit the metric to leave it unlimited"
 
 
 def quota(**metrics: Any) -> Object:
