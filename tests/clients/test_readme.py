@@ -12,7 +12,9 @@ from pathlib import Path
 import pytest
 import requests
 
-from apis.meta.encoding.codec import decode_json, decode_yaml
+from apis.garden.v1beta1.refusal_causes import shortages_of
+from apis.meta.encoding.codec import decode_json, decode_yaml, encode
+from apis.meta.values import Object
 from quotaapi.__main__ import main
 from tests.documented import example
 from tests.harness.demo import Demo, lay_out_clone, running_demo
@@ -61,7 +63,7 @@ def test_the_first_session_prints_what_the_readme_shows(demo: Demo, clone: Path)
         printed = in_second_shell(command, demo, clone)
         assert re.fullmatch(re.escape(shown).replace("…", "(?s:.*)"), printed), printed
 
-    stored = in_second_shell("kubectl get squota team-shop -n platform -o json", demo, clone)
+    stored = in_second_shell("kubectl get squota vision -n research -o json", demo, clone)
     spec = decode_yaml(example("README.md", "team-quota").encode()).value
     assert spec.items() <= decode_json(stored.encode()).value["spec"].items()
 
@@ -73,7 +75,33 @@ def test_the_first_quota_of_the_guide_refuses_until_a_request_is_granted(
     for command, _, shown in (step.partition("\n") for step in session.split("$ ")[1:]):
         printed = in_second_shell(f"{command} && echo succeeded", demo, clone)
         assert re.search(re.escape(shown).replace("…", ".*"), printed), printed
-        assert printed.endswith("succeeded\n") != shown.startswith("Error"), printed
+        assert printed.endswith("succeeded\n") != shown.startswith("It does not fit"), printed
+
+
+def test_why_adds_up_a_workload_and_prices_it_without_a_cluster(demo: Demo, clone: Path) -> None:
+    def why(namespace: str, replicas: int, cpu: object = "1") -> str:
+        pod = {"spec": {"containers": [{"name": "web", "resources": {"requests": {"cpu": cpu}}}]}}
+        spec = {"replicas": replicas, "template": pod}
+        kind = {"apiVersion": "apps/v1", "kind": "Deployment"}
+        manifest = shlex.quote(encode(kind | {"metadata": {"name": "web"}, "spec": spec}).decode())
+        command = f"echo {manifest} | kubectl quota why -n {namespace} -f - -o json"
+        return in_second_shell(command, demo, clone)
+
+    def status(namespace: str, replicas: int) -> Object:
+        review: Object = decode_json(why(namespace, replicas).encode()).value
+        return dict(review["status"])
+
+    # The team has 8 CPUs left.
+    assert status("identity", 8)["allowed"]
+    (limit,) = shortages_of(status("identity", 9)["causes"])
+    assert limit.quota == ("platform", "team-identity")
+    # Only the pod's price can tell that the spent budget concerns it.
+    (budget,) = shortages_of(status("summer-school", 1)["causes"])
+    assert budget.quota == ("research", "students")
+    under_warn = status("recommendations", 100)
+    assert under_warn["allowed"]
+    assert any("exceeded quota" in warning for warning in under_warn["warnings"])
+    assert why("identity", 1, cpu="many").startswith("Error: ")
 
 
 def test_the_plugin_prints_what_its_guide_shows(demo: Demo, clone: Path) -> None:

@@ -16,6 +16,7 @@ from quotaapi.cli.demo.server import play
 from quotaapi.cli.demo.writes import StoryRequest
 from quotaapi.kube.api_client import KubeClient
 from tests.builders import a_claim, a_core, a_meter, a_profile, a_quota, an_object
+from tests.e2e import gardener_objects
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import served
 from tests.e2e.people import RBAC, person, wait_allowed
@@ -127,21 +128,21 @@ def _history(now: datetime) -> Iterator[StoryRequest]:
     yield create(190, _quota("course", "project", days=14, cpu="20", gpu="1"))
     for project in PROJECTS:
         share = "course" if project in ("students", "visitors") else "lab"
-        yield create(190, writes.binding(project, "research", "total", share))
+        yield create(190, gardener_objects.binding(project, "research", "total", share))
 
     # Has run for all of the last quarter, whatever the day is.
-    yield create(190, writes.shoot("climate", "forecast", "gpu", 2))
+    yield create(190, gardener_objects.shoot("climate", "forecast", "gpu", 2))
     # Has the most GPUs, though not the largest cluster.
-    yield create(70, writes.shoot("genomics", "folding", "gpu", 2))
-    yield create(20, writes.shoot("genomics", "variants", "gpu", 3))
-    yield create(70, writes.shoot("robotics", "grasping", "gpu", 4))
+    yield create(70, gardener_objects.shoot("genomics", "folding", "gpu", 2))
+    yield create(20, gardener_objects.shoot("genomics", "variants", "gpu", 3))
+    yield create(70, gardener_objects.shoot("robotics", "grasping", "gpu", 4))
     day = ago(3).replace(hour=0, minute=0, second=0)
-    experiment = writes.shoot("robotics", "experiment", "gpu", 4)
+    experiment = gardener_objects.shoot("robotics", "experiment", "gpu", 4)
     yield from writes.lifetime(day, day.replace(hour=12), "admin", experiment)
 
-    yield create(12, writes.shoot("visitors", "workshop", "small", 1))
-    yield create(1, writes.shoot("visitors", "hackathon", "small", 1))
-    yield create(10, writes.shoot("students", "thesis", "small", 3))
+    yield create(12, gardener_objects.shoot("visitors", "workshop", "small", 1))
+    yield create(1, gardener_objects.shoot("visitors", "hackathon", "small", 1))
+    yield create(10, gardener_objects.shoot("students", "thesis", "small", 3))
     longer = writes.request(
         "students", "longer", "research/course", "A thesis.", additionalLifetimeDays=7
     )

@@ -14,8 +14,8 @@ import pytest
 from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.group import GARDEN_V1BETA1
 from apis.meta.encoding.codec import encode_yaml
-from quotaapi.cli.demo import writes
 from tests.builders import a_claim
+from tests.e2e import gardener_objects
 from tests.e2e.cluster import RealCluster
 from tests.e2e.institute import GPU, Institute, running_institute
 from tests.e2e.people import refusal
@@ -370,7 +370,7 @@ def test_an_open_page_follows_the_api(member, cluster) -> None:
 
 def refused_cluster(cluster: RealCluster, project: str, machine_type: str, machines: int) -> str:
     """Returns the message with which the API refuses to create a cluster."""
-    shoot = writes.shoot(project, "new", machine_type, machines) | {
+    shoot = gardener_objects.shoot(project, "new", machine_type, machines) | {
         "apiVersion": str(GARDEN_V1BETA1)
     }
     return refusal(cluster.kubectl("create", "-f", "-", stdin=encode_yaml(shoot), check=False))

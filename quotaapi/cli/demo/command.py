@@ -30,7 +30,7 @@ async def _serve(options: argparse.Namespace) -> None:
 
 async def _show_page(listener: socket.socket, admin: AdminAccess) -> None:
     """Serves the page until it is cancelled."""
-    example = "kubectl quota -n shop-ci"
+    example = "kubectl quota -n vision-training"
     async with temporary.showing_page(listener, admin, NOTICE, example) as directions:
         print(f"\n{NOTICE}\n\n{directions}\n\nCtrl-C stops the demo.", flush=True)
         await asyncio.Event().wait()

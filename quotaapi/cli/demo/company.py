@@ -1,12 +1,41 @@
-"""The demo's company: its teams with their workloads, and its customers' trial clusters. The quotas are in catalog.yaml."""
+"""The demo's company: its departments, its teams with their limits, and what they run.
+
+The Meters and the departments' quotas are in catalog.yaml. The workloads stay within the limits and budgets on any
+date, unless a comment says otherwise.
+"""
 
 from typing import Final, NamedTuple
 
 T4: Final = "Tesla-T4"
 
 
+class Department(NamedTuple):
+    """A department. Its `admin` divides its quota among the teams, and keeps their quotas in `namespace`."""
+
+    namespace: str
+    admin: str
+    cost_center: str
+
+
+class Team(NamedTuple):
+    """A team with its limits and its monthly budget in euros. A team without a limit for CPUs has no quota.
+
+    The limit for memory is 4Gi for each CPU. Unless `namespaces` are given, the team has one that is named after it.
+    """
+
+    name: str
+    department: str
+    cpus: int = 0
+    gpus: int = 0
+    budget: int = 0
+    namespaces: tuple[str, ...] = ()
+
+
 class Workload(NamedTuple):
-    """Equal pods that started `age` days ago, and ended after `days` if that is set. Each has 4Gi of memory for each CPU."""
+    """Equal pods that were created `age` days ago, and ended after `days` if that is set.
+
+    Each pod has 4Gi of memory for each CPU. `pending` more pods have been waiting for a node for an hour.
+    """
 
     namespace: str
     name: str
@@ -17,6 +46,7 @@ class Workload(NamedTuple):
     days: float = 0
     gpus: int = 0
     gpu_type: str = "NVIDIA-A100"
+    pending: int = 0
 
 
 class Database(NamedTuple):
@@ -29,66 +59,121 @@ class Database(NamedTuple):
     age: float
 
 
-class Cluster(NamedTuple):
-    """A Shoot that was created `age` days ago, in the namespace of a customer."""
+ADMINISTRATOR: Final = "fatima"
+"""The user who creates the Meters, and the departments' quotas in the namespace `finance`."""
 
-    namespace: str
-    name: str
-    owner: str
-    machines: int
-    age: float
-
-
-HEADS: Final = {"finance": "fatima", "research": "rahul", "platform": "petra", "trials": "sofia"}
-"""The user who sets the quotas of a namespace."""
-
-TEAMS: Final = {
-    "vision-training": ("research", "vision"),
-    "vision-notebooks": ("research", "vision"),
-    "speech": ("research", "speech"),
-    "language-training": ("research", "language"),
-    "language-serving": ("research", "language"),
-    "summer-school": ("research", "students"),
-    "shop-prod": ("engineering", "shop"),
-    "shop-ci": ("engineering", "shop"),
-    "search": ("engineering", "search"),
-    "payments": ("engineering", "payments"),
-    # No quota selects this namespace, but it is on the bill like any other.
-    "analytics": ("sales", "analytics"),
+DEPARTMENTS: Final = {
+    "research": Department("research", "rahul", "cc-100"),
+    "engineering": Department("platform", "petra", "cc-200"),
+    "sales": Department("sales", "sofia", "cc-300"),
+    "data": Department("data", "dana", "cc-400"),
 }
-"""The labels `department` and `team` of each metered namespace."""
 
-COST_CENTERS: Final = {"research": "cc-100", "engineering": "cc-200", "sales": "cc-300"}
-"""The label `cost-center` of each department's namespaces."""
+TEAMS: Final = (
+    Team("vision", "research", 240, 40, 110_000, ("vision-training", "vision-notebooks")),
+    # The story gives this team a budget that runs out before the month does.
+    Team("language", "research", 280, 32, 0, ("language-training", "language-serving")),
+    Team("speech", "research", 80, 6, 14_000),
+    Team("students", "research", 16, 4, 0, ("summer-school",)),
+    Team("multimodal", "research", 200, 40, 72_000),
+    Team("robotics", "research", 160, 32, 50_000),
+    Team("climate", "research", 200, 24, 52_000),
+    Team("genomics", "research", 160, 16, 40_000),
+    Team("chemistry", "research", 80, 12, 25_000),
+    Team("safety", "research", 64, 12, 24_000),
+    Team("recommendations", "data", 120, 8, 36_000),
+    Team("ads", "data", 96, 12, 25_000),
+    Team("forecasting", "data", 64, 8, 13_000),
+    Team("fraud", "data", 32, 4, 2_000),
+    Team("labeling", "data", 16, 4, 1_500),
+    Team("pipelines", "data", 200, 0, 8_000),
+    Team("warehouse", "data", 160, 0, 7_000),
+    Team("shop", "engineering", 64, 0, 2_500, ("shop-prod", "shop-ci")),
+    Team("search", "engineering", 128, 0, 6_000),
+    Team("payments", "engineering", 64, 0, 2_500),
+    Team("media", "engineering", 64, 6, 4_000),
+    Team("maps", "engineering", 80, 0, 3_500),
+    Team("logistics", "engineering", 48, 0, 2_000),
+    Team("observability", "engineering", 96, 0, 4_000),
+    Team("identity", "engineering", 16, 0, 800),
+    Team("mobile", "engineering", 24, 0, 1_000),
+    Team("notifications", "engineering", 12, 0, 500),
+    # No quota selects these teams, but they are on the bill like any other.
+    Team("analytics", "sales"),
+    Team("marketing", "sales"),
+    Team("support", "sales"),
+)
+
+SPECIAL_TERMS: Final[dict[str, dict[str, object]]] = {
+    "students": {"budget": {"metrics": {"cost": "1200"}, "period": "Once"}},
+    "recommendations": {"action": "Warn"},
+}
+"""Further fields for the spec of some teams' quotas."""
+
+SPECIAL_LIMITS: Final = {
+    "shop": {"postgresql.cnpg.io/instances": "8", "postgresql.cnpg.io/storage": "1Ti"},
+}
 
 WORKLOADS: Final = (
-    Workload("vision-training", "Job/pretrain-detector", "mei", 2, 24, 62, days=38, gpus=4),
-    Workload("vision-training", "Job/pretrain-segmenter", "mei", 2, 24, 19, gpus=4),
+    Workload("vision-training", "Job/pretrain-detector", "mei", 3, 32, 62, days=38, gpus=8),
+    Workload("vision-training", "Job/pretrain-segmenter", "mei", 4, 32, 23, gpus=8),
     Workload("vision-notebooks", "StatefulSet/noor", "noor", 1, 4, 41, gpus=1, gpu_type=T4),
     Workload("vision-notebooks", "StatefulSet/gabriel", "gabriel", 1, 4, 11, gpus=1, gpu_type=T4),
-    # The team uses all its GPUs.
+    Workload("language-serving", "Deployment/assistant", "lars", 2, 16, 62, gpus=4),
+    Workload("language-serving", "Deployment/embeddings", "lars", 2, 8, 47),
+    Workload("language-training", "Job/finetune-7b", "chiara", 2, 32, 62, days=57, gpus=8),
+    # This job needs the grant, and it's the reason why the team will overrun its budget.
+    Workload("language-training", "Job/distill-70b", "chiara", 4, 48, 4.2, gpus=8),
+    # This team uses all its GPUs.
     Workload("speech", "Deployment/transcribe", "omar", 2, 4, 62, gpus=1, gpu_type=T4),
     Workload("speech", "Job/finetune-accents", "yuki", 1, 16, 55, days=17, gpus=2),
     Workload("speech", "Job/finetune-dialects", "yuki", 1, 32, 26, gpus=4),
-    Workload("language-serving", "Deployment/assistant", "lars", 2, 12, 62, gpus=2),
-    Workload("language-serving", "Deployment/embeddings", "lars", 4, 4, 47),
-    Workload("language-training", "Job/finetune-7b", "chiara", 1, 32, 50, days=24, gpus=4),
-    # It needs the grant.
-    Workload("language-training", "Job/distill-70b", "chiara", 2, 24, 4.2, gpus=4),
-    # Somebody forgot them, and the credit is overdrawn.
+    # Somebody forgot these notebooks, and the credit is overdrawn.
     Workload("summer-school", "Deployment/notebooks", "kofi", 2, 2, 60, gpus=1, gpu_type=T4),
+    Workload("multimodal", "Job/caption-video", "aiko", 2, 32, 62, days=27, gpus=8),
+    Workload("multimodal", "Job/align-audio", "aiko", 3, 40, 33, gpus=8, pending=1),
+    Workload("robotics", "Job/grasping-policy", "bruno", 2, 32, 48, gpus=8, pending=1),
+    Workload("climate", "Job/downscaling", "hana", 1, 64, 62, gpus=8),
+    Workload("climate", "Job/storm-ensemble", "ivan", 1, 64, 16, gpus=8),
+    Workload("genomics", "Job/protein-folding", "amara", 3, 24, 62, gpus=4),
+    Workload("chemistry", "Job/docking", "felix", 1, 48, 37, gpus=8),
+    Workload("safety", "Deployment/red-team", "leila", 2, 16, 29, gpus=4),
+    Workload("recommendations", "Deployment/ranker", "mateo", 2, 16, 62, gpus=4),
+    # This job exceeds the team's limit for GPUs. It was admitted because the quota only warns.
+    Workload("recommendations", "Job/train-two-tower", "nina", 2, 16, 1, gpus=2),
+    Workload("ads", "Deployment/click-model", "oscar", 2, 24, 62, gpus=4),
+    Workload("forecasting", "Job/demand-model", "paula", 1, 32, 44, gpus=4),
+    Workload("fraud", "Deployment/scoring", "karin", 2, 8, 62, gpus=1, gpu_type=T4),
+    Workload("labeling", "Deployment/prelabel", "quinn", 1, 8, 20, gpus=2, gpu_type=T4),
+    Workload("pipelines", "StatefulSet/kafka", "ravi", 3, 16, 62),
+    Workload("warehouse", "StatefulSet/trino", "selin", 3, 32, 62, pending=1),
     Workload("shop-prod", "Deployment/storefront", "priya", 3, 4, 62),
     Workload("shop-prod", "Deployment/checkout", "tom", 3, 2, 24),
     Workload("shop-ci", "Deployment/runner", "elena", 1, 2, 62),
     Workload("search", "StatefulSet/index", "sam", 6, 8, 62),
-    Workload("search", "Deployment/query", "ines", 8, 2, 62),
-    Workload("search", "Deployment/ranking", "dmitri", 4, 4, 15),
-    Workload("search", "Deployment/crawler", "dmitri", 5, 1, 43),
-    Workload("payments", "Deployment/gateway", "arjun", 6, 2, 62),
-    Workload("payments", "Deployment/fraud-check", "karin", 3, 4, 22),
-    Workload("payments", "StatefulSet/ledger", "jonas", 3, 4, 54),
+    Workload("search", "Deployment/query", "ines", 2, 8, 62),
+    Workload("search", "Deployment/ranking", "dmitri", 2, 8, 15),
+    Workload("payments", "Deployment/gateway", "arjun", 3, 4, 62),
+    Workload("payments", "StatefulSet/ledger", "jonas", 3, 8, 54),
+    Workload("media", "Deployment/transcoder", "theo", 2, 16, 62, gpus=2, gpu_type=T4),
+    Workload("maps", "Deployment/tiles", "uma", 2, 24, 62),
+    Workload("logistics", "Deployment/routing", "viktor", 2, 12, 62),
+    Workload("observability", "StatefulSet/prometheus", "wei", 2, 24, 62),
+    Workload("identity", "Deployment/login", "ximena", 2, 4, 62),
+    Workload("mobile", "Deployment/api", "yusuf", 2, 6, 51),
+    Workload("notifications", "Deployment/sender", "zoe", 2, 2, 62),
     Workload("analytics", "Deployment/dashboards", "wanda", 2, 4, 62),
+    Workload("marketing", "Deployment/campaigns", "carlos", 1, 6, 40),
+    Workload("support", "Deployment/chatbot", "bea", 2, 4, 18, gpus=1, gpu_type=T4),
 )
+
+BATCH_JOBS: Final = (
+    Workload("shop-ci", "CronJob/build", "elena", 1, 16, 62),
+    Workload("pipelines", "CronJob/nightly-etl", "ravi", 1, 96, 62),
+    Workload("genomics", "CronJob/variant-calling", "amara", 1, 64, 62, gpus=4),
+    Workload("climate", "CronJob/daily-forecast", "hana", 1, 64, 62, gpus=8),
+)
+"""Jobs that run on working days, with their largest size. They make the spending vary from day to day."""
 
 DATABASES: Final = (
     Database("shop-prod", "orders", 3, 150, 62),
@@ -96,18 +181,3 @@ DATABASES: Final = (
     Database("shop-ci", "test-data", 1, 20, 38),
     Database("payments", "accounts", 3, 200, 62),
 )
-
-# A trial cluster ends after 14 days. A machine costs 2.28 a day, so a credit lasts for 175 machine days.
-CLUSTERS: Final = (
-    # This customer has spent nine tenths of its credit. The cluster `demo` expires in five hours.
-    Cluster("trial-acme", "first-try", "alice", 2, 60),
-    Cluster("trial-acme", "prototype", "alice", 3, 40),
-    Cluster("trial-acme", "demo", "alice", 3, 13.79),
-    Cluster("trial-acme", "api", "bruno", 2, 11.6),
-    Cluster("trial-acme", "web", "bruno", 2, 8.3),
-    Cluster("trial-acme", "load-test", "alice", 2, 3.2),
-    Cluster("trial-kestrel", "hello", "hana", 1, 36),
-    Cluster("trial-kestrel", "workshop", "hana", 2, 9.5),
-    Cluster("trial-kestrel", "backend", "ivan", 2, 4.1),
-)
-CUSTOMERS: Final = tuple(dict.fromkeys(each.namespace for each in CLUSTERS))

@@ -1,25 +1,27 @@
-"""The made-up history of a company with three departments, as a list of writes.
+"""The made-up history of a company with thirty teams, as a list of API requests.
 
-Times are relative to the present, so the story ends in the same state on any date. For that reason the budget that is
-nearly spent and the one that is spent are credits that never renew: a monthly one would be fresh on the first.
+Times are relative to the present, so the story ends in the same state on any date. Monthly budgets need some care for
+that, because they are fresh on the first of a month. So the budget that is spent is a credit that never renews, and the
+budget that will be overrun is computed from the date.
 """
 
+import math
 from collections import Counter
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from importlib.resources import files
 from itertools import chain
 from typing import Final
-from zlib import crc32
 
-from admission.meter_pricing.price_list import MeterPrices, cost_of
-from admission.quota.usage import decode, encode
+from admission.meter_pricing.gpu_slices import GPU
+from admission.meter_pricing.price_list import MeterPrices
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.encoding import codec
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi.cli.demo import company, writes
-from quotaapi.cli.demo.company import HEADS, Workload
+from quotaapi.cli.demo.company import ADMINISTRATOR, DEPARTMENTS, Team
+from quotaapi.cli.demo.pods import Pods
 from quotaapi.cli.demo.writes import StoryRequest
 from quotaapi.kube.keys import Key
 from quotaapi.meter.keys import ApiResource
@@ -27,107 +29,103 @@ from quotaapi.meter.keys import ApiResource
 DAYS: Final = 63
 """The length of the history. It includes all of last month, even on the 31st."""
 
-_TRIAL_LIFETIME: Final = timedelta(days=14)
-_FRIDAY: Final = 4
-_GPU: Final = "requests.nvidia.com/gpu"
 _METERED: Final = {"quota.garden.sapcloud.io/metered": "true"}
-_PODS: Final = ApiResource("", "v1", "pods")
 _DATABASES: Final = ApiResource("postgresql.cnpg.io", "v1", "clusters")
 
 
 def story(now: datetime) -> list[StoryRequest]:
-    """Returns all writes up to `now`, in their order."""
+    """Returns all requests up to `now`, in their order."""
     catalog = codec.decode_yaml((files(__package__) / "catalog.yaml").read_bytes()).value
     start = _ago(now, DAYS)
-    setup = (
-        writes.create(start, HEADS[obj["metadata"].get("namespace", "platform")], obj)
-        for obj in catalog
+    pods = Pods(now, next(MeterPrices(obj["spec"]) for obj in catalog if "prices" in obj["spec"]))
+    parts = chain(
+        (writes.create(start, ADMINISTRATOR, obj) for obj in catalog),
+        (
+            writes.create(start, _admin_of(team), _quota(team))
+            for team in company.TEAMS
+            if team.cpus
+        ),
+        *map(pods.of_workload, company.WORKLOADS),
+        *map(pods.of_batch_job, company.BATCH_JOBS),
+        _databases(now),
+        _requests(now),
+        [_tight_budget(now, pods), _correction(now)],
     )
-    prices = next(MeterPrices(obj["spec"]) for obj in catalog if "prices" in obj["spec"])
-    pods = (_pods(now, each, prices) for each in (*company.WORKLOADS, *_daily_jobs(now)))
-    parts = chain(setup, *pods, _databases(now), _trials(now), _requests(now), [_correction(now)])
-    past = sorted((write for write in parts if write.at <= now), key=lambda write: write.at)
+    past = sorted(parts, key=lambda request: request.at)
     return [*past, *_reports(now, past)]
 
 
 def namespaces() -> list[Object]:
     """Returns the Namespaces, from which a stand-alone server learns their labels."""
-    labels: dict[str, dict[str, str]] = {name: {} for name in HEADS}
-    for name in company.CUSTOMERS:
-        labels[name] = _billing_labels("sales", "trials")
-    for name, (department, team) in company.TEAMS.items():
-        labels[name] = _billing_labels(department, team) | _METERED
+    labels: dict[str, dict[str, str]] = {"finance": {}}
+    for team in company.TEAMS:
+        department = DEPARTMENTS[team.department]
+        if team.cpus:
+            labels[department.namespace] = {}
+        billing = {
+            "department": team.department,
+            "team": team.name,
+            "cost-center": department.cost_center,
+        }
+        labels |= dict.fromkeys(team.namespaces or (team.name,), billing | _METERED)
     return [
-        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": each}}
-        for name, each in labels.items()
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": values}}
+        for name, values in labels.items()
     ]
-
-
-def _billing_labels(department: str, team: str) -> dict[str, str]:
-    return {"department": department, "team": team, "cost-center": company.COST_CENTERS[department]}
 
 
 def _ago(now: datetime, days: float) -> datetime:
     return now - timedelta(days=days)
 
 
-def _daily_jobs(now: datetime) -> Iterator[Workload]:
-    """Yields the builds and evaluations that started at 7:00 on each earlier working day. All have ended."""
-    for days in range(1, DAYS - 1):
-        start = _ago(now, days).replace(hour=7, minute=0, second=0)
-        if start.weekday() > _FRIDAY:
-            continue
-        age = (now - start) / timedelta(days=1)
-        # Varies from day to day, without a weekly pattern.
-        load = start.toordinal() ** 2 % 11 % 4
-        yield Workload("shop-ci", "CronJob/build", "elena", 1, 16 + 4 * load, age, (9 + load) / 24)
-        yield Workload(
-            "vision-training", "CronJob/evaluate", "noor", 1, 32, age, (14 - load) / 24, 1 + load
-        )
+def _admin_of(team: Team) -> str:
+    return DEPARTMENTS[team.department].admin
 
 
-def _pods(now: datetime, workload: Workload, prices: MeterPrices) -> Iterator[StoryRequest]:
-    cpus = workload.cpus
-    asked = {"pods": "1", "requests.cpu": str(cpus), "requests.memory": f"{4 * cpus}Gi"}
-    usage = decode(asked | ({_GPU: str(workload.gpus)} if workload.gpus else {}))
-    cost = cost_of(usage, prices.on_node({"nvidia.com/gpu.product": workload.gpu_type}))
-    start = _ago(now, workload.age)
-    end = start + timedelta(days=workload.days) if workload.days else None
-    kind, name = workload.name.split("/")
-    for index in range(workload.replicas):
-        random = f"{crc32(f'{workload}{index}'.encode()):08x}"[:5]
-        key = Key(workload.namespace, f"{name}-{index if kind == 'StatefulSet' else random}")
-        claim = writes.metered(_PODS, key, encode({**usage, COST: cost}))
-        claim["spec"]["objectRef"] |= {
-            "workload": workload.name,
-            "labels": {"owner": workload.owner},
-        }
-        yield from writes.run(start, end, claim)
+def _quota(team: Team) -> Object:
+    """Returns a team's quota, which is a child of its department's."""
+    limits = {"requests.cpu": str(team.cpus), "requests.memory": f"{4 * team.cpus}Gi"}
+    limits |= {GPU: str(team.gpus)} if team.gpus else {}
+    spec: Object = {
+        "parentRef": {"namespace": "finance", "name": team.department},
+        "scope": "shared",
+        "namespaceSelector": {"matchLabels": {"team": team.name}},
+        "contact": f"{_admin_of(team)}@example.com",
+        "metrics": limits | company.SPECIAL_LIMITS.get(team.name, {}),
+    }
+    if team.budget:
+        spec["budget"] = {"metrics": {COST: str(team.budget)}}
+    spec |= company.SPECIAL_TERMS.get(team.name, {})
+    # Each department has its own naming convention.
+    name = f"team-{team.name}" if team.department == "engineering" else team.name
+    metadata = {"namespace": DEPARTMENTS[team.department].namespace, "name": name}
+    return {"kind": "Quota", "metadata": metadata, "spec": spec}
+
+
+def _tight_budget(now: datetime, pods: Pods) -> StoryRequest:
+    """Returns a budget for the team `language` that will run out halfway between now and the end of the month."""
+    team = next(team for team in company.TEAMS if team.name == "language")
+    workloads = (load for load in company.WORKLOADS if load.namespace in team.namespaces)
+    first = now.replace(day=1, hour=0, minute=0, second=0)
+    end = (first + timedelta(days=31)).replace(day=1)
+    cost = pods.cost_between(workloads, first, now + (end - now) / 2)
+    budget = {"metrics": {COST: str(100 * math.ceil(cost / 100))}}
+    return writes.patch(now, _admin_of(team), _quota(team), {"spec": {"budget": budget}})
 
 
 def _databases(now: datetime) -> Iterator[StoryRequest]:
-    for each in company.DATABASES:
+    for database in company.DATABASES:
         metrics = {
-            "postgresql.cnpg.io/instances": str(each.instances),
-            "postgresql.cnpg.io/storage": f"{each.instances * each.gibibytes}Gi",
+            "postgresql.cnpg.io/instances": str(database.instances),
+            "postgresql.cnpg.io/storage": f"{database.instances * database.gibibytes}Gi",
         }
-        claim = writes.metered(_DATABASES, Key(each.namespace, each.name), metrics)
-        yield from writes.run(_ago(now, each.age), None, claim)
-
-
-def _trials(now: datetime) -> Iterator[StoryRequest]:
-    for customer in company.CUSTOMERS:
-        binding = writes.binding(customer, "trials", "trial-account", "trial")
-        yield writes.create(_ago(now, DAYS), HEADS["trials"], binding)
-    for each in company.CLUSTERS:
-        start = _ago(now, each.age)
-        shoot = writes.shoot(each.namespace, each.name, "small", each.machines)
-        yield from writes.lifetime(start, start + _TRIAL_LIFETIME, each.owner, shoot)
+        claim = writes.metered(_DATABASES, Key(database.namespace, database.name), metrics)
+        yield from writes.run(_ago(now, database.age), None, claim)
 
 
 def _requests(now: datetime) -> Iterator[StoryRequest]:
     reason = "A distillation run for the paper that is due this month."
-    terms = {"metrics": {_GPU: "6"}, "until": format_rfc3339(_ago(now, -3))}
+    terms = {"metrics": {GPU: "12"}, "until": format_rfc3339(_ago(now, -3))}
     grant = writes.request("language-training", "paper", "research/language", reason, **terms)
     yield writes.create(_ago(now, 5), "chiara", grant)
     yield writes.decide(_ago(now, 4.8), "rahul", grant, "Grant", "Good luck with the paper.")
@@ -139,7 +137,7 @@ def _requests(now: datetime) -> Iterator[StoryRequest]:
     yield writes.decide(_ago(now, 7.5), "petra", denied, "Deny", "Not before the next quarter.")
 
     reason = "Training the new dialect model takes a week on four more GPUs."
-    gpus = writes.request("speech", "more-gpus", "research/speech", reason, metrics={_GPU: "4"})
+    gpus = writes.request("speech", "more-gpus", "research/speech", reason, metrics={GPU: "4"})
     yield writes.create(_ago(now, 1.2), "yuki", gpus)
 
     reason = "Our credit ran out in the middle of the course."
@@ -153,17 +151,17 @@ def _correction(now: datetime) -> StoryRequest:
     reason = "A failed GPU node kept the assistant's pods idle for six hours."
     day = _ago(now, 1).date()
     credit = writes.correction("gpu-outage", "language-serving", day, {COST: "-60"}, reason)
-    return writes.create(now, HEADS["finance"], credit)
+    return writes.create(now, ADMINISTRATOR, credit)
 
 
 def _reports(now: datetime, past: list[StoryRequest]) -> Iterator[StoryRequest]:
     """Yields the status of each Meter, with the number of claims that `past` leaves."""
     claims = (
-        each.body for each in past if each.body and "finalizers" in each.body.get("metadata", ())
+        request.body
+        for request in past
+        if request.body and "finalizers" in request.body.get("metadata", ())
     )
     counts = Counter(claim["spec"]["objectRef"]["resource"] for claim in claims)
     since = now - timedelta(hours=1)
     yield writes.report(now, since, "pods", counts["pods"])
     yield writes.report(now, since, "clusters.postgresql.cnpg.io", counts["clusters"])
-    fault = "the meter may not list services: give its service account that right"
-    yield writes.report(now, since, "services", 0, fault)

@@ -19,7 +19,6 @@ _METER_USER: Final = "system:serviceaccount:quotaapi:quotaapi-meter"
 _CLUSTER: Final = "production"
 
 _PLURALS: Final = {resource.kind: resource.plural for resource in RESOURCES}
-_BINDING: Final = {"kind": "CrossSecretBinding", "name": "aws"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +46,10 @@ def create(at: datetime, user: str, obj: Object) -> StoryRequest:
     )
 
 
+def patch(at: datetime, user: str, obj: Object, changes: Object) -> StoryRequest:
+    return StoryRequest(at, user, "PATCH", _path_of(obj), changes)
+
+
 def lifetime(
     start: datetime, end: datetime | None, user: str, obj: Object
 ) -> Iterator[StoryRequest]:
@@ -60,41 +63,11 @@ def _object(kind: str, namespace: str, name: str, **fields: object) -> Object:
     return {"kind": kind, "metadata": {"namespace": namespace, "name": name}, **fields}
 
 
-def binding(project: str, sponsor: str, *quotas: str) -> Object:
-    """Returns the binding of a project to the cloud account and the quotas in the namespace `sponsor`."""
-    return _object(
-        _BINDING["kind"],
-        project,
-        _BINDING["name"],
-        secretRef={"namespace": sponsor, "name": "aws-account"},
-        quotas=[{"namespace": sponsor, "name": quota} for quota in quotas],
-    )
-
-
-def shoot(project: str, name: str, machine_type: str, machines: int) -> Object:
-    worker = {
-        "name": "workers",
-        "machineType": machine_type,
-        "volumeType": "disk",
-        "volumeSize": "50Gi",
-        "autoScalerMin": 1,
-        "autoScalerMax": machines,
-    }
-    cloud = {
-        "profile": "aws",
-        "region": "eu-west-1",
-        "secretBindingRef": _BINDING,
-        "aws": {"workers": [worker], "zones": ["eu-west-1a"]},
-    }
-    spec = {"cloud": cloud, "kubernetes": {"version": "1.34.1"}}
-    return _object("Shoot", project, name, spec=spec)
-
-
-def request(project: str, name: str, quota: str, reason: str, **terms: object) -> Object:
+def request(namespace: str, name: str, quota: str, reason: str, **terms: object) -> Object:
     """Returns a QuotaRequest. `quota` is NAMESPACE/NAME."""
     reference = dict(zip(("namespace", "name"), quota.split("/"), strict=True))
     spec = {"quotaRef": reference, "reason": reason, **terms}
-    return _object("QuotaRequest", project, name, spec=spec)
+    return _object("QuotaRequest", namespace, name, spec=spec)
 
 
 def decide(at: datetime, user: str, asked: Object, decision: str, message: str) -> StoryRequest:
@@ -119,30 +92,36 @@ def metered(resource: ApiResource, key: Key, metrics: Mapping[str, str]) -> Obje
     return _object("QuotaClaim", key.namespace, claim_name(_CLUSTER, resource, key), spec=spec)
 
 
-def run(start: datetime, end: datetime | None, claim: Object) -> Iterator[StoryRequest]:
-    """Yields the `lifetime` of a metered claim, and the status which says that its object runs.
+def admit(start: datetime, end: datetime | None, claim: Object) -> Iterator[StoryRequest]:
+    """Yields the `lifetime` of a metered claim. Its object is pending until `set_running` says otherwise.
 
-    Only a claim without an end gets the meter's finalizer, which saves a write for each of the others.
+    Only a claim without an end gets the meter's finalizer, which saves a request for each of the others.
     """
     if end is None:
         claim = {**claim, "metadata": {**claim["metadata"], "finalizers": [METER_FINALIZER]}}
-    created, *deleted = lifetime(start, end, _METER_USER, claim)
-    status = {"status": {"running": claim["spec"]["metrics"]}}
-    yield created
-    yield StoryRequest(start, _METER_USER, "PATCH", f"{_path_of(claim)}/status", status)
-    yield from deleted
+    return lifetime(start, end, _METER_USER, claim)
 
 
-def report(
-    at: datetime, since: datetime, meter: str, objects: int, fault: str = ""
-) -> StoryRequest:
-    """Returns the status of a Meter that has been ready `since` a time or, with a `fault`, not ready."""
+def set_running(at: datetime, claim: Object, metrics: Mapping[str, str] | None) -> StoryRequest:
+    """Returns the status which says how much a claim's object spends. None stops the spending."""
+    status = {"status": {"running": metrics}}
+    return StoryRequest(at, _METER_USER, "PATCH", f"{_path_of(claim)}/status", status)
+
+
+def run(start: datetime, end: datetime | None, claim: Object) -> Iterator[StoryRequest]:
+    """Yields the requests for a metered claim whose object runs from `start` to `end`."""
+    yield from admit(start, end, claim)
+    yield set_running(start, claim, claim["spec"]["metrics"])
+
+
+def report(at: datetime, since: datetime, meter: str, objects: int) -> StoryRequest:
+    """Returns the status of a Meter that has been ready `since` a time."""
     ready = {
         "type": "Ready",
-        "status": str(not fault),
+        "status": "True",
         "lastTransitionTime": format_rfc3339(since),
-        "reason": "NotWatching" if fault else "Charged",
-        "message": fault or "all objects that exist are charged",
+        "reason": "Charged",
+        "message": "all objects that exist are charged",
     }
     cluster = {"name": _CLUSTER, "observedGeneration": 1, "conditions": [ready], "objects": objects}
     path = f"{path_of('meters', name=meter)}/status"

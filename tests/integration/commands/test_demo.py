@@ -1,4 +1,4 @@
-"""The demo's story is admitted, is exact, and ends with something for a sponsor to do, on any date."""
+"""The demo's story is admitted, is exact, and ends with something for an administrator to do, on any date."""
 
 import asyncio
 import sys
@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from apis.garden.v1beta1.meter_status import ready_condition
+from apis.garden.v1beta1.common import QUOTA_ONLY_WARNS
 from apis.group import GARDEN_V1BETA1
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
@@ -19,7 +19,7 @@ from quotaapi.kube.api_client import KubeClient
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
-LISTS = ("shoots", "quotarequests", "meters", "appliedquotas", "quotas")
+LISTS = ("cloudprofiles", "quotarequests", "quotaclaims", "quotas")
 GPU = "requests.nvidia.com/gpu"
 BUILDS = "namespaces/shop-ci/bills"
 
@@ -36,6 +36,7 @@ async def read_demo(directory: Path, now: datetime) -> dict[str, Object]:
             BUILDS: {"to": str(last_month_end), "interval": "day"},
             "bills": {"from": str(now.date() - timedelta(days=1)), "groupBy": "label:cost-center"},
             "namespaces/analytics/bills": {},
+            "appliedquotas": {},
         }
         for path, query in queries.items():
             response = await client.request("GET", f"/apis/{GARDEN_V1BETA1}/{path}", query=query)
@@ -57,36 +58,34 @@ async def read_demo(directory: Path, now: datetime) -> dict[str, Object]:
 )
 async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now: datetime) -> None:
     found = await read_demo(tmp_path, now)
-    shoots, requests, meters, applied, quotas = (found[each]["items"] for each in LISTS)
+    profiles, requests, claims, quotas = (found[plural]["items"] for plural in LISTS)
 
-    assert len(shoots) == 6
-    key = "shoot.garden.sapcloud.io/expirationTimestamp"
-    ends = [end for each in shoots if (end := each["metadata"]["annotations"].get(key))]
-    assert now < parse_rfc3339(min(ends)) < now + timedelta(hours=6)
-    phases = Counter(each["status"]["phase"] for each in requests)
+    assert profiles == []
+    phases = Counter(request["status"]["phase"] for request in requests)
     assert phases == {"Pending": 2, "Granted": 1, "Denied": 1}
-    status = {each["metadata"]["name"]: each.get("status", {}) for each in quotas}
+    assert sum("running" not in claim["status"] for claim in claims) == 3
+    status = {quota["metadata"]["name"]: quota["status"] for quota in quotas}
     assert status["speech"]["used"][GPU] == status["speech"]["hard"][GPU]
-    assert (status["language"]["used"][GPU], status["vision"]["used"][GPU]) == ("12", "10")
-    assert [
-        name
-        for name, each in status.items()
-        for condition in each.get("conditions", ())
-        if condition["status"] != "True" and condition["type"] == "Enforced"
-    ] == ["team-payments"]
-    assert sorted(ready_condition(each["status"])["status"] for each in meters)[:2] == [
-        "False",
-        "True",
-    ]
-    states = {
-        each["metadata"]["namespace"]: each["status"]["budget"]["metrics"]["cost"]["state"]
-        for each in applied
-        if each["metadata"]["name"] in ("trials.trial", "research.students")
+    assert (status["language"]["used"][GPU], status["vision"]["used"][GPU]) == ("40", "34")
+    not_enforced = {
+        name: condition["reason"]
+        for name, quota_status in status.items()
+        for condition in quota_status["conditions"]
+        if condition["type"] == "Enforced" and condition["status"] != "True"
     }
-    assert (states["trial-acme"], states["summer-school"]) == ("NearLimit", "Exhausted")
+    assert not_enforced == {"recommendations": QUOTA_ONLY_WARNS}
+    budgets = {
+        quota["spec"]["quotaRef"]["name"]: quota["status"]["budget"]["metrics"]["cost"]
+        for quota in found["appliedquotas"]["items"]
+    }
+    assert budgets.pop("students")["state"] == "Exhausted"
+    overrun = {name: cost["runsOutAt"] for name, cost in budgets.items() if "runsOutAt" in cost}
+    # In the last minute of a month, no time is left to overrun a budget.
+    assert set(overrun) == ({"language"} if now.day == 1 else set())
+    assert all(now < parse_rfc3339(moment) for moment in overrun.values())
 
     (by_label,) = found["bills"]["items"]
-    assert {row["name"] for row in by_label["rows"]} == {"cc-100", "cc-200", "cc-300"}
+    assert {row["name"] for row in by_label["rows"]} == {"cc-100", "cc-200", "cc-300", "cc-400"}
     (credit,) = (row for row in by_label["rows"] if "correction" in row)
     assert (credit["name"], credit["correction"]["createdBy"]) == ("cc-100", "fatima")
     (without_quota,) = found["namespaces/analytics/bills"]["items"]

@@ -20,7 +20,7 @@ EXCEEDED_QUOTA: Final = "exceeded quota"
 
 
 def print_review(view: View, status: Object) -> None:
-    """Prints a QuotaReview's status, which may also have the fields of `object_review.ObjectVerdict`."""
+    """Prints a QuotaReview's status, which may also have the fields of `verdict.ObjectVerdict`."""
     view.line(_verdict(status))
     for reason in (*_shortages(status), *(it.with_path for it in objections(status))):
         view.line(f"  {reason}", hanging=4)

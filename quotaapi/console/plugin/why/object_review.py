@@ -10,65 +10,30 @@ expressions. The verdict says so if a quota has a limit or a budget for such a m
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from admission.meter_pricing.quote import FIELD_MANAGER, parse_quote
 from admission.quota.usage import Usage, encode
-from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.meter import PODS
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT
 from apis.garden.v1beta1.refusal_causes import ExceededLimit, shortages_of
 from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError, if_readable, new_object, path_of
-from quotaapi.console.display import unenforced
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.why.explanation import EXCEEDED_QUOTA
+from quotaapi.console.plugin.why.standalone_review import review_manifest
+from quotaapi.console.plugin.why.verdict import ObjectVerdict, priced_by_meters
 from quotaapi.console.plugin.why.workloads import Template, is_gated, templates_of
 from quotaapi.kube.errors import Refused
 
-_BUILT_IN: Final = ("requests.", "limits.", "count/")
-_BY_CLASS: Final = ".k8s.io/"
 _DRY_RUN: Final = {"dryRun": "All", "fieldManager": FIELD_MANAGER}
 _APPLY: Final = {
     "content_type": "application/apply-patch+yaml",
     "query": _DRY_RUN | {"force": "true"},
 }
-
-
-@dataclass(slots=True)
-class ObjectVerdict:
-    """The result of a review. `notes` say what was judged, in sentences.
-
-    `unchecked` has the limited metrics that were judged for one replica only. `charged` has an entry for each dry run
-    that the meter has priced: the `kind`, the `count` of such objects, and the `metrics` of one.
-    """
-
-    reason: str = ""
-    causes: list[Object] = field(default_factory=list)
-    warnings: list[str] = field(default_factory=list)
-    notes: list[str] = field(default_factory=list)
-    unchecked: list[str] = field(default_factory=list)
-    charged: list[Object] = field(default_factory=list)
-    currency: str = ""
-
-    def status(self) -> Object:
-        """Returns the verdict in the fields of a QuotaReview's status, and its further fields."""
-        warnings = list(dict.fromkeys(self.warnings))
-        more = {
-            "reason": self.reason,
-            "causes": self.causes,
-            "warnings": warnings,
-            "notes": self.notes,
-            "unchecked": self.unchecked,
-            "charged": self.charged,
-            "currency": self.currency if self.charged else "",
-        }
-        return {"allowed": not self.reason} | {key: value for key, value in more.items() if value}
 
 
 async def review_object(session: Session, obj: Object) -> Object:
@@ -102,6 +67,9 @@ class _Review:
 
     async def run(self, obj: Object) -> None:
         collection = await self._collection_of(obj)
+        if collection is None:
+            await review_manifest(self._session, obj, self._verdict)
+            return
         name = text_at(obj, "metadata", "name")
         path = f"{collection}/{quote(name, safe='')}"
         stored = await self._session.read_if_possible(path) if name else None
@@ -112,22 +80,15 @@ class _Review:
         templates = templates_of(admitted)
         if not (templates and obj["kind"] == "Pod"):
             self._show_charge(obj, 1, charge)
-        quotas = await self._session.read_if_possible(
-            path_of("appliedquotas", self._session.namespace)
-        )
-        applied = quotas["items"] if quotas else ()
-        self._verdict.currency = currency_of(*applied)
-        self._verdict.warnings += (f"the quota {name} {why}." for name, why in unenforced(applied))
-        if quotas and not applied:
-            self._verdict.notes.append(f"No quota applies in {self._session.namespace}.")
+        applied = await self._verdict.read_quotas(self._session)
         if templates:
             # Each run of a CronJob needs all of its pods anew, and a gated pod is not charged yet.
             is_new = stored is None or obj["kind"] in ("CronJob", "Pod")
             before = {} if is_new else templates_of(stored or {})
             await self._judge_replicas(admitted, templates, before, applied)
 
-    async def _collection_of(self, obj: Object) -> str:
-        """Returns the path of the object's collection."""
+    async def _collection_of(self, obj: Object) -> str | None:
+        """Returns the path of the object's collection, or None if the server is not part of a cluster."""
         version = text_at(obj, "apiVersion")
         kind = text_at(obj, "kind")
         group = version.rpartition("/")[0]
@@ -137,10 +98,7 @@ class _Review:
                 place = f"{base}/{self._namespace}" if each["namespaced"] else base
                 return f"{place}/{each['name']}"
         if not await self._session.read_if_possible("/apis/apps/v1"):
-            raise ConsoleError(
-                f"{self._session.server} serves only quotas. A {kind} is judged by the cluster "
-                "that would run it: choose that with --context."
-            )
+            return None
         raise ConsoleError(f'{self._session.server} has no kind "{kind}" in version "{version}"')
 
     @property
@@ -177,7 +135,7 @@ class _Review:
                 raise ConsoleError(f"its template for {template.plural}: {error}") from error
             growth.update(more)
             if not is_complete:
-                self._verdict.unchecked = _priced_by_meters(applied)
+                self._verdict.unchecked = priced_by_meters(applied)
         if increase := +growth:
             await self._review_sum(increase)
 
@@ -242,23 +200,8 @@ class _Review:
                 "This cluster does not serve QuotaReviews, or you may not create them."
             )
             self._verdict.unchecked = ["the usage"]
-        elif not (status := response.body["status"])["allowed"]:
-            self._verdict.reason = f"its replicas together: {status['reason']}"
-            self._verdict.causes = status.get("causes", [])
-
-
-def _priced_by_meters(applied: Sequence[Object]) -> list[str]:
-    """Returns the metrics of limits and budgets that only a Meter's prices or expressions can charge: `cost`, and names with a domain."""
-    return sorted(
-        {
-            metric
-            for quota in applied
-            if not quota["status"].get("bindings")
-            for metric in limited_metrics(quota["spec"])
-            if metric == COST
-            or ("/" in metric and not metric.startswith(_BUILT_IN) and _BY_CLASS not in metric)
-        }
-    )
+        else:
+            self._verdict.add_review(response.body["status"], "its replicas together: ")
 
 
 def _what_is_judged(workload: Object, pods: Template, before: Template | None) -> Iterator[str]:

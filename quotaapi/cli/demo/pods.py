@@ -1,0 +1,99 @@
+"""Turns the company's workloads into the requests that a meter would have sent for their pods."""
+
+from collections.abc import Iterable, Iterator
+from datetime import datetime, timedelta
+from typing import Final
+from zlib import crc32
+
+from admission.meter_pricing.gpu_slices import GPU
+from admission.meter_pricing.price_list import MeterPrices, cost_of
+from admission.quota.usage import Usage, decode, encode
+from apis.garden.v1beta1.metric_names import COST
+from apis.meta.types.quantity import NANOS
+from apis.meta.values import Object
+from quotaapi.cli.demo import writes
+from quotaapi.cli.demo.company import Workload
+from quotaapi.cli.demo.writes import StoryRequest
+from quotaapi.kube.keys import Key
+from quotaapi.meter.keys import ApiResource
+
+_PODS: Final = ApiResource("", "v1", "pods")
+_FRIDAY: Final = 4
+_HOUR: Final = timedelta(hours=1)
+
+
+class Pods:
+    """Builds the requests for pods at these `prices`, in a story that ends `now`."""
+
+    def __init__(self, now: datetime, prices: MeterPrices) -> None:
+        self._now = now
+        self._prices = prices
+
+    def of_workload(self, workload: Workload) -> Iterator[StoryRequest]:
+        """Yields the requests for a workload's running and pending pods."""
+        start, end = self._lifetime(workload)
+        for index in range(workload.replicas):
+            yield from writes.run(start, end, self.claim(workload, index))
+        for index in range(workload.replicas, workload.replicas + workload.pending):
+            yield from writes.admit(self._now - _HOUR, None, self.claim(workload, index))
+
+    def of_batch_job(self, job: Workload) -> Iterator[StoryRequest]:
+        """Yields the requests for a job that ran on each working day, in varying sizes. It has just ended.
+
+        One claim stands for all runs, and its status changes at midnight. That takes a third of the requests that
+        a claim for each run would take, so the demo starts sooner.
+        """
+        start, _ = self._lifetime(job)
+        claim = self.claim(job, 0)
+        yield from writes.admit(start, self._now, claim)
+        midnight = self._now.replace(hour=0, minute=0, second=0)
+        previous = 0
+        for days in reversed(range(int(job.age))):
+            day = midnight - timedelta(days=days)
+            quarters = _load(job, day)
+            if quarters != previous:
+                size = job._replace(cpus=job.cpus * quarters // 4, gpus=job.gpus * quarters // 4)
+                yield writes.set_running(
+                    day, claim, encode(self._usage(size)) if quarters else None
+                )
+            previous = quarters
+
+    def cost_between(
+        self, workloads: Iterable[Workload], since: datetime, until: datetime
+    ) -> float:
+        """Returns the cost of the running pods of some workloads between two times, in euros."""
+        total = 0.0
+        for workload in workloads:
+            start, end = self._lifetime(workload)
+            hours = max((min(end or until, until) - max(start, since)) / _HOUR, 0)
+            total += hours * workload.replicas * self._usage(workload)[COST] / NANOS
+        return total
+
+    def claim(self, workload: Workload, index: int) -> Object:
+        """Returns the claim for one pod of a workload."""
+        kind, name = workload.name.split("/")
+        random = f"{crc32(f'{workload}{index}'.encode()):08x}"[:5]
+        key = Key(workload.namespace, f"{name}-{index if kind == 'StatefulSet' else random}")
+        claim = writes.metered(_PODS, key, encode(self._usage(workload)))
+        attribution = {"workload": workload.name, "labels": {"owner": workload.owner}}
+        claim["spec"]["objectRef"] |= attribution
+        return claim
+
+    def _lifetime(self, workload: Workload) -> tuple[datetime, datetime | None]:
+        start = self._now - timedelta(days=workload.age)
+        return start, start + timedelta(days=workload.days) if workload.days else None
+
+    def _usage(self, workload: Workload) -> Usage:
+        """Returns the charge for one pod, including its cost per hour."""
+        cpus = workload.cpus
+        requests = {"pods": "1", "requests.cpu": str(cpus), "requests.memory": f"{4 * cpus}Gi"}
+        usage = decode(requests | ({GPU: str(workload.gpus)} if workload.gpus else {}))
+        rates = self._prices.on_node({"nvidia.com/gpu.product": workload.gpu_type})
+        return {**usage, COST: cost_of(usage, rates)}
+
+
+def _load(job: Workload, day: datetime) -> int:
+    """Returns how many quarters of its largest size a job has on a day: 2 to 4, and 0 at weekends."""
+    if day.weekday() > _FRIDAY:
+        return 0
+    return 2 + crc32(f"{job.name}{day.toordinal() // 2}".encode()) % 3

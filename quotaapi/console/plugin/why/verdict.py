@@ -1,0 +1,81 @@
+"""Collects the result of reviewing an object of a cluster, such as a pod or a Deployment."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from apis.garden.v1beta1.appliedquota import currency_of
+from apis.garden.v1beta1.budget import limited_metrics
+from apis.garden.v1beta1.metric_names import COST
+from apis.meta.values import Object
+from quotaapi.console.calls import path_of
+from quotaapi.console.display import unenforced
+from quotaapi.console.plugin.session import Session
+from quotaapi.console.plugin.why.explanation import EXCEEDED_QUOTA
+
+_BUILT_IN: Final = ("requests.", "limits.", "count/")
+_BY_CLASS: Final = ".k8s.io/"
+
+
+@dataclass(slots=True)
+class ObjectVerdict:
+    """The result of a review. `notes` say what was judged, in sentences.
+
+    `unchecked` has the limited metrics that were judged for one replica only. `charged` has an entry for each dry run
+    that the meter has priced: the `kind`, the `count` of such objects, and the `metrics` of one.
+    """
+
+    reason: str = ""
+    causes: list[Object] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    unchecked: list[str] = field(default_factory=list)
+    charged: list[Object] = field(default_factory=list)
+    currency: str = ""
+
+    def status(self) -> Object:
+        """Returns the verdict in the fields of a QuotaReview's status, and its further fields."""
+        warnings = list(dict.fromkeys(self.warnings))
+        more = {
+            "reason": self.reason,
+            "causes": self.causes,
+            "warnings": warnings,
+            "notes": self.notes,
+            "unchecked": self.unchecked,
+            "charged": self.charged,
+            "currency": self.currency if self.charged else "",
+        }
+        return {"allowed": not self.reason} | {key: value for key, value in more.items() if value}
+
+    async def read_quotas(self, session: Session) -> Sequence[Object]:
+        """Returns the AppliedQuotas of the session's namespace, and warns about those that are not enforced."""
+        quotas = await session.read_if_possible(path_of("appliedquotas", session.namespace))
+        applied: Sequence[Object] = quotas["items"] if quotas else ()
+        self.currency = currency_of(*applied)
+        self.warnings += (f"the quota {name} {why}." for name, why in unenforced(applied))
+        if quotas and not applied:
+            self.notes.append(f"No quota applies in {session.namespace}.")
+        return applied
+
+    def add_review(self, status: Object, prefix: str = "") -> None:
+        """Adds the answer of a QuotaReview. `prefix` says what was reviewed, and goes before the server's messages."""
+        if not status["allowed"]:
+            self.reason = prefix + status["reason"]
+            self.causes = status.get("causes", [])
+        # A quota with the action Warn allows the review, and reports the excess as a warning.
+        warnings = status.get("warnings", ())
+        self.warnings += (prefix + warning for warning in warnings if EXCEEDED_QUOTA in warning)
+
+
+def priced_by_meters(applied: Sequence[Object]) -> list[str]:
+    """Returns the metrics of limits and budgets that only a Meter's prices or expressions can charge: `cost`, and names with a domain."""
+    return sorted(
+        {
+            metric
+            for quota in applied
+            if not quota["status"].get("bindings")
+            for metric in limited_metrics(quota["spec"])
+            if metric == COST
+            or ("/" in metric and not metric.startswith(_BUILT_IN) and _BY_CLASS not in metric)
+        }
+    )
