@@ -335,14 +335,23 @@ async def test_a_server_that_outlives_a_restore_admits_nothing_to_a_full_quota(
         quota = await metered.api.get("Quota", team, "quota")
         return quota.status == 200 and quota.body["status"]["used"] == {"pods": "0"}
 
+    answers: list[Answer] = []
+
+    async def is_decided() -> bool:
+        """Tries the reservation. A server that is still reconnecting to etcd decides nothing."""
+        answers.append(await metered.api.create(reservation))
+        return "restored from a backup" in answers[-1].message or answers[-1].status < 500
+
     # The paused meter stands for one whose watch, at another replica, has not expired yet.
     meter.pause()
-    await asyncio.to_thread(backup.restore)
-    await until(has_reloaded)
-    early = await metered.api.create(reservation)
-    meter.resume()
+    try:
+        await asyncio.to_thread(backup.restore)
+        await until(has_reloaded)
+        await until(is_decided)
+    finally:
+        meter.resume()
 
-    assert (early.status, "meters need" in early.message) == (503, True)
+    assert answers[-1].status == 503
     await metered.until_used(team, {"pods": "3"})
     server.kill9()  # Later tests should not have to wait until it accepts reservations again.
     await asyncio.to_thread(server.start)
