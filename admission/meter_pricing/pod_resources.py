@@ -59,7 +59,37 @@ def running_pod_resources(spec: Object, status: Object, weights: GpuWeights) -> 
         fixed = {name: n for name, n in stated.items() if name not in _RESIZABLE}
         return fixed | _stated(actual, side)
 
-    return weights.with_slices(_usage(spec, status, running))
+    return weights.with_slices(_usage(_as_applied(spec, status), status, running))
+
+
+def _as_applied(spec: Object, status: Object) -> Object:
+    """Returns the spec with the resources that the kubelet has applied to the whole pod and to its init containers.
+
+    Newer versions of Kubernetes can resize these too. Without this, a tenant could lower their bill by asking for a
+    resize that the kubelet rejects.
+    """
+
+    result = _with_reported_resources(spec, status)
+    if not spec.get("initContainers"):
+        return result
+    statuses = {entry["name"]: entry for entry in status.get("initContainerStatuses") or ()}
+    init_containers = [
+        _with_reported_resources(container, statuses.get(container.get("name"), {}))
+        for container in spec["initContainers"]
+    ]
+    return {**result, "initContainers": init_containers}
+
+
+def _with_reported_resources(holder: Object, status: Object) -> Object:
+    """Returns a container or a pod spec, with the CPU and memory that its status reports."""
+    if not holder.get("resources") or not status.get("resources"):
+        return holder
+    resources = dict(holder["resources"])
+    for side in ("requests", "limits"):
+        reported = status["resources"].get(side) or {}
+        if resizable := {name: reported[name] for name in _RESIZABLE if name in reported}:
+            resources[side] = (resources.get(side) or {}) | resizable
+    return {**holder, "resources": resources}
 
 
 def _usage(spec: Object, status: Object, resized: _Resized) -> Usage:

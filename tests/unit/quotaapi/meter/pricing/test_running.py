@@ -117,3 +117,18 @@ def test_any_other_object_spends_its_price() -> None:
     found = price("services", {"metadata": {}, "spec": {"type": "LoadBalancer"}})
 
     assert found.running == found.usage != {}
+
+
+@pytest.mark.parametrize(
+    ("spec", "shown"),
+    [
+        ({"resources": resources(cpu=1)}, {"resources": resources(cpu=8)}),
+        ({"initContainers": [container(cpu=1)]}, {"initContainerStatuses": [container(cpu=8)]}),
+    ],
+)
+def test_lowering_a_pod_or_an_init_container_lowers_the_bill_only_once_it_is_applied(
+    spec: Object, shown: Object
+) -> None:
+    found = price("pods", pod(container(), status=STARTED | shown, **spec))
+
+    assert found.running == running(cpu=8) | COUNT
