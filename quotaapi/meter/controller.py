@@ -15,6 +15,7 @@ from quotaapi.meter import rule
 from quotaapi.meter.attribution import Attribution
 from quotaapi.meter.claim_format import Claim
 from quotaapi.meter.claims import ClaimRefused, Outdated
+from quotaapi.meter.comparison import Comparison
 from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.live_reads import Reading, discover, read
@@ -46,7 +47,9 @@ class ClaimController:
     """
 
     def __init__(self, inventory: Inventory) -> None:
-        self._inventory, self._context = inventory, inventory.context
+        self._inventory = inventory
+        self._context = inventory.context
+        self._comparison = Comparison(inventory)
         self._loop: ControllerLoop[Key] = ControllerLoop(
             f"meter/{inventory.name}",
             self._reconcile,
@@ -66,7 +69,7 @@ class ClaimController:
         """The back-off of each key that was synced, but whose cached claim and object still disagree."""
         self.refused: dict[Key, str] = {}
         self._tick = Tick(self._loop.add)
-        inventory.enqueue = self._tick.add
+        inventory.changes.enqueue = self._tick.add
         inventory.enqueue_backlog = self._backlog_loop.add
 
     async def run(self) -> None:
@@ -97,8 +100,8 @@ class ClaimController:
         inventory = self._inventory
         if key in inventory.backlog:
             return None
-        differs = inventory.differs(key)
-        is_waiting = inventory.is_waiting(key)
+        differs = self._comparison.differs(key)
+        is_waiting = self._comparison.is_waiting(key)
         if not differs and not is_waiting:
             return self._forget(key)
         holds = self._follow(key, inventory.claims.values.get(key))
@@ -129,7 +132,7 @@ class ClaimController:
 
     def _forget(self, key: Key) -> Again:
         """Drops the state of a settled key. If its price ends at a known time, returns the seconds until then."""
-        self._inventory.settled(key)
+        self._inventory.changes.settled(key)
         for state in (self._holds, self._retries, self.refused):
             state.pop(key, None)
         found = self._inventory.objects.values.get(key)
@@ -151,16 +154,18 @@ class ClaimController:
         """
         inventory = self._inventory
         claim = inventory.claims.values.get(key)
-        after = inventory.without_read(key)
+        after = self._comparison.without_read(key, inventory.changes.take_event(key))
         if claim and after and after != claim.holding:
             return await self._store(key, claim, after, claim.attribution)
         if key in self._retries:
             claim = await inventory.store.get(key)
-        elif found := inventory.unclaimed(key):
-            after = inventory.settle(None, found, (), self._context.limited, is_selected=True)
+        elif found := self._comparison.unclaimed(key):
+            after = inventory.charges.settle(
+                None, found, (), self._context.limited, is_selected=True
+            )
             return await self._store(key, None, after, found.attribution)
         holds = self._follow(key, claim)
-        landed = inventory.landed(key, claim)
+        landed = self._comparison.landed(key, claim)
         async with self._reading:
             obj, now_seconds = await self._read(key, holds)
         over = landed | holds.passed
@@ -169,7 +174,9 @@ class ClaimController:
         if found:
             inventory.repriced(key, found)
         is_selected = inventory.is_selected(key)
-        after = inventory.settle(claim, found, over, self._context.limited, is_selected=is_selected)
+        after = inventory.charges.settle(
+            claim, found, over, self._context.limited, is_selected=is_selected
+        )
         if claim and obj is not None and (not after.charged or after.is_below(before)):
             async with self._reading:
                 after = await self._confirmed(key, obj, now_seconds, claim, over)
@@ -223,10 +230,10 @@ class ClaimController:
             raise Outdated
         if not inventory.is_selected(key):
             labels = None if context.settings.shoot else await context.read_labels(key.namespace)
-            if not inventory.selects(key.namespace, labels, has_claim=True):
+            if not inventory.scope.selects(key.namespace, labels, has_claim=True):
                 return rule.settle(claim.holding, version_of(obj), {}, {}, over)
         found = await inventory.evaluator.confirmed(obj, now_seconds, trust_cache=False)
         limited = context.limited
         if (found.price.dynamic & claim.holding.charged.keys()) - limited:
             limited = await context.read_limited()
-        return inventory.settle(claim, found, over, limited, is_selected=True)
+        return inventory.charges.settle(claim, found, over, limited, is_selected=True)

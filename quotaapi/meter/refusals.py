@@ -15,6 +15,7 @@ from apis.meta.values import Object
 from quotaapi.kube.events import ClusterEvent, reference_to
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claims import ClaimRefused
+from quotaapi.meter.comparison import Comparison
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.pricing.built_in import is_gated
 from quotaapi.meter.slow_start import Workload
@@ -119,15 +120,16 @@ def _is_pending(
     quota, metric, lacking = Key(*shortage.quota), shortage.metric, shortage.excess
     namespaces = {own.store.namespace_of(own_key): True}
     for inventory in inventories:
-        for key in inventory.unsettled():
-            if (inventory, key) == (own, own_key) or not inventory.is_waiting(key):
+        comparison = Comparison(inventory)
+        for key in inventory.changes.unsettled():
+            if (inventory, key) == (own, own_key) or not comparison.is_waiting(key):
                 continue
             namespace = inventory.store.namespace_of(key)
             if namespace not in namespaces:
                 namespaces[namespace] = own.context.shares_quota(quota, namespace)
             if namespaces[namespace]:
                 is_create = key not in inventory.objects.values
-                lacking -= (inventory.surplus(key) | {CLAIM_COUNT: is_create * NANOS}).get(
+                lacking -= (comparison.surplus(key) | {CLAIM_COUNT: is_create * NANOS}).get(
                     metric, 0
                 )
     return lacking <= 0

@@ -31,6 +31,7 @@ from quotaapi.kube.errors import KubeError
 from quotaapi.kube.keys import Key
 from quotaapi.meter import rule
 from quotaapi.meter.census import count_objects
+from quotaapi.meter.comparison import Comparison
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import METERS
 
@@ -91,6 +92,7 @@ class Reporter:
         self._inventory = inventory
         self._refused = refused
         self._stored = stored
+        self._comparison = Comparison(inventory)
         self._settings = inventory.context.settings
         self._generation: int = inventory.meter["metadata"]["generation"]
         self._ready = (
@@ -160,14 +162,14 @@ class Reporter:
                 f"{self._settings.hold_seconds:g} s"
             )
             return Readiness(False, "EarlierWrites", why)
-        keys = inventory.unsettled() if self._uncharged is None else self._uncharged
+        keys = inventory.changes.unsettled() if self._uncharged is None else self._uncharged
         self._uncharged = list(filter(self._is_uncharged, keys))
         return _CHARGING if self._uncharged else ready
 
     def _is_uncharged(self, key: Key) -> bool:
         claim = self._inventory.claims.values.get(key)
         charged = claim.holding.charged if claim else {}
-        return bool(rule.excess(self._inventory.cached_cost(key), charged))
+        return bool(rule.excess(self._comparison.cost(key), charged))
 
     def _is_stored_as_ready(self) -> bool:
         stored = self._stored()
@@ -191,7 +193,9 @@ class Reporter:
         _READY.labels(name).set(readiness.ready)
         _OBJECTS.labels(name, "priced").set(count - len(unpriced))
         _OBJECTS.labels(name, "unpriced").set(len(unpriced))
-        _PENDING.labels(name).set(sum(map(self._inventory.is_waiting, self._inventory.unsettled())))
+        _PENDING.labels(name).set(
+            sum(map(self._comparison.is_waiting, self._inventory.changes.unsettled()))
+        )
         entry = {
             "name": self._settings.cluster,
             "observedGeneration": self._generation,

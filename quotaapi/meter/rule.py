@@ -44,7 +44,7 @@ makes the controller correct the claim.
 cost of every object and change no amount. It is recognised as ended whenever it matters.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Container, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -83,7 +83,7 @@ class AdmittedWrite:
     amounts: Usage
     increased: frozenset[str] = field(default=frozenset(), compare=False)
 
-    def created(self, uids: Collection[str]) -> bool:
+    def created(self, uids: Container[str]) -> bool:
         """Reports whether this write creates an object with one of the `uids`."""
         return self.base is not None and not self.base.resource_version and self.base.uid in uids
 

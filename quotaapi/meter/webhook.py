@@ -25,6 +25,7 @@ from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter import refusals, rule
 from quotaapi.meter.attribution import Attribution, attribution_of
 from quotaapi.meter.claims import ClaimRefused, Outdated
+from quotaapi.meter.comparison import Comparison
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.evaluator import version_of
 from quotaapi.meter.inventory import Inventory
@@ -143,7 +144,9 @@ class Webhook:
         if inventory.fails_closed:
             await self._wait_for_backlogs(inventory, key, write.amounts)
         is_new = old is None and key not in inventory.claims.values
-        if is_new and inventory.has_pending_creates(key.namespace, settings.max_pending):
+        if is_new and Comparison(inventory).has_pending_creates(
+            key.namespace, settings.max_pending
+        ):
             raise refusals.too_many_pending(inventory, key)
         dry_run = bool(request.get("dryRun"))
         if old or dry_run or not (workload := workload_of(new)):

@@ -82,7 +82,7 @@ class Scene:
         running = self.start(self.controller.run())
         await self.metered.create_pod("web-0", self.team)
         await until(lambda: self.key in self.inventory.claims.values)
-        await until(lambda: self.key not in self.inventory.unsettled())
+        await until(lambda: self.key not in self.inventory.changes.unsettled())
         await stop(running)
         self.controller = ClaimController(self.inventory)
 

@@ -193,3 +193,29 @@ async def test_a_spent_budget_refuses_a_pod_whose_name_is_still_charged(
 
     await metered.delete_pod("web-0", team)
     assert (await create(metered, a_pod("web-0", team, {"memory": "1Gi"}))).status == 201
+
+
+async def test_deleting_a_referenced_object_before_the_start_does_not_make_a_pod_free(
+    metered: MeteredCluster,
+) -> None:
+    team = await metered.namespace({"cost": "100"})
+    await metered.start_meter()
+    secrets = [{"apiVersion": "v1", "resource": "secrets"}]
+    await metered.enforce(
+        references=[{"name": "plan", "resources": secrets, "objectName": "object.metadata.name"}],
+        charges=[{"metrics": "{'cost': references.plan.price}"}],
+    )
+    path = f"/api/v1/namespaces/{team}/secrets"
+    plan = a_core("Secret", "web", team) | {"price": 7}
+    assert (await metered.kube.request("POST", path, plan)).status == 201
+    assert (await metered.create_pod("web", team)).status == 201
+
+    async def is_unpriced() -> bool:
+        return (await metered.create_pod("web", team, dry_run=True)).status == 403
+
+    assert (await metered.kube.request("DELETE", f"{path}/web")).status == 200
+    await until(is_unpriced)
+    await start(metered, team, "web")
+    await until_running(metered, team, "web")
+
+    assert (await running(metered, team))["web"]["cost"] == "7"

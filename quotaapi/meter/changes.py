@@ -1,0 +1,61 @@
+"""Keeps track of the objects and claims that have changed since the controller last looked at them."""
+
+import time
+from collections import OrderedDict, defaultdict
+from collections.abc import Callable, Collection, Container, Iterator
+
+from quotaapi.kube.keys import Key
+
+
+class Changes:
+    """The recent events of one Meter's watches.
+
+    A key is *unsettled* from the moment it changes until the controller calls `settled`. The controller sets `enqueue`
+    in order to be told about each change. The uids of deleted objects are remembered for `reservation_seconds`.
+    """
+
+    def __init__(self, reservation_seconds: float) -> None:
+        self.enqueue: Callable[[Key], None] = lambda _key: None
+        self._reservation_seconds = reservation_seconds
+        self._unsettled: defaultdict[str, set[Key]] = defaultdict(set)
+        self._event_uids: dict[Key, str] = {}
+        self._deleted: OrderedDict[str, float] = OrderedDict()
+        """Maps the uid of each deleted object to the monotonic time at which it can be forgotten."""
+
+    def add(self, key: Key) -> None:
+        """Marks a key as unsettled, and tells the controller."""
+        self._unsettled[key.namespace].add(key)
+        self.enqueue(key)
+
+    def settled(self, key: Key) -> None:
+        """Records that the claim of a key agrees with its object."""
+        self._event_uids.pop(key, None)
+        self._unsettled[key.namespace].discard(key)
+        if not self._unsettled[key.namespace]:
+            del self._unsettled[key.namespace]
+
+    def unsettled(self) -> Iterator[Key]:
+        for keys in self._unsettled.values():
+            yield from keys
+
+    def unsettled_in(self, namespace: str) -> Collection[Key]:
+        return self._unsettled.get(namespace, ())
+
+    def record_event(self, key: Key, uid: str) -> None:
+        """Records that the watch has delivered an event for the object with this uid."""
+        self._event_uids[key] = uid
+
+    def take_event(self, key: Key) -> str:
+        """Returns the uid in the latest event for a key, and forgets it. Returns an empty string if there is none."""
+        return self._event_uids.pop(key, "")
+
+    def record_deletion(self, uid: str) -> None:
+        """Remembers a deleted object for a while, because the watch of claims may show its reservation only later."""
+        instant = time.monotonic()
+        while self._deleted and next(iter(self._deleted.values())) < instant:
+            self._deleted.popitem(last=False)
+        self._deleted[uid] = instant + self._reservation_seconds
+
+    @property
+    def deleted_uids(self) -> Container[str]:
+        return self._deleted

@@ -1,0 +1,93 @@
+"""Calculates what a claim should contain, given the price of its object.
+
+A price depends only on the object and on the objects that it refers to. The claim adds two things. It records the labels
+of the pod's node, which may change the price. And it remembers the last known amounts, which apply if the object can no
+longer be priced, for example because a tenant has deleted a ConfigMap that one of the Meter's expressions reads.
+"""
+
+from collections.abc import Collection, Container
+from dataclasses import replace
+
+from admission.quota.usage import Usage
+from apis.garden.v1beta1.meter import count_metric
+from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS
+from apis.meta.types.quantity import NANOS
+from quotaapi.meter import rule
+from quotaapi.meter.claim_format import Claim
+from quotaapi.meter.evaluator import PricedObject
+from quotaapi.meter.node_prices import NodePrices
+
+
+class Charges:
+    """Calculates the charge and the spending of one Meter's objects.
+
+    In all methods, `claim` is the object's current claim if it has one, and `limited` contains the metrics that any
+    quota names.
+    """
+
+    def __init__(self, meter_name: str, node_prices: NodePrices) -> None:
+        self._count_metric = count_metric(meter_name)
+        self._node_prices = node_prices
+
+    def cost(self, found: PricedObject, claim: Claim | None, limited: Container[str]) -> Usage:
+        """Returns the amounts that an object counts against limits.
+
+        An object that cannot be priced is charged its count and its built-in amounts, and at least as much as before.
+        """
+        found = self._node_prices.priced(found, claim)
+        amounts = found.amounts(limited)
+        if not isinstance(amounts, str):
+            return amounts
+        charged = claim.holding.charged if claim else {}
+        own = rule.maximum({self._count_metric: NANOS}, found.price.counted(limited))
+        amounts = rule.maximum(own, charged) if found.problem else own
+
+        # Tenants choose dynamic names, and department admins can make them count. They must not displace other metrics.
+        def priority(metric: str) -> tuple[bool, bool, bool, str]:
+            is_built_in = metric in own and metric not in found.price.dynamic
+            return not is_built_in, metric not in charged, metric not in own, metric
+
+        kept = sorted(amounts, key=priority)[:MAX_CLAIMED_METRICS]
+        return {metric: amounts[metric] for metric in kept}
+
+    def running(self, found: PricedObject, claim: Claim | None, limited: Container[str]) -> Usage:
+        """Returns the amounts that an object is billed for. The result is empty unless the object is running.
+
+        A running object that cannot be priced spends at least as much as before. If it lost its price before it
+        started, it spends the amounts that it was admitted with.
+        """
+        running = self._node_prices.priced(found, claim).price.spends(limited)
+        if running and claim and found.problem:
+            running = rule.maximum(running, claim.holding.running or claim.holding.charged)
+        if len(running) > MAX_CLAIMED_METRICS:
+            charged = self.cost(found, claim, limited)
+            return {metric: nanos for metric, nanos in running.items() if metric in charged}
+        return running
+
+    def settle(
+        self,
+        claim: Claim | None,
+        found: PricedObject | None,
+        over: Collection[str],
+        limited: Container[str],
+        *,
+        is_selected: bool,
+    ) -> rule.Holding:
+        """Applies `rule.settle` to a claim and its object. `found` is None if the object does not exist."""
+        holding = claim.holding if claim else rule.NOTHING
+        version = found.version if found else None
+        if found is None or not is_selected:
+            return rule.settle(holding, version, {}, {}, over)
+        cost = self.cost(found, claim, limited)
+        running = self.running(found, claim, limited)
+        after = rule.settle(holding, version, cost, running, over)
+        node = self._node_prices.record(found, claim)
+        return after if after.node == node else replace(after, node=node)
+
+    def start(
+        self, claim: Claim, found: PricedObject, uid: str, limited: Container[str]
+    ) -> rule.Holding | None:
+        """Applies `rule.start` to a claim whose object, with this `uid`, was seen running."""
+        cost = self.cost(found, claim, limited)
+        started = rule.start(claim.holding, uid, cost, self.running(found, claim, limited))
+        return started and replace(started, node=self._node_prices.record(found, claim))

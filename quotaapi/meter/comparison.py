@@ -1,0 +1,108 @@
+"""Compares cached claims with cached objects, to find out which claims need the controller.
+
+Both caches may lag behind. So a comparison usually only says that a claim *seems* to be wrong, and the controller then
+reads the object from the cluster. There are two exceptions, `without_read` and `unclaimed`, where the caches are enough
+to write a claim. `quotaapi.meter.rule` and `quotaapi.meter.backlog` explain why those are safe.
+"""
+
+from admission.quota.usage import Usage
+from quotaapi.kube.keys import Key
+from quotaapi.meter import rule
+from quotaapi.meter.claim_format import Claim
+from quotaapi.meter.evaluator import PricedObject
+from quotaapi.meter.inventory import Inventory
+
+
+class Comparison:
+    """Answers questions about the claims in an inventory. It has no state of its own, and makes no API requests."""
+
+    def __init__(self, inventory: Inventory) -> None:
+        self._inventory = inventory
+        self._context = inventory.context
+        self._objects = inventory.objects
+        self._claims = inventory.claims
+        self._charges = inventory.charges
+
+    def cost(self, key: Key) -> Usage:
+        """Returns the charge of the cached object. It is empty if the object is missing or isn't metered."""
+        found = self._objects.values.get(key)
+        if found is None or not self._inventory.is_selected(key):
+            return {}
+        return self._charges.cost(found, self._claims.values.get(key), self._context.limited)
+
+    def surplus(self, key: Key) -> Usage:
+        """Returns the amounts by which a claim exceeds the cost of its object."""
+        claim = self._claims.values.get(key)
+        return rule.excess(claim.holding.charged, self.cost(key)) if claim else {}
+
+    def landed(self, key: Key, claim: Claim | None) -> set[str]:
+        """Returns the IDs of the claim's recorded creates whose objects this replica has seen."""
+        found = self._objects.values.get(key)
+        present = (found.version.uid,) if found else ()
+        deleted = self._inventory.changes.deleted_uids
+        writes = claim.holding.writes if claim else ()
+        return {write.id for write in writes if write.created(present) or write.created(deleted)}
+
+    def is_waiting(self, key: Key) -> bool:
+        """Reports whether the claim has reservations for API requests that may still succeed."""
+        claim = self._claims.values.get(key)
+        found = self._objects.values.get(key)
+        version = found.version if found else None
+        return bool(claim and rule.pending(claim.holding, version, self.landed(key, claim)))
+
+    def has_pending_creates(self, namespace: str, count: int) -> bool:
+        """Reports whether at least `count` objects were admitted in a namespace and have not appeared yet."""
+        keys = self._inventory.changes.unsettled_in(namespace)
+        creates = (key not in self._objects.values and self.is_waiting(key) for key in keys)
+        return len(keys) >= count and sum(creates) >= count
+
+    def differs(self, key: Key) -> bool:
+        """Reports whether the claim seems to need an update, or the object needs to be priced again."""
+        claim = self._claims.values.get(key)
+        found = self._objects.values.get(key)
+        cost = self.cost(key)
+        if found and cost and self._is_stale(found):
+            return True
+        if claim is None:
+            return bool(cost)
+        landed = self.landed(key, claim)
+        limited = self._context.limited
+        holding = self._charges.settle(claim, found, landed, limited, is_selected=bool(cost))
+        if not holding.charged:
+            return not claim.is_released
+        if found and found.attribution != claim.attribution:
+            return True
+        return holding is not claim.holding or not claim.is_protected
+
+    def without_read(self, key: Key, uid: str) -> rule.Holding | None:
+        """Returns the new content of a claim whose object has just started or ended, or None if a read is needed.
+
+        `uid` comes from `Changes.take_event`, so each event is used only once. That matters after a restore of the
+        cluster's etcd, which can bring a deleted object back: a replica that has not noticed yet must not keep lowering
+        a claim that another replica raises.
+        """
+        claim = self._claims.values.get(key)
+        found = self._objects.values.get(key)
+        if not (uid and claim and self._objects.is_watching):
+            return None
+        if found is None:
+            return rule.end(claim.holding, uid, {})
+        cost = self.cost(key)
+        if not cost or self._is_stale(found):
+            return None
+        if found.is_final:
+            return rule.end(claim.holding, uid, cost)
+        return self._charges.start(claim, found, uid, self._context.limited)
+
+    def unclaimed(self, key: Key) -> PricedObject | None:
+        """Returns an object in the backlog if its claim can be created from the cache, and None otherwise."""
+        has_expressions = bool(self._inventory.meter["spec"].get("charges"))
+        if key not in self._inventory.backlog or key in self._claims.values or has_expressions:
+            return None
+        found = self._objects.values[key]
+        return found if self._objects.is_watching and not self._is_stale(found) else None
+
+    def _is_stale(self, found: PricedObject) -> bool:
+        now_seconds = self._context.settings.unix_time()
+        is_past = found.price.changes_at is not None and found.price.changes_at < now_seconds
+        return is_past or not self._inventory.evaluator.is_current(found)

@@ -1,0 +1,30 @@
+"""Decides which namespaces a Meter applies to."""
+
+from apis.meta.types.selectors import LabelSelector
+from apis.meta.values import Object
+from quotaapi.meter.context import Labels, MeterContext
+
+
+class Scope:
+    """The namespaces whose objects a Meter charges.
+
+    Normally these are the namespaces that match the Meter's selector, except for the excluded ones. A meter that runs
+    with `--shoot` charges the whole cluster, as long as its Shoot exists.
+    """
+
+    def __init__(self, meter: Object, context: MeterContext) -> None:
+        self._context = context
+        self._has_shoot = context.shoot is not None
+        self._selector = LabelSelector.of_object(meter["spec"]["namespaceSelector"])
+
+    def selects(self, namespace: str, labels: Labels | None, *, has_claim: bool) -> bool:
+        """Reports whether an object in a namespace with these labels is charged.
+
+        `labels` is None if the namespace is unknown. In that case, only an object that already has a claim is charged.
+        """
+        settings = self._context.settings
+        if settings.shoot:
+            return self._has_shoot
+        if not namespace or namespace in settings.excluded_namespaces:
+            return False
+        return has_claim if labels is None else self._selector.matches(labels)
