@@ -175,6 +175,15 @@ BATCH_JOBS: Final = (
 )
 """Jobs that run on working days, with their largest size. They make the spending vary from day to day."""
 
+REFUSED: Final = (
+    Workload("speech", "Job/train-dialects", "yuki", 7, 16, 1, gpus=4),
+    Workload("speech", "Job/train-dialects", "yuki", 4, 16, 0, gpus=4),
+    Workload("vision-training", "Job/sweep-learning-rate", "mei", 3, 16, 1, gpus=8),
+    Workload("summer-school", "Job/homework", "kofi", 2, 2, 1, gpus=1, gpu_type=T4),
+    Workload("summer-school", "Job/homework", "kofi", 1, 2, 0, gpus=1, gpu_type=T4),
+)
+"""Pods that a quota refused today (with the `age` 0) or yesterday. `replicas` is the number of attempts."""
+
 DATABASES: Final = (
     Database("shop-prod", "orders", 3, 150, 62),
     Database("shop-prod", "catalog", 2, 50, 17),

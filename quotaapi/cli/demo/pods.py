@@ -33,9 +33,9 @@ class Pods:
         """Yields the requests for a workload's running and pending pods."""
         start, end = self._lifetime(workload)
         for index in range(workload.replicas):
-            yield from writes.run(start, end, self.claim(workload, index))
+            yield from writes.run(start, end, self._claim(workload, index))
         for index in range(workload.replicas, workload.replicas + workload.pending):
-            yield from writes.admit(self._now - _HOUR, None, self.claim(workload, index))
+            yield from writes.admit(self._now - _HOUR, None, self._claim(workload, index))
 
     def of_batch_job(self, job: Workload) -> Iterator[StoryRequest]:
         """Yields the requests for a job that ran on each working day, in varying sizes. It has just ended.
@@ -44,7 +44,7 @@ class Pods:
         a claim for each run would take, so the demo starts sooner.
         """
         start, _ = self._lifetime(job)
-        claim = self.claim(job, 0)
+        claim = self._claim(job, 0)
         yield from writes.admit(start, self._now, claim)
         midnight = self._now.replace(hour=0, minute=0, second=0)
         previous = 0
@@ -58,6 +58,13 @@ class Pods:
                 )
             previous = quarters
 
+    def of_refused(self, workload: Workload) -> Iterator[StoryRequest]:
+        """Yields the attempts to create a pod. They lead up to the present time of day, `age` days ago."""
+        last, _ = self._lifetime(workload)
+        pause = min(_HOUR, last - last.replace(hour=0, minute=0, second=0)) / workload.replicas
+        for index in range(workload.replicas):
+            yield writes.refuse(last - index * pause, self._claim(workload, index))
+
     def cost_between(
         self, workloads: Iterable[Workload], since: datetime, until: datetime
     ) -> float:
@@ -69,7 +76,7 @@ class Pods:
             total += hours * workload.replicas * self._usage(workload)[COST] / NANOS
         return total
 
-    def claim(self, workload: Workload, index: int) -> Object:
+    def _claim(self, workload: Workload, index: int) -> Object:
         """Returns the claim for one pod of a workload."""
         kind, name = workload.name.split("/")
         random = f"{crc32(f'{workload}{index}'.encode()):08x}"[:5]

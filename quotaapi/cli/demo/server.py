@@ -8,10 +8,12 @@ import asyncio
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
+from contextlib import nullcontext, suppress
 from datetime import datetime
 from pathlib import Path
 from typing import Final
 
+from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.meter_status import ready_condition
 from apis.meta.clock import utc_now
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
@@ -21,6 +23,7 @@ from quotaapi.cli.temporary import configure
 from quotaapi.console.calls import path_of
 from quotaapi.controllers.manager import run_controllers
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
+from quotaapi.kube.errors import Forbidden
 from quotaapi.quotaserver.config import QuotaConfig
 from quotaapi.quotaserver.server import QuotaServer, serve
 
@@ -60,6 +63,7 @@ async def serve_demo(
                 set_time(None)
                 tasks.create_task(run_controllers(server))
                 await _until_quotas_are_ready(users[writes[0].user])
+                await _until_refusals_are_stored(users[writes[0].user], writes)
             finally:
                 await client.close()
             await when_ready(admin)
@@ -75,13 +79,14 @@ async def play(
     """Sends each write as its user, after setting the server's clock. Raises KubeError."""
     for write in writes:
         set_time(write.at)
-        await users[write.user].request(
-            write.method,
-            write.path,
-            write.body,
-            content_type=MERGE_PATCH if write.method == "PATCH" else "application/json",
-            timeout_seconds=_TIMEOUT_SECONDS,
-        )
+        with suppress(Forbidden) if write.is_refused else nullcontext():
+            await users[write.user].request(
+                write.method,
+                write.path,
+                write.body,
+                content_type=MERGE_PATCH if write.method == "PATCH" else "application/json",
+                timeout_seconds=_TIMEOUT_SECONDS,
+            )
 
 
 def _configure(directory: Path, port: int, tokens: Mapping[str, str]) -> QuotaConfig:
@@ -97,7 +102,17 @@ async def _until_quotas_are_ready(client: KubeClient) -> None:
     async with asyncio.timeout(_TIMEOUT_SECONDS):
         while True:
             quotas = (await client.request("GET", path_of("quotas"))).body["items"]
-            selecting = (each for each in quotas if "namespaceSelector" in each["spec"])
-            if all(ready_condition(each["status"]).get("status") == "True" for each in selecting):
+            if all(ready_condition(quota["status"]).get("status") == "True" for quota in quotas):
+                return
+            await asyncio.sleep(_POLL_SECONDS)
+
+
+async def _until_refusals_are_stored(client: KubeClient, writes: Iterable[StoryRequest]) -> None:
+    """Waits for the server's recorder, which stores refusals in the background."""
+    expected = sum(write.is_refused for write in writes)
+    async with asyncio.timeout(_TIMEOUT_SECONDS):
+        while True:
+            rows = (await client.request("GET", path_of("refusals"))).body["items"]
+            if sum(row["count"] for row in rows if row["action"] == Action.DENY) >= expected:
                 return
             await asyncio.sleep(_POLL_SECONDS)

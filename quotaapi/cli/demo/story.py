@@ -47,6 +47,7 @@ def story(now: datetime) -> list[StoryRequest]:
         ),
         *map(pods.of_workload, company.WORKLOADS),
         *map(pods.of_batch_job, company.BATCH_JOBS),
+        *map(pods.of_refused, company.REFUSED),
         _databases(now),
         _requests(now),
         [_tight_budget(now, pods), _correction(now)],

@@ -1,7 +1,7 @@
 """Builds the requests that people and a meter would send. Nothing here sends them."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date, datetime
 from typing import Final
 
@@ -23,13 +23,14 @@ _PLURALS: Final = {resource.kind: resource.plural for resource in RESOURCES}
 
 @dataclass(frozen=True, slots=True)
 class StoryRequest:
-    """A request, with its time and its sender. A PATCH is a merge patch."""
+    """A request, with its time and its sender. A PATCH is a merge patch. `is_refused` expects a 403."""
 
     at: datetime
     user: str
     method: str
     path: str
     body: Object | None = None
+    is_refused: bool = False
 
 
 def _collection_of(obj: Object) -> str:
@@ -100,6 +101,11 @@ def admit(start: datetime, end: datetime | None, claim: Object) -> Iterator[Stor
     if end is None:
         claim = {**claim, "metadata": {**claim["metadata"], "finalizers": [METER_FINALIZER]}}
     return lifetime(start, end, _METER_USER, claim)
+
+
+def refuse(at: datetime, claim: Object) -> StoryRequest:
+    """Returns the attempt to create a metered claim that doesn't fit."""
+    return replace(create(at, _METER_USER, claim), is_refused=True)
 
 
 def set_running(at: datetime, claim: Object, metrics: Mapping[str, str] | None) -> StoryRequest:

@@ -37,6 +37,7 @@ async def read_demo(directory: Path, now: datetime) -> dict[str, Object]:
             "bills": {"from": str(now.date() - timedelta(days=1)), "groupBy": "label:cost-center"},
             "namespaces/analytics/bills": {},
             "appliedquotas": {},
+            "refusals": {},
         }
         for path, query in queries.items():
             response = await client.request("GET", f"/apis/{GARDEN_V1BETA1}/{path}", query=query)
@@ -83,6 +84,17 @@ async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now:
     # In the last minute of a month, no time is left to overrun a budget.
     assert set(overrun) == ({"language"} if now.day == 1 else set())
     assert all(now < parse_rfc3339(moment) for moment in overrun.values())
+
+    today = str(now.date())
+    yesterday = str(now.date() - timedelta(days=1))
+    assert {(row["date"], row["quota"], row["action"]) for row in found["refusals"]["items"]} == {
+        (today, "research/speech", "Deny"),
+        (today, "research/students", "Deny"),
+        (yesterday, "research/speech", "Deny"),
+        (yesterday, "research/students", "Deny"),
+        (yesterday, "research/vision", "Deny"),
+        (yesterday, "data/recommendations", "Warn"),
+    }
 
     (by_label,) = found["bills"]["items"]
     assert {row["name"] for row in by_label["rows"]} == {"cc-100", "cc-200", "cc-300", "cc-400"}
