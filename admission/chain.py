@@ -30,14 +30,15 @@ OnRefusal = Callable[[Attributes, StatusError], None]
 ADMISSION_SECONDS = (0.005, 0.025, 0.1, 0.5, 1, 2.5)
 _STEP_DURATION = metrics.histogram(
     "apiserver_admission_step_admission_duration_seconds",
-    "Seconds spent in all mutating (admit) or all validating (validate) plugins.",
+    "Time spent in all mutating (admit) or all validating (validate) admission plugins, in seconds.",
     ("type", "operation", "rejected"),
     buckets=ADMISSION_SECONDS,
     stability="STABLE",
 )
 _PLUGIN_DURATION = metrics.histogram(
     "apiserver_admission_controller_admission_duration_seconds",
-    "Seconds spent in one plugin. QuotaAdmission includes its queue and the write to etcd.",
+    "Time spent in one admission plugin, in seconds. For QuotaAdmission, it includes the time in "
+    "the queue and the write to etcd.",
     ("name", "type", "operation", "rejected"),
     buckets=ADMISSION_SECONDS,
     stability="STABLE",

@@ -119,7 +119,9 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     """
     charging = {metric: metering.charging(metric) for metric in limited_metrics(quota["spec"])}
     if not charging:
-        return Verdict("False", NO_LIMITS, "the quota has no limit or budget, so it only counts")
+        return Verdict(
+            "False", NO_LIMITS, "the quota has no limit or budget, so it only tracks usage"
+        )
     meters = sorted({meter for each in charging.values() for meter in each}, key=lambda it: it.name)
     uncharged = [metric for metric, each in charging.items() if not each]
     found = list(_of_uncharged(uncharged, metering))
@@ -128,7 +130,10 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
         found += _of_meter(meter, metering.now)
         found += _of_namespaces(meter, namespaces) if meter.uses_selector else ()
     if _NEVER_METERED in (namespaces or ()) and any(meter.uses_selector for meter in meters):
-        message = f"{_NEVER_METERED} is never metered: take it out of the quota with `{_exclusion(quota)}`"
+        message = (
+            f"{_NEVER_METERED} is never metered: exclude it from the quota with "
+            f"`{_exclusion(quota)}`"
+        )
         found.append(Verdict("False", "NamespacesNotMetered", message))
     found += _of_eviction(quota, meters, namespaces, metering)
     # This comes last, so that the reason names any fault that would remain after switching to Deny.
@@ -139,7 +144,7 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     said = [each.message for each in found][:_MAX_NAMED]
     if meters:
         names = some_names([meter.name for meter in meters])
-        said.insert(0, f"writes that exceed a limit are refused through these Meters: {names}")
+        said.insert(0, f"API requests that exceed a limit are refused by these Meters: {names}")
     if uncharged:
         users = "Shoots and QuotaClaims" if metering.has_profiles else "QuotaClaims"
         said.append(f"only {users} are known to count against {some_names(uncharged)}")
@@ -164,8 +169,8 @@ def correction_of(metric: str, metering: Metering) -> str:
     if metric == "gpu":
         return "to limit pods, use a name such as requests.nvidia.com/gpu"
     if metric == COST and PODS in metering.meters:
-        return "give the Meter pods prices with `kubectl edit meter pods`"
-    return "create the Meter pods, and give it prices" if metric == COST else ""
+        return "add prices to the Meter pods with `kubectl edit meter pods`"
+    return "create the Meter pods, with prices" if metric == COST else ""
 
 
 def _of_ignored(
@@ -181,8 +186,9 @@ def _of_ignored(
     ]
     if ignored:
         message = (
-            f"the meter ignores {some_names(ignored)}, because the child quotas of one top-level quota name too many "
-            "metrics: ask an administrator to add the ignored metrics to the top-level quota"
+            f"the meter ignores {some_names(ignored)}, because the child quotas of one top-level "
+            "quota use too many different metrics: ask an administrator to add the ignored "
+            "metrics to the top-level quota"
         )
         yield Verdict("False", "TooManyMetrics", message)
 
@@ -213,9 +219,7 @@ def _of_eviction(
 
 def _of_action(quota: Object) -> Iterator[Verdict]:
     if action_of(quota) is Action.WARN:
-        message = (
-            "the quota only warns: to refuse requests that exceed it, set its spec.action to Deny"
-        )
+        message = "the quota only warns: to refuse API requests that exceed it, set its spec.action to Deny"
         yield Verdict("False", QUOTA_ONLY_WARNS, message)
 
 
@@ -226,21 +230,26 @@ def _of_uncharged(metrics: Sequence[str], metering: Metering) -> Iterator[Verdic
         if name := meter_for(metric):
             missing.setdefault(name, []).append(metric)
         elif correction := correction_of(metric, metering):
-            yield Verdict("False", "NothingCharges", f"nothing charges {metric}: {correction}")
+            yield Verdict("False", "NothingCharges", f"nothing counts {metric}: {correction}")
     for name, needing in missing.items():
-        message = f"no Meter charges {some_names(needing)}: create the Meter {name}"
+        message = f"no Meter counts {some_names(needing)}: create the Meter {name}"
         yield Verdict(
-            "False", "NoMeter", f"{message} (examples: hack/meter-catalog in quotaapi's source)"
+            "False",
+            "NoMeter",
+            f"{message} (for examples, see hack/meter-catalog in the quotaapi repository)",
         )
 
 
 def _of_meter(meter: MeterState, now: datetime) -> Iterator[Verdict]:
     """Yields what keeps a Meter from refusing in any namespace."""
     subject = f"the Meter {meter.name}"
-    see = f"`kubectl describe meter {meter.name}` says why"
+    see = f"run `kubectl describe meter {meter.name}` for details"
     if meter.has_emergency:
         undo = f"kubectl annotate validatingwebhookconfiguration quotaapi-meter {EMERGENCY_ANNOTATION}-"
-        message = f"a cluster's emergency switch is on, so {subject} refuses nothing there: to turn it off, run `{undo}`"
+        message = (
+            f"the emergency switch is on in a cluster, so {subject} is not enforced there: to "
+            f"turn it off, run `{undo}`"
+        )
         yield Verdict("False", EMERGENCY_SWITCH, message)
         return
     if meter.is_skipped:
@@ -248,12 +257,19 @@ def _of_meter(meter: MeterState, now: datetime) -> Iterator[Verdict]:
     if meter.spec["action"] != DENY:
         does = "observes" if meter.spec["action"] == OBSERVE else "warns"
         patch = f"""kubectl patch meter {meter.name} --type=merge -p '{{"spec":{{"action":"{DENY}"}}}}'"""
-        yield Verdict("False", f"Only{does.title()}", f"{subject} only {does}: run `{patch}`")
+        yield Verdict(
+            "False",
+            f"Only{does.title()}",
+            f"{subject} only {does}: to enforce the quota, run `{patch}`",
+        )
     elif meter.has_observer:
-        message = f"a cluster only observes {subject}: run `quotaapi meter` there without --observe"
+        message = (
+            f"{subject} is only observed in at least one cluster: run `quotaapi meter` there "
+            "without --observe"
+        )
         yield Verdict("False", "OnlyObserves", message)
     elif meter.spec["failurePolicy"] == IGNORE:
-        yield Verdict("True", "FailsOpen", f"{subject} admits every write during an outage")
+        yield Verdict("True", "FailsOpen", f"{subject} admits all API requests during an outage")
     if meter.unready_since is not None and now >= meter.unready_since + PATIENCE:
         yield Verdict("False", "MeterNotReady", f"{subject} is not ready: {see}")
     elif meter.unready_since is not None and not meter.was_ready:

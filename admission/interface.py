@@ -78,13 +78,16 @@ class InUseError(errors.StatusError):
     def __init__(self, attributes: Attributes, used_by: str, *, meanwhile: str) -> None:
         """Takes the users in words, and what the object does until they are gone, such as "stays in force"."""
         finalizer = attributes.resource.in_use_finalizer
-        why = f"it is used by {used_by}; the server removes the finalizer {finalizer} after the last user"
+        why = (
+            f"it is used by {used_by}; the server removes the finalizer {finalizer} once it is no "
+            "longer in use"
+        )
         conflict = errors.conflict(attributes.resource, attributes.name, why)
         super().__init__(conflict.code, conflict.reason, conflict.message, details=conflict.details)
         kind = attributes.resource.kind
         self.warning = (
-            f"{kind} {attributes.namespace}/{attributes.name} {meanwhile}, "
-            f"and is removed after its last user: it is used by {used_by}"
+            f"{kind} {attributes.namespace}/{attributes.name} {meanwhile}, and will be removed "
+            f"once it is no longer in use: it is used by {used_by}"
         )
 
 

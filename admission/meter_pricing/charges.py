@@ -68,8 +68,8 @@ def name_problem(name: Any) -> str:
     """Returns why a Meter cannot charge a metric of this name, or an empty string."""
     if type(name) is not str or canonical_metric(name) is None:
         return (
-            f"{name!r:.140} is not a metric: use a name that quotas know, such as requests.cpu, or one "
-            "with a domain, such as example.com/instances"
+            f"{name!r:.140} is not a metric: use a built-in name such as requests.cpu, or a "
+            "domain-qualified name such as example.com/instances"
         )
     if name in COUNTED_BY_THE_SERVER:
         return f"only the server counts {name}: limit count/<resource>.<group> instead"

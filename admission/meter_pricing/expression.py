@@ -14,9 +14,7 @@ from admission.policy.cel.datatypes import (
 )
 from admission.policy.cel.evaluation import CostLimitExceeded, Evaluate, Frame
 
-TOO_EXPENSIVE: Final = (
-    "the cost limit is exceeded: shorten the lists of the object, or simplify the Meter"
-)
+TOO_EXPENSIVE: Final = "the expression exceeded the CEL cost limit: shorten the lists in the object, or simplify the Meter"
 
 _SHOWN: Final = 300
 """The most characters of an expression that a message shows."""
@@ -24,11 +22,11 @@ _SHOWN: Final = 300
 
 def _with_hint(error: EvaluationError) -> str:
     if isinstance(error, NoSuchField):
-        return f"{error}: set the field, or let the Meter read it as `a.?b.orValue(DEFAULT)`"
+        return f"{error}: set the field, or change the Meter to read it as `a.?b.orValue(DEFAULT)`"
     if isinstance(error, NoSuchKey):
         return (
-            f"{error}: the map or table lacks this entry: add it, use another value, or let the "
-            "Meter read it as `a[?key].orValue(DEFAULT)`"
+            f"{error}: the map has no such entry: add it, use another value, or change the Meter "
+            "to read it as `a[?key].orValue(DEFAULT)`"
         )
     if error.args == (NO_OVERLOAD,):
         return (

@@ -139,7 +139,9 @@ def _hint(error: CompilationError, scope: Declarations) -> str:
         return ""
     needs_list = error.undeclared == ITEM
     return f"; this expression may use {', '.join(scope)}" + (
-        f"; {ITEM} exists only in times and metrics of a charge with forEach" if needs_list else ""
+        f"; {ITEM} is available only in times and metrics, and only if the charge has forEach"
+        if needs_list
+        else ""
     )
 
 

@@ -73,8 +73,9 @@ class ChildQuotas:
         siblings = await self._siblings(child, parent_name)
         if attributes.old is None and len(siblings) >= MAX_CHILDREN:
             raise attributes.forbidden(
-                f"quota {'/'.join(parent_name)} has {len(siblings)} children, and may have at most "
-                f"{MAX_CHILDREN}: delete one, or let one child of scope project select several namespaces"
+                f"quota {'/'.join(parent_name)} already has {len(siblings)} child quotas, and the "
+                f"maximum is {MAX_CHILDREN}: delete one, or use a single child quota of scope "
+                "project for several namespaces"
             )
         if (parent := await self._parent(parent_name)) is not None:
             keeps_selector = selector_of(obj) == selector_of(attributes.old)
@@ -84,7 +85,7 @@ class ChildQuotas:
         elif attributes.old is None:
             attributes.warnings.append(
                 f"spec.parentRef: there is no quota {'/'.join(parent_name)} of scope shared yet, "
-                "and until then this quota limits nothing"
+                "so this quota has no effect until that is created"
             )
 
     async def _check_grant(self, attributes: Attributes, request: Object) -> None:
@@ -149,6 +150,7 @@ def _warning(parent: QuotaView, amount: DivisionSum) -> str:
     given = shown_amount(limit.metric, amount.given, limit.format)
     total = shown_amount(limit.metric, amount.total, limit.format)
     return (
-        f"the {'budgets' if amount.period else 'limits'} of the children of quota {parent.namespace}/{parent.name} "
-        f"add up to {limit.shown}={given}, but it has only {total}: they cannot all use their share"
+        f"the {'budgets' if amount.period else 'limits'} of the child quotas of "
+        f"{parent.namespace}/{parent.name} add up to {limit.shown}={given}, but the parent has "
+        f"only {total}, so they cannot all use their full share"
     )

@@ -27,5 +27,5 @@ class ClaimOwners:
             raise attributes.invalid(cause)
         if (shoot := shoot_of(claim)) and not await self._owners.exists(shoot):
             name = claim["spec"]["shootRef"]["name"]
-            why = f"the claim's namespace has no Shoot of this name with the uid {shoot.uid}"
+            why = f"the claim's namespace has no Shoot with this name and the uid {shoot.uid}"
             raise attributes.invalid(not_found("spec.shootRef", name, why))

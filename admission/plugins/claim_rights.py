@@ -46,9 +46,9 @@ class ClaimRights:
                 attributes.relied_on[FOR_OBSERVATION] = True
         elif is_protected and not await self._empties_namespace(attributes):
             raise attributes.forbidden(
-                f"User {go_quote(attributes.user.name)} cannot {attributes.operation.lower()} a claim "
-                f'with spec.objectRef.cluster, or whose name begins with "{METERED_PREFIX}": '
-                f"this needs the verb update on {_STATUS}"
+                f"User {go_quote(attributes.user.name)} cannot {attributes.operation.lower()} a "
+                "claim with spec.objectRef.cluster, or whose name begins with "
+                f'"{METERED_PREFIX}": this requires the update verb on {_STATUS}'
             )
 
     async def _is_observer(self, attributes: Attributes) -> bool:

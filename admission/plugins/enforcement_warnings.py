@@ -26,8 +26,9 @@ _MAX_WARNINGS: Final = 10
 _SIMILARITY: Final = 0.85
 
 _NO_SELECTOR: Final = (
-    "spec.namespaceSelector: is not set, so this quota does not limit the pods of any namespace, not "
-    "even its own. Unless it is for trial clusters, delete it and create it with a selector"
+    "spec.namespaceSelector: is not set, so this quota does not limit pods in any namespace, not "
+    "even its own. Unless it is meant for Gardener's trial clusters, delete it and create it "
+    "again with a selector"
 )
 
 
@@ -61,8 +62,8 @@ class EnforcementWarnings:
         if not served or version in served:
             return []
         return [
-            f"spec.version: this cluster serves {name} as {', '.join(served)}, but not as {version}, "
-            "so the Meter charges nothing here"
+            f"spec.version: this cluster serves {name} as {', '.join(served)}, but not as "
+            f"{version}, so the Meter counts nothing here"
         ]
 
     async def _of_quota(self, quota: Object) -> list[str]:
@@ -106,9 +107,9 @@ def _advice(metrics: Sequence[str], metering: Metering) -> Iterator[str]:
         if metering.charging(metric) or correction_of(metric, metering):
             continue
         if may_be_for_pods and (instead := _for_pods(metric, metrics)):
-            yield f"no Meter charges {metric}: to limit pods, {instead}"
+            yield f"no Meter counts {metric}: to limit pods, {instead}"
         elif similar := get_close_matches(metric, named - set(metrics), 1, _SIMILARITY):
-            yield f"no Meter charges {metric}: did you mean {similar[0]}?"
+            yield f"no Meter counts {metric}: did you mean {similar[0]}?"
 
 
 def _for_pods(metric: str, metrics: Sequence[str]) -> str:
@@ -116,7 +117,7 @@ def _for_pods(metric: str, metrics: Sequence[str]) -> str:
     if meter_for(metric) or f"requests.{metric}" in metrics:
         return ""
     if metric == COST:
-        return "give the Meter pods prices"
+        return "add prices to the Meter pods"
     if metric == "gpu" and not any(meter_for(name) == PODS and "/" in name for name in metrics):
         return "use a name such as requests.nvidia.com/gpu"
     is_pod_resource = metric in ("cpu", "memory") or metric.endswith("/gpu")

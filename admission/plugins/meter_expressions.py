@@ -44,7 +44,9 @@ def unused_prices(meter: Object) -> Iterator[str]:
     charged = charged_metrics(meter)
     for index, price in enumerate(list_at(meter, "spec", "prices")):
         if (metric := canonical_metric(price["metric"]) or "") not in charged:
-            text = f"spec.prices[{index}]: has no effect, since this Meter does not charge {metric}"
+            text = (
+                f"spec.prices[{index}]: has no effect, because this Meter does not count {metric}"
+            )
             if list_at(meter, "spec", "charges"):
                 text += ", unless an expression computes that name"
             yield text + _advice(metric, charged)
@@ -53,7 +55,7 @@ def unused_prices(meter: Object) -> Iterator[str]:
 def _advice(metric: str, charged: ChargedMetrics) -> str:
     """Returns how to mend the price of a metric that is not `charged`, after a colon, or an empty string."""
     if other := meter_for(metric):
-        return f": put it into the Meter {other}"
+        return f": move it to the Meter {other}"
     if metric == "gpu" and charged.meter == PODS:
         return ": use a name such as requests.nvidia.com/gpu"
     resource = metric.removeprefix("limits.")
@@ -75,7 +77,8 @@ def counted_twice(meter: Object, others: Iterable[ChargedMetrics]) -> Iterator[s
             is_twice = child in (PODS, VOLUME_CLAIMS) and child != name and child in meters
             if is_twice and own in (name, child) and "requests." in metric:
                 yield (
-                    f"the Meters {name} and {child} both seem to charge {metric}, so the {child} that such an "
-                    f"object creates count twice: leave requests.* to the Meter {child}"
+                    f"the Meters {name} and {child} both seem to count {metric}, so any {child} "
+                    "that these objects create would be counted twice: count requests.* only in "
+                    f"the Meter {child}"
                 )
                 break

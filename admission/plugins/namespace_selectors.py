@@ -37,6 +37,6 @@ class NamespaceSelectors:
             what = f"the quota {'/'.join(parent)}"
         if not await self._rights.may(attributes.user, verb, QUOTA.group, QUOTA.plural, *target):
             raise attributes.forbidden(
-                f"User {go_quote(attributes.user.name)} cannot set spec.namespaceSelector: "
-                f"this needs the verb {verb} on {what}"
+                f"User {go_quote(attributes.user.name)} cannot set spec.namespaceSelector: this "
+                f"requires the {verb} verb on {what}"
             )

@@ -61,7 +61,8 @@ class OmittedQuotaWarnings:
         quota, omitting = omissions(bindings, {each.key for each in quotas if is_total(each)})
         if own in omitting:
             attributes.warnings.append(
-                f"quotas: other bindings of the secret {'/'.join(own.secret)} name the quota "
-                f"{'/'.join(split_object_key(quota)[1:])} of scope secret, but this one does not: "
-                "its clusters and claims will use the account without counting against that quota"
+                f"quotas: other bindings of the secret {'/'.join(own.secret)} refer to the quota "
+                f"{'/'.join(split_object_key(quota)[1:])} of scope secret, but this one does not, "
+                "so its clusters and claims will use the account without counting against that "
+                "quota"
             )

@@ -38,5 +38,5 @@ class ProtectedFinalizers:
         ):
             raise attributes.forbidden(
                 f"User {go_quote(user.name)} cannot remove the protected finalizer "
-                f"{go_quote(removed[0])}: this needs the verb update on {finalizers}"
+                f"{go_quote(removed[0])}: this requires the update verb on {finalizers}"
             )

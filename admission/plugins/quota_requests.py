@@ -41,8 +41,8 @@ class QuotaRequests:
         else:
             listed = ", ".join("/".join(quota) for quota in sorted(known)) or "none"
             detail = (
-                f"no such quota of scope project or shared applies to this namespace (known: {listed}); "
-                "for more of a quota of scope secret, ask its owner to raise the limit"
+                "no such quota of scope project or shared applies to this namespace (available: "
+                f"{listed}); to raise a quota of scope secret, ask its owner"
             )
             faults = [field_errors.not_found("spec.quotaRef", "/".join(wanted), detail)]
         if faults:
@@ -52,7 +52,8 @@ class QuotaRequests:
         quota = quota_of(attributes.old or {})
         if not await self._rights.may(attributes.user, "approve", GROUP, "quotas", *quota):
             why = (
-                f"User {field_errors.go_quote(attributes.user.name)} cannot decide about quota "
-                f"{'/'.join(quota)}: this needs the verb approve on it"
+                f"User {field_errors.go_quote(attributes.user.name)} cannot approve or deny "
+                f"requests for quota {'/'.join(quota)}: this requires the approve verb on the "
+                "quota"
             )
             raise attributes.forbidden(why)

@@ -112,7 +112,7 @@ class ReferenceManager:
         if exists is False:
             name = split_object_key(key)[2]
             secret = "/".join(binding.secret)
-            why = f"its secret binding {name} names the secret {secret}, which does not exist"
+            why = f"its secret binding {name} refers to the secret {secret}, which does not exist"
             if binding.allows_missing:
                 raise attributes.forbidden(why)
             attributes.warnings.append(f"{why}: nothing can be provisioned without it")

@@ -36,6 +36,6 @@ class SharedGrants:
             return
         if not await self._rights.may(attributes.user, "approve", GROUP, "quotas", *quota):
             raise attributes.forbidden(
-                f"User {go_quote(attributes.user.name)} cannot delete a grant that all namespaces of "
-                f"quota {'/'.join(quota)} rely on: this needs the verb approve on the quota"
+                f"User {go_quote(attributes.user.name)} cannot delete a grant that all namespaces "
+                f"of quota {'/'.join(quota)} rely on: this requires the approve verb on the quota"
             )

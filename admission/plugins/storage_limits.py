@@ -72,14 +72,14 @@ class StorageLimits:
         if not grows and size <= for_members * _MEMBERS_MARGIN:
             return
         if await self._is_member(attributes) and not await self._is_sponsor(attributes, obj):
-            allowed = f"project members may store at most {for_members}"
+            allowed = f"the maximum for non-administrators is {for_members}"
         elif grows and size > resource.max_bytes:
-            allowed = f"at most {resource.max_bytes} are allowed"
+            allowed = f"the maximum is {resource.max_bytes}"
         else:
             return
         raise errors.entity_too_large(
-            f'{resource.kind} "{attributes.name}" has {size} bytes as JSON, with annotations and '
-            f"managedFields, but {allowed}"
+            f'{resource.kind} "{attributes.name}" has {size} bytes as JSON, including annotations '
+            f"and managedFields, but {allowed}"
         )
 
     async def _check_labels(self, attributes: Attributes, obj: Object) -> None:
@@ -89,8 +89,8 @@ class StorageLimits:
         allowed = max(_MEMBERS_LABELS, 0 if old is None else _label_count(old))
         if count > allowed and await self._is_member(attributes):
             raise errors.entity_too_large(
-                f'{attributes.resource.kind} "{attributes.name}" has {count} labels, but project '
-                f"members may store at most {_MEMBERS_LABELS}"
+                f'{attributes.resource.kind} "{attributes.name}" has {count} labels, but the '
+                f"maximum for non-administrators is {_MEMBERS_LABELS}"
             )
 
     async def _limit_count(self, attributes: Attributes) -> None:

@@ -9,13 +9,14 @@ from apis.meta.encoding import codec
 _LABELS = ("policy", "policy_binding", "error_type", "enforcement_action")
 _CHECKS = metrics.counter(
     "apiserver_validating_admission_policy_check_total",
-    "Policy expressions that were false or failed. The action is `allow` if the failure was ignored.",
+    "Number of policy expressions that evaluated to false or failed. The action is `allow` if the "
+    "failure was ignored.",
     _LABELS,
     stability="BETA",
 )
 _CHECK_DURATION = metrics.histogram(
     "apiserver_validating_admission_policy_check_duration_seconds",
-    "Seconds spent on a policy expression that was false or failed.",
+    "Time spent on policy expressions that evaluated to false or failed, in seconds.",
     _LABELS,
     buckets=(5e-07, 0.001, 0.01, 0.1, 1),
     stability="BETA",

@@ -11,18 +11,20 @@ from apis.meta.values import Object
 _LABELS = ("name", "kind", "type", "operation")
 _DURATION = metrics.histogram(
     "apiserver_admission_match_condition_evaluation_seconds",
-    "Seconds spent on match conditions. Unlike in kube-apiserver, also if all are true.",
+    "Time spent evaluating match conditions, in seconds. Unlike in kube-apiserver, it is also "
+    "recorded if all conditions are true.",
     _LABELS,
     buckets=(0.001, 0.005, 0.01, 0.025, 0.1, 0.2, 0.25),
 )
 _ERRORS = metrics.counter(
     "apiserver_admission_match_condition_evaluation_errors_total",
-    "Match conditions that could not be evaluated.",
+    "Number of match conditions that could not be evaluated.",
     _LABELS,
 )
 _EXCLUSIONS = metrics.counter(
     "apiserver_admission_match_condition_exclusions_total",
-    "Requests that a match condition excluded from a webhook or, unlike in kube-apiserver, a policy.",
+    "Number of API requests that a match condition excluded from a webhook or a policy. "
+    "kube-apiserver counts only webhooks.",
     _LABELS,
 )
 

@@ -200,14 +200,18 @@ class Balances:
             record = self.read(key)
             found = None if record is None else self.views.charge_targets(record, self._snapshots)
             if not isinstance(found, ChargeTargets):
-                raise InconsistentRecord(f"binding of a stored object is gone or unknown: {key}")
+                raise InconsistentRecord(
+                    f"the binding of a stored object does not exist or is unknown: {key}"
+                )
             for shared in found.shared:
                 self.read(shared)
             accounts = []
             for target in found.targets:
                 quota = self.quota(target.quota)
                 if quota is None:
-                    raise InconsistentRecord(f"quota of a stored binding is gone: {target.quota}")
+                    raise InconsistentRecord(
+                        f"the quota of a stored binding does not exist: {target.quota}"
+                    )
                 accounts.append(self.account(quota, target))
             self._opened[key] = found, accounts
         return self._opened[key]

@@ -31,25 +31,27 @@ MAX_PAUSE_SECONDS = 0.05
 
 _CLOCK_BEHIND = metrics.counter(
     "quotaapi_ledger_clock_behind_total",
-    "Batches that found a ledger's time more than a minute ahead of this replica's clock. 0 unless a clock is wrong.",
+    "Number of batches that found a ledger's timestamp more than a minute ahead of this replica's "
+    "clock. It stays at 0 unless a clock is wrong.",
 )
 _BATCHES = metrics.counter(
-    "quotaapi_admission_batches_total", "Batches that were committed or confirmed."
+    "quotaapi_admission_batches_total",
+    "Number of quota admission batches that were committed or confirmed.",
 )
 _BATCH_SIZE = metrics.histogram(
     "quotaapi_admission_batch_size",
-    "Writes in a batch that was committed or confirmed.",
+    "Number of API requests in each batch that was committed or confirmed.",
     buckets=(1, 2, 4, 8, 16, 32, 64, 128, 256),
 )
 _ADMITTED = metrics.counter(
-    "quotaapi_admission_admitted_total", "Writes that quota admission admitted."
+    "quotaapi_admission_admitted_total", "Number of API requests that quota admission admitted."
 )
 _REFUSED = metrics.counter(
-    "quotaapi_admission_refused_total", "Writes that quota admission refused."
+    "quotaapi_admission_refused_total", "Number of API requests that quota admission refused."
 )
 _CONFLICTS = metrics.counter(
     "quotaapi_admission_conflicts_total",
-    "Batches evaluated again because another replica had written to the same quota.",
+    "Number of batches that were evaluated again because another replica had updated the same quota.",
 )
 
 
@@ -118,7 +120,7 @@ class BatchProcessor:
                 return
             await self._return_stale(batch)
         raise errors.timeout(
-            f"other replicas kept changing the quota's accounts for {self._timeout:g} seconds; "
+            f"other replicas kept updating the quota's usage for {self._timeout:g} seconds; "
             "nothing was stored",
             1,
         )

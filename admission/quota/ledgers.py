@@ -53,7 +53,7 @@ class CountLedger(Ledger):
         self.count += step
         self.touched = self.touched or bool(step)
         if self.count < 0:
-            raise InconsistentRecord(f"ledger {self.key} would fall below zero")
+            raise InconsistentRecord(f"ledger {self.key} would become negative")
 
     def writes(self) -> Sequence[Write]:
         if not self.count:

@@ -98,7 +98,7 @@ def _condition(
 ) -> Object:
     value = "False"
     reason = BELOW_THRESHOLD
-    message = f"less than {percent}% of every limit is used"
+    message = f"usage is below {percent}% of every limit"
     if metrics:
         exhausted = any(metric.is_exhausted for metric in metrics)
         value = "True"

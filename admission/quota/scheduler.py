@@ -50,19 +50,20 @@ QUEUE_NAME = "admission_quota_controller"
 
 _QUEUE_ADDS = metrics.counter(
     "workqueue_adds_total",
-    "Writes that quota admission put into a batch.",
+    "Number of API requests that quota admission added to a batch.",
     ("name",),
     stability="BETA",
 ).labels(QUEUE_NAME)
 _QUEUE_DURATION = metrics.histogram(
     "workqueue_queue_duration_seconds",
-    "Seconds that a write waited for its batch.",
+    "Time that an API request waited for its batch, in seconds.",
     ("name",),
     buckets=list(accumulate([10] * 9, mul, initial=1e-8)),  # with client-go's rounding errors
     stability="BETA",
 ).labels(QUEUE_NAME)
 _EXPIRED = metrics.counter(
-    "quotaapi_admission_expired_total", "Writes that timed out in the queue (504)."
+    "quotaapi_admission_expired_total",
+    "Number of API requests that timed out in the quota admission queue (504).",
 )
 
 _LOCK_ORDER = (*sorted(BINDING_PLURALS.values()), "cloudprofiles", "quotas")
@@ -261,7 +262,9 @@ class BatchScheduler:
             log.exception("a batch of %d admissions failed", len(batch.waiters))
             self._fail(batch, error)
         finally:
-            self._fail(batch, OutcomeUnknown("the server stopped while the write was under way"))
+            self._fail(
+                batch, OutcomeUnknown("the server stopped while the change was being stored")
+            )
             batch.lock.release()
             self._running -= 1
             for waiter in batch.again:

@@ -67,7 +67,7 @@ def add(usage: Usage, delta: Usage) -> None:
     for metric, nanos in delta.items():
         total = usage.get(metric, 0) + nanos
         if total < 0:
-            raise InconsistentRecord(f"ledger of {metric} would fall below zero")
+            raise InconsistentRecord(f"ledger of {metric} would become negative")
         if total:
             usage[metric] = total
         else:

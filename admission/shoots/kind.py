@@ -135,9 +135,9 @@ def _missing_prices(quota: QuotaView, shoot: Object, types: Set[TypeName]) -> It
             ("machine", MACHINE_PRICE) if field == "machineType" else ("volume", VOLUME_PRICE)
         )
         yield (
-            f"quota {quota.namespace}/{quota.name} limits cost, but {what} type {go_quote(name)} has no "
-            f"price: choose another type, or ask the operator to set its {price} in CloudProfile "
-            f"{shoot['spec']['cloud']['profile']}"
+            f"quota {quota.namespace}/{quota.name} limits cost, but {what} type {go_quote(name)} "
+            f"has no price: choose another type, or ask an administrator to set its {price} in "
+            f"CloudProfile {shoot['spec']['cloud']['profile']}"
         )
 
 
@@ -146,8 +146,8 @@ def _check_lifetimes(attributes: Attributes, accounts: Sequence[QuotaAccount]) -
     relied_on = attributes.relied_on.get(LIFETIMES)
     if relied_on is not None and relied_on != tuple(filter(None, (a.lifetime for a in accounts))):
         raise errors.timeout(
-            "the secret binding, or the lifetime that its quotas allow, changed meanwhile; "
-            "nothing was stored",
+            "the secret binding, or the lifetime that its quotas allow, changed while the request "
+            "was being processed; nothing was stored",
             1,
         )
 

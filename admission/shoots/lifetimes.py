@@ -97,7 +97,7 @@ def on_update(
     if annotations.get(CREATION_TIME) != old_annotations.get(CREATION_TIME):
         moved = _parsed(CREATION_TIME, annotations, errors)
         if moved is not None and since is not None and moved > since:
-            detail = f"must not be later than {format_rfc3339(since)}, which is stored"
+            detail = f"must not be later than the current value, {format_rfc3339(since)}"
             errors.append(invalid(path_of(CREATION_TIME), annotations[CREATION_TIME], detail))
     kept = {
         name: old_annotations[name]
@@ -208,16 +208,18 @@ def _beyond(
 def _too_late(value: str, end: datetime, quota: tuple[str, str], days: int) -> FieldError:
     lifetime = "1 day" if days == 1 else f"{days} days"
     detail = (
-        f"must not be later than {format_rfc3339(end)}, the creation plus {lifetime} "
-        f"(clusterLifetimeDays of quota {'/'.join(quota)}), unless set by who may update this quota"
+        f"must not be later than {format_rfc3339(end)}, the creation time plus {lifetime} "
+        f"(clusterLifetimeDays of quota {'/'.join(quota)}); only users who can update this quota "
+        "may set a later time"
     )
     return invalid(path_of(EXPIRATION), value, detail)
 
 
 def _budget_spent(value: str, deadline: datetime, quota: tuple[str, str]) -> FieldError:
     detail = (
-        f"must not be later than {format_rfc3339(deadline)}, because the budget of quota {'/'.join(quota)} is "
-        "spent, unless set by who may update this quota; the cluster stays if the budget renews or is raised in time"
+        f"must not be later than {format_rfc3339(deadline)}, because the budget of quota "
+        f"{'/'.join(quota)} is spent; only users who can update this quota may set a later time, "
+        "but the cluster is kept if the budget renews or is raised in time"
     )
     return invalid(path_of(EXPIRATION), value, detail)
 
@@ -235,6 +237,6 @@ def _parsed(
     try:
         return parse_rfc3339(value)
     except ValueError:
-        detail = "must be a time in RFC 3339, such as 2006-01-02T15:04:05Z"
+        detail = "must be an RFC 3339 time, such as 2006-01-02T15:04:05Z"
         errors.append(invalid(path_of(annotation), value, detail))
         return None

@@ -46,7 +46,8 @@ _SETTLE_SECONDS: Final = 1.0
 
 _CHANGED = metrics.counter(
     "quotaapi_shoot_budget_deadlines_total",
-    "Writes that gave a Shoot an expiration because a budget is spent, or withdrew it.",
+    "Number of times that a Shoot's expiration was set because a budget was spent, or was "
+    "withdrawn again.",
 )
 
 

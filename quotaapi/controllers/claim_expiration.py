@@ -21,7 +21,7 @@ _log = logging.getLogger(__name__)
 USER: Final = controller_user("claim-expiration")
 
 _CLAIMS_EXPIRED = metrics.counter(
-    "quotaapi_claims_expired_total", "QuotaClaims deleted after their expiration time."
+    "quotaapi_claims_expired_total", "Number of QuotaClaims deleted because they expired."
 )
 
 

@@ -33,7 +33,8 @@ _SETTLE_SECONDS: Final = 0.5
 """Every write of a metered claim names its owners."""
 
 _CLAIMS_RELEASED = metrics.counter(
-    "quotaapi_claims_released_total", "QuotaClaims deleted because their Meter or Shoot is gone."
+    "quotaapi_claims_released_total",
+    "Number of QuotaClaims deleted because their Meter or Shoot no longer exists.",
 )
 
 

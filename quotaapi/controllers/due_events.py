@@ -98,7 +98,7 @@ def expiration_notice(shoot: Object, now: datetime) -> ClusterEvent | None:
     span = "1 hour" if hours == 1 else f"{hours} hours"
     unless = f"the annotation {EXPIRATION} is set to a later time"
     if budget := _spent_budget(shoot):
-        unless = f"{budget}, which is spent, renews or is raised"
+        unless = f"{budget}, which is spent, renews or is raised by then"
     return ClusterEvent(
         reference_to(shoot),
         reason=f"ExpiresIn{span.title().replace(' ', '')}",
@@ -117,7 +117,7 @@ def expired_event(shoot: Object, expires: datetime, now: datetime) -> ClusterEve
     return ClusterEvent(
         reference_to(shoot),
         reason="Expired",
-        message=f"The cluster is deleted because {why}",
+        message=f"The cluster is being deleted because {why}",
         happened=expires,
         until=now + RECENT,
         warning=True,

@@ -26,7 +26,7 @@ from quotaapi.kube.events import FULL_QUEUE_SECONDS, EventRecorder
 _log = logging.getLogger(__name__)
 
 _SHOOTS_EXPIRED = metrics.counter(
-    "quotaapi_shoots_expired_total", "Shoots deleted at the end of their lifetime."
+    "quotaapi_shoots_expired_total", "Number of Shoots deleted at the end of their lifetime."
 )
 
 

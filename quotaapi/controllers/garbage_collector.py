@@ -39,7 +39,8 @@ _log = logging.getLogger(__name__)
 USER: Final = controller_user("garbage-collector")
 
 _COLLECTED = metrics.counter(
-    "quotaapi_garbage_collected_total", "Objects deleted because their owners are gone."
+    "quotaapi_garbage_collected_total",
+    "Number of objects deleted because their owners no longer exist.",
 )
 
 
@@ -115,7 +116,7 @@ class _GarbageCollector:
                 await self._change(node, _without_blocking(node.uid))
         await self._context.delete(USER, node.key, DeleteOptions(uid=node.uid, propagation=policy))
         _COLLECTED.inc()
-        _log.info("deleted %s, whose owners are absent", node.key)
+        _log.info("deleted %s, whose owners no longer exist", node.key)
 
     async def _owner_states(self, node: GraphNode) -> dict[str, _OwnerState]:
         """Returns the owners' states by uid. Each name is read once: thousands of references may name one large

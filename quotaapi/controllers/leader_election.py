@@ -42,10 +42,12 @@ LeaderTask = Callable[[], Coroutine[Any, Any, None]]
 """Work for one term, such as a controller. It runs until it is cancelled."""
 
 _LEADER_TERMS = metrics.counter(
-    "quotaapi_leader_terms_total", "How often this replica became leader."
+    "quotaapi_leader_terms_total", "Number of times that this replica became the leader."
 )
 _LEADER = metrics.gauge(
-    "quotaapi_leader", "1 if this replica runs the controllers.", stability="BETA"
+    "quotaapi_leader",
+    "1 if this replica is the leader, and so runs the controllers.",
+    stability="BETA",
 )
 
 
@@ -132,7 +134,7 @@ class LeaderElector:
                 self._lease_expires = asked_at + TTL_SECONDS
                 return lease
         except FAILURES as error:
-            _log.debug("cannot take part in the election: %s", error)
+            _log.debug("cannot take part in leader election: %s", error)
         except asyncio.CancelledError:
             await self._revoke(lease)
             raise
@@ -168,7 +170,7 @@ class LeaderElector:
         while True:
             await self._sleep(pause_seconds * (0.8 + 0.2 * self._jitter()))
             if cause := self._unfit():
-                _log.warning("%s steps down: %s", self._name, cause)
+                _log.warning("%s is stepping down as the leader: %s", self._name, cause)
                 return
             asked_at = self._monotonic()
             try:

@@ -57,7 +57,7 @@ _log = logging.getLogger(__name__)
 
 _SHORTENED = metrics.counter(
     "quotaapi_shoots_shortened_total",
-    "Shoots whose expiration was moved after a quota's lifetime was shortened.",
+    "Number of Shoots whose expiration was brought forward because a quota's lifetime was shortened.",
 )
 
 
@@ -143,7 +143,7 @@ class _Shortening:
             try:
                 _SHORTENED.inc(await update_shoot(self._context, LIFETIME_USER, key, propose))
             except TooLarge as error:  # Another attempt would fail, too.
-                _log.error("cannot shorten the life of %s: %s", key, error)
+                _log.error("cannot shorten the lifetime of %s: %s", key, error)
             left.remove(key)
 
         await for_each(sorted(left), shorten)

@@ -24,7 +24,7 @@ _PLURALS: Final = tuple(each.plural for each in RESOURCES if each.namespaced and
 
 _ORPHANED = metrics.gauge(
     "quotaapi_orphaned_objects",
-    "Objects in namespaces that no longer exist. Only the leader counts them.",
+    "Number of objects in namespaces that no longer exist. Only the leader reports it.",
 )
 
 
@@ -52,8 +52,9 @@ async def _report(context: ControllerContext, namespaces: NamespaceLookup) -> No
     for name in missing:
         if counts[name]:
             _log.warning(
-                "namespace %s does not exist, but has %d objects, and Shoots and claims among them stay charged. "
-                "Create the namespace again; then keep it, or delete it to delete them",
+                "namespace %s does not exist but still has %d objects, and its Shoots and claims "
+                "still count against quotas. To clean up, create the namespace again and then "
+                "delete it",
                 name, counts[name],
             )  # fmt: skip
     _ORPHANED.set(sum(counts[name] for name in missing))

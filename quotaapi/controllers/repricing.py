@@ -33,7 +33,8 @@ from storage.interface import Event
 USER: Final = controller_user("repricing")
 
 _REPRICED = metrics.counter(
-    "quotaapi_shoots_repriced_total", "Shoots charged again after a change of prices."
+    "quotaapi_shoots_repriced_total",
+    "Number of Shoots whose cost was recomputed after a price change.",
 )
 
 

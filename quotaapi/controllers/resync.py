@@ -45,13 +45,15 @@ PASSES: Final = 5
 
 _LEDGER_DRIFT = metrics.counter(
     "quotaapi_ledger_drift_total",
-    "Balances that a resync found wrong. 0 unless something else writes to etcd.",
+    "Number of incorrect balances found by resyncs. It stays at 0 unless something else writes to etcd.",
     stability="BETA",
 )
 _LEDGER_REPAIRED = metrics.counter(
-    "quotaapi_ledger_repaired_total", "Balances that a resync repaired."
+    "quotaapi_ledger_repaired_total", "Number of balances repaired by resyncs."
 )
-_RESYNCS = metrics.counter("quotaapi_resync_rounds_total", "Resyncs of all balances.")
+_RESYNCS = metrics.counter(
+    "quotaapi_resync_rounds_total", "Number of times that all balances were resynced."
+)
 
 
 def resync(context: ControllerContext, interval_seconds: float) -> Controller:

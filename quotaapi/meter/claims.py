@@ -178,7 +178,7 @@ class ClaimStore:
         if await self.get(key) != claim:
             raise Outdated
         raise ClaimRefused(
-            f"its QuotaClaim {self._name(key)} is being deleted, and waits for the finalizers "
+            f"its QuotaClaim {self._name(key)} is being deleted and is waiting for the finalizers "
             f"{', '.join(claim.finalizers)}: try again when it is gone, or choose another name"
         )
 
@@ -241,7 +241,9 @@ class ClaimStore:
         if self._settings.shoot:
             if self._shoot is None:
                 shoot = Key(*self._settings.shoot)
-                raise ClaimRefused(f"this cluster is charged with the Shoot {shoot}, which is gone")
+                raise ClaimRefused(
+                    f"this cluster belongs to the Shoot {shoot}, which no longer exists"
+                )
             kind, name = binding_of(self._shoot)
             spec["secretBindingRef"] = {"kind": kind, "name": name}
             spec["shootRef"] = {field: self._shoot["metadata"][field] for field in ("name", "uid")}
@@ -277,15 +279,15 @@ def _meaning(error: Refused, namespace: str) -> Outdated | ClaimRefused:
     """Returns the error to raise if the server has refused a write of a claim in `namespace`."""
     if isinstance(error, NotFound) and error.details.get("kind") == "namespaces":
         return ClaimRefused(
-            f'the quota server has no namespace "{error.details["name"]}", in which objects of '
-            "this namespace are charged: create it there"
+            f'the quota server has no namespace "{error.details["name"]}" in which to store the '
+            "claim: create the namespace there"
         )
     # An admission webhook or policy can deny a write with any status code. Trying again would not help then.
     is_about_claim = error.details.get("kind") in (QUOTA_CLAIM.plural, QUOTA_CLAIM.kind)
     if isinstance(error, Conflict | NotFound) and is_about_claim:
         return Outdated()
     why = refusal_message(shortages_of(error.causes), objections_of(error.causes), namespace)
-    why = why or f"the quota server refuses its QuotaClaim: {error.message}"
+    why = why or f"the quota server refused its QuotaClaim: {error.message}"
     return ClaimRefused(why, error.causes if isinstance(error, Forbidden) else ())
 
 

@@ -34,8 +34,8 @@ LONGEST_PAUSE_SECONDS: Final = 15.0
 
 _SYNCS: Final = metrics.counter(
     "quotaapi_meter_syncs_total",
-    "Comparisons of a claim with its object in the cluster, by what came of them: `written`, "
-    "`released`, `unchanged`, `conflict`, `refused` or `error`.",
+    "Number of times that a claim was compared with its object in the cluster, by result: "
+    "`written`, `released`, `unchanged`, `conflict`, `refused` or `error`.",
     ("meter", "result"),
 )
 

@@ -171,7 +171,11 @@ class Evaluator:
         # Tenants write these objects. One that trips the pricer must not stop the meter for all.
         except Exception:  # noqa: BLE001
             _log.exception("cannot price %s", key_of(obj))
-            price, problem, used = Price({}), "the meter has failed; its log says why", frozenset()
+            price, problem, used = (
+                Price({}),
+                "internal error in the meter; see its log for details",
+                frozenset(),
+            )
         references = tuple((key, _version(lookup(key))) for key in sorted(used))
         attribution = attribution_of(obj, self._labels)
         is_final = not problem and self._pricer.is_final(obj)

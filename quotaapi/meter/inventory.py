@@ -32,8 +32,9 @@ _RELEASE_MARGIN: Final = 1.1
 """A claim is released a little after its hold. Until then its create must count as pending."""
 
 _GRANT: Final = (
-    ": grant the meter list and watch; if it is installed in the cluster, by a ClusterRole with the "
-    'label quota.garden.sapcloud.io/aggregate-to-meter: "true"'
+    ": give the meter permission to list and watch this resource; if the meter runs in the "
+    "cluster, create a ClusterRole with the label quota.garden.sapcloud.io/aggregate-to-meter: "
+    '"true"'
 )
 
 

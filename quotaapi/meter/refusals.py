@@ -35,7 +35,9 @@ def forbidden(
 
 def unavailable(why: object) -> StatusError:
     """Returns a 503. It has no Retry-After, or client-go would silently try ten times."""
-    return StatusError(503, "ServiceUnavailable", f"the quotas cannot be checked, try again: {why}")
+    return StatusError(
+        503, "ServiceUnavailable", f"unable to check quotas, please try again: {why}"
+    )
 
 
 def gate_event(meter: str, request: Object, response: Object) -> ClusterEvent | None:
@@ -65,8 +67,8 @@ def too_many_pending(inventory: Inventory, key: Key) -> StatusError:
     settings = inventory.context.settings
     why = (
         f"{settings.max_pending} {inventory.name} were admitted in the namespace "
-        f"{go_quote(key.namespace)} but do not exist, and each holds room on its quotas for "
-        f"{settings.hold_seconds:g} s: find out what else refuses them, and try again later"
+        f"{go_quote(key.namespace)} but never created, and each one reserves quota for "
+        f"{settings.hold_seconds:g} s: check what else is refusing them, and try again later"
     )
     return _temporary(inventory, key, "of pending creates", why)
 
@@ -74,10 +76,10 @@ def too_many_pending(inventory: Inventory, key: Key) -> StatusError:
 def refused_elsewhere(inventory: Inventory, key: Key, owner: Workload, earlier: str) -> StatusError:
     """Returns the refusal of a create because an `earlier` create of its owner was admitted, but has not landed."""
     why = (
-        f"something else has refused {go_quote(earlier)} of the same {owner.kind} {owner.name}, "
-        "such as a ResourceQuota or another webhook: look for that error in the earlier events. "
-        "The next attempt is checked when that create no longer holds room, "
-        f"after about {inventory.context.settings.hold_seconds:g} s"
+        f"{go_quote(earlier)} of the same {owner.kind} {owner.name} was refused by something "
+        "else, such as a ResourceQuota or another webhook: look for that error in earlier events. "
+        "The next attempt will be checked once that reservation expires, in about "
+        f"{inventory.context.settings.hold_seconds:g} s"
     )
     return _temporary(inventory, key, "of pending creates", why)
 
@@ -85,8 +87,8 @@ def refused_elsewhere(inventory: Inventory, key: Key, owner: Workload, earlier: 
 def backlog(inventory: Inventory, key: Key, meter: str) -> StatusError:
     """Returns the refusal of a write while the Meter named `meter` has a backlog."""
     why = (
-        f"existing {meter} under the quotas of this namespace are still being charged, so it is not "
-        "known how much room is left: try again shortly"
+        f"the existing {meter} under this namespace's quotas are still being counted, so the "
+        "remaining quota is not known yet: try again shortly"
     )
     return _temporary(inventory, key, "for now", why)
 
@@ -105,8 +107,8 @@ def explained(
     pending = [it for it in shortages_of(refusal.causes) if _is_pending(it, inventory, key, others)]
     if pending and len(pending) == len(refusal.causes):
         why += (
-            "; only pending writes are in the way: if they do not land, their room is free within "
-            f"{inventory.context.settings.hold_seconds:g} s"
+            "; this would fit without the quota that is reserved for other recent API requests: "
+            f"if they fail, it is released within {inventory.context.settings.hold_seconds:g} s"
         )
     return forbidden(inventory, key, why, refusal.causes)
 

@@ -45,16 +45,19 @@ PATIENCE_SECONDS: Final = 15.0
 """The time for which a replica that is not ready itself trusts a stored `Ready`, unless it finds a backlog."""
 
 _READY: Final = metrics.gauge(
-    "quotaapi_meter_ready", "1 if this replica finds a Meter ready in its cluster.", ("meter",)
+    "quotaapi_meter_ready",
+    "1 if this replica considers the Meter ready in its cluster.",
+    ("meter",),
 )
 _OBJECTS: Final = metrics.gauge(
     "quotaapi_meter_objects",
-    "The metered objects that are `priced`, and those that are `unpriced`.",
+    "Number of metered objects, by whether they are `priced` or `unpriced`.",
     ("meter", "state"),
 )
 _PENDING: Final = metrics.gauge(
     "quotaapi_meter_pending_claims",
-    "Claims that hold room for a write which was admitted, but has not been seen in the cluster.",
+    "Number of claims that reserve quota for an API request that was admitted, but whose result "
+    "has not appeared in the cluster yet.",
     ("meter",),
 )
 
@@ -67,12 +70,14 @@ class Readiness(NamedTuple):
     message: str
 
 
-_CHARGED: Final = Readiness(True, "Charged", "all objects that exist are charged")
-_OBSERVING: Final = Readiness(True, OBSERVING, "the meter runs with --observe, and refuses nothing")
-_EMERGENCY: Final = Readiness(
-    False, EMERGENCY_SWITCH, "the emergency switch is on, so the meter refuses nothing"
+_CHARGED: Final = Readiness(True, "Charged", "all existing objects have been counted")
+_OBSERVING: Final = Readiness(
+    True, OBSERVING, "the meter runs with --observe, so it does not enforce quotas"
 )
-_CHARGING: Final = Readiness(False, "Charging", "the objects that exist are being charged")
+_EMERGENCY: Final = Readiness(
+    False, EMERGENCY_SWITCH, "the emergency switch is on, so the meter does not enforce quotas"
+)
+_CHARGING: Final = Readiness(False, "Charging", "the existing objects are being counted")
 _WITHOUT_NODES: Final = (
     "; a deleted pod stops counting after its grace period even if it is still running, because the "
     "meter may not list and watch nodes"
@@ -145,7 +150,7 @@ class Reporter:
             return Readiness(False, "NotWatching", inventory.fault)
         if self._refused:
             key = min(self._refused)
-            return Readiness(False, "NotCharged", f"{key} cannot be charged: {self._refused[key]}")
+            return Readiness(False, "NotCharged", f"{key} cannot be counted: {self._refused[key]}")
         if has_webhook and self._in_force_since == math.inf:
             why = self._webhook_fault or "the webhook is being installed"
             return Readiness(False, "WebhookNotInForce", why)
@@ -158,8 +163,8 @@ class Reporter:
             return ready
         if has_webhook and time.monotonic() < self._in_force_since + self._settings.hold_seconds:
             why = (
-                "the webhook is in force, but writes that began before may land for "
-                f"{self._settings.hold_seconds:g} s"
+                "the webhook is active, but API requests that started earlier can still complete "
+                f"for up to {self._settings.hold_seconds:g} s"
             )
             return Readiness(False, "EarlierWrites", why)
         keys = inventory.changes.unsettled() if self._uncharged is None else self._uncharged

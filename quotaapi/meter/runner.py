@@ -18,13 +18,13 @@ from quotaapi.meter.keys import ApiResource
 from quotaapi.meter.reporter import Readiness, Reporter
 
 _NO_NAMESPACES: Final = Readiness(
-    True, SKIPPED, "a resource without namespaces is metered only with --shoot"
+    True, SKIPPED, "cluster-scoped resources are metered only with --shoot"
 )
 _ABSENT: Final = Readiness(
     True,
     SKIPPED,
-    "the cluster does not have this resource: install it, or name the Meter as "
-    "`kubectl api-resources -o name` lists it",
+    "the cluster does not have this resource: install it, or give the Meter the name shown by "
+    "`kubectl api-resources -o name`",
 )
 
 
@@ -97,6 +97,8 @@ def absence(resource: ApiResource, served: GroupResources) -> Readiness | None:
         if resource.plural in aliases:
             name = meter_name(resource.group, each["name"])
             return Readiness(
-                False, "WrongName", f"a Meter has the resource's plural: name it {name}"
+                False,
+                "WrongName",
+                f"a Meter must be named after the resource's plural: name it {name}",
             )
     return _ABSENT

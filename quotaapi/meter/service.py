@@ -29,7 +29,7 @@ _REVIEW: Final = {"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview"
 
 _EMERGENCY: Final = metrics.gauge(
     "quotaapi_meter_emergency_switch",
-    "1 while the emergency switch of the meter's cluster is on, so that nothing is refused.",
+    "1 while the emergency switch is on in the meter's cluster, so that quotas are not enforced.",
 )
 
 
@@ -138,7 +138,9 @@ class MeterService:
         """
         is_on = is_on and not self._settings.shoot
         if is_on != self._context.is_emergency:
-            _log.warning("the emergency switch is %s", "on: nothing is refused" if is_on else "off")
+            _log.warning(
+                "the emergency switch is %s", "on: quotas are not enforced" if is_on else "off"
+            )
             self._context.is_emergency = is_on
             self._outdated.set()
         _EMERGENCY.set(is_on)

@@ -47,13 +47,13 @@ _RESENDS: Final = 6
 
 _REVIEWS: Final = metrics.counter(
     "quotaapi_meter_reviews_total",
-    "Writes that the meter has judged, by the result: `admitted`, `warned` (the action Warn admitted "
-    "what Deny would refuse), `refused` or `error`.",
+    "Number of API requests that the meter has reviewed, by result: `admitted`, `warned` "
+    "(admitted only because the action is Warn), `refused` or `error`.",
     ("meter", "result"),
 )
 _REVIEW_SECONDS: Final = metrics.histogram(
     "quotaapi_meter_review_duration_seconds",
-    "The time that the meter takes to judge a write.",
+    "Time that the meter takes to review an API request, in seconds.",
     ("meter",),
     buckets=metrics.REQUEST_SECONDS,
 )
@@ -112,7 +112,7 @@ class Webhook:
             async with asyncio.timeout(DEADLINE_SECONDS):
                 return await self._judge(inventory, request)
         except TimeoutError:
-            raise refusals.unavailable(f"no answer within {DEADLINE_SECONDS:g} s") from None
+            raise refusals.unavailable(f"no response within {DEADLINE_SECONDS:g} s") from None
         except KubeError as error:
             raise refusals.unavailable(error) from None
 
@@ -173,7 +173,7 @@ class Webhook:
         if behind:
             raise refusals.backlog(inventory, key, behind)
         if is_cut_off:
-            raise refusals.unavailable(claims.fault or "the meter is listing its claims again")
+            raise refusals.unavailable(claims.fault or "the meter is reloading its claims")
 
     def _meter_with_backlog(self, namespace: str, amounts: Usage) -> str:
         """Returns a Meter whose backlog may belong on a quota of the namespace, or an empty string."""
@@ -322,10 +322,12 @@ def _after_refusal(inventory: Inventory, error: StatusError) -> tuple[Object, st
     """Applies the Meter's action and failurePolicy. Returns the response, and the result to count."""
     is_outage = error.code >= 500
     if inventory.action == WARN:
-        warning = f"admitted only because of the action Warn: {error}"
+        warning = f"admitted only because the Meter's action is Warn: {error}"
         return _admitted([warning]), "error" if is_outage else "warned"
     if is_outage and not inventory.fails_closed:
-        return _admitted([f"admitted only because of the failurePolicy Ignore: {error}"]), "error"
+        return _admitted(
+            [f"admitted only because the Meter's failurePolicy is Ignore: {error}"]
+        ), "error"
     return _refused(error), "error" if is_outage else "refused"
 
 

@@ -63,7 +63,7 @@ _QUIET_SECONDS: Final = 60.0
 
 _REFUSALS = metrics.counter(
     "quotaapi_controller_admission_refusals_total",
-    "Writes of controllers that an admission plugin refused. They are retried.",
+    "Number of changes by controllers that an admission plugin refused. The controllers retry them.",
     ("user",),
 )
 
@@ -81,7 +81,7 @@ class ControllerRefusals:
             self._warned[user] = None
             what = f"{attributes.resource.kind} {attributes.namespace}/{attributes.name}"
             _log.warning(
-                "admission blocks the controller %s: %s of %s: %s",
+                "admission is blocking the controller %s: %s of %s: %s",
                 user,
                 attributes.operation,
                 what,

@@ -26,16 +26,16 @@ OPTIONAL_PLUGINS: Final = (
 """The admission plugins that --disable-admission-plugins accepts. All are on by default."""
 
 REQUIRED_PLUGINS: Final[Mapping[str, str]] = {
-    "ChildQuotas": "whoever may divide a quota could store any number of children",
-    "ClaimOwners": "a meter would keep creating the claims that the server releases",
-    "ClaimRights": "a claimant could free what still exists in a cluster",
+    "ChildQuotas": "without it, department admins could create any number of child quotas",
+    "ClaimOwners": "without it, a meter would keep recreating the claims that the server releases",
+    "ClaimRights": "without it, users could release the quota of objects that still exist in a cluster",
     "EvictionRights": "anyone who may write a quota could get pods evicted",
-    "ExpirationAnnotation": "clusters would outlive what their quotas allow",
-    "NamespaceSelectors": "any sponsor could block any namespace",
-    "QuotaAdmission": "it stores every object together with its charge",
-    "QuotaRequests": "requests could be granted without the right to approve them",
-    "ReferenceManager": "projects could use the quotas and secrets of others",
-    "SharedGrants": "one project could take away what others rely on",
+    "ExpirationAnnotation": "without it, clusters would live longer than their quotas allow",
+    "NamespaceSelectors": "without it, any quota owner could block any namespace",
+    "QuotaAdmission": "it stores every object together with its usage",
+    "QuotaRequests": "without it, users could grant quota requests that they are not allowed to approve",
+    "ReferenceManager": "without it, users could use the quotas and secrets of other namespaces",
+    "SharedGrants": "without it, one namespace could delete a grant that others rely on",
 }
 """The plugins that cannot be disabled, each with the reason."""
 
@@ -74,6 +74,4 @@ def validate_plugins(config: QuotaConfig) -> None:
                 f"admission plugin {name} cannot be disabled: {REQUIRED_PLUGINS[name]}"
             )
         if name in enabled:
-            raise ConfigError(
-                f"admission plugin {name} is disabled, but another option asks for it"
-            )
+            raise ConfigError(f"admission plugin {name} is disabled, but another flag requires it")

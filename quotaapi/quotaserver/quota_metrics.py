@@ -26,7 +26,8 @@ from storage.interface import Reader
 _LABELS = ("quota_namespace", "quota", "project", "metric")
 _USED = metrics.sampled(
     "quotaapi_quota_used",
-    "Usage of a quota. `project` is set for scope `project`. All replicas report the same: use `max by`.",
+    "Current usage of a quota. For scope `project`, the `project` label is the namespace. All "
+    "replicas report the same value, so aggregate with `max by`.",
     _LABELS,
     stability="BETA",
 )
@@ -35,18 +36,20 @@ _HARD = metrics.sampled(
 )
 _BUDGET_SPENT = metrics.sampled(
     "quotaapi_quota_budget_spent",
-    "What is spent of a budget in its present period: the metric (sizes in bytes) times hours, or money for `cost`.",
+    "Spending against a budget in its current period: the metric (sizes in bytes) multiplied by "
+    "hours, or money for `cost`.",
     _LABELS,
 )
 _BUDGET_HARD = metrics.sampled(
     "quotaapi_quota_budget_hard", "Budgets of a quota, including grants.", _LABELS
 )
 _BUDGET_RATE = metrics.sampled(
-    "quotaapi_quota_budget_rate", "What is spent of a budget per hour.", _LABELS
+    "quotaapi_quota_budget_rate", "Current spending per hour against a budget.", _LABELS
 )
 _BUDGET_RUNS_OUT = metrics.sampled(
     "quotaapi_quota_budget_runs_out_timestamp_seconds",
-    "When a budget runs out at the present rate. Omitted if it lasts until it renews, or is spent already.",
+    "Time at which a budget will run out at the current rate. Omitted if it will last until it "
+    "renews, or is already spent.",
     _LABELS,
 )
 _BUDGET_PERIOD = metrics.sampled(
@@ -62,32 +65,36 @@ _WARN_RATIO = metrics.sampled(
 )
 _INFO = metrics.sampled(
     "quotaapi_quota_info",
-    "1 for each quota. `contact` is its `spec.contact`, or empty if that has unprintable characters.",
+    "Always 1, for each quota. The `contact` label is the quota's `spec.contact`, or empty if "
+    "that contains unprintable characters.",
     ("quota_namespace", "quota", "contact"),
 )
 _PENDING = metrics.sampled(
     "quotaapi_quota_pending_requests",
-    "The QuotaRequests of a project that wait for a decision. Omitted if there are none.",
+    "Number of a namespace's QuotaRequests that are waiting for approval. Omitted if there are none.",
     ("quota_namespace", "quota", "project"),
 )
 _READY = metrics.sampled(
     "quotaapi_quota_ready",
-    "1 if all namespaces follow the selector of a quota, otherwise 0. Quotas without a selector are omitted.",
+    "1 if the quota's selector has been applied to all namespaces, otherwise 0. Quotas without a "
+    "selector are omitted.",
     ("quota_namespace", "quota"),
 )
 _ENFORCED = metrics.sampled(
     "quotaapi_quota_enforced",
-    "1 if the condition `Enforced` of a quota is True, otherwise 0. Quotas without a selector, without limits or with `action: Warn` are omitted.",
+    "1 if the quota's `Enforced` condition is True, otherwise 0. Quotas without a selector, "
+    "without limits or with `action: Warn` are omitted.",
     ("quota_namespace", "quota"),
 )
 _OMITTING = metrics.sampled(
     "quotaapi_quota_omitting_bindings",
-    "Bindings that omit a quota of scope `secret` which other bindings of their secret name.",
+    "Number of bindings that omit a quota of scope `secret`, although other bindings of the same "
+    "secret refer to it.",
     ("quota_namespace", "quota"),
 )
 _LEFT_OUT = metrics.sampled(
     "quotaapi_quotas_left_out",
-    "Quotas of scope `project` that are omitted because of `--metrics-per-project`.",
+    "Number of quotas of scope `project` that are omitted because of `--metrics-per-project`.",
 )
 
 

@@ -45,8 +45,8 @@ class GuardedClaimKind(ClaimKind):
             and _reserves(claim, attributes.old)
         ):
             raise errors.service_unavailable(
-                "etcd may have been restored from a backup, and the meters need a few seconds "
-                "to charge the existing objects again"
+                "etcd may have been restored from a backup, and the meters need a few seconds to "
+                "count the existing objects again"
             )
         return super().objections(attributes, claim, cost, accounts)
 

@@ -67,7 +67,7 @@ _REPORT_VIEWS = 10_000
 
 _QUEUE_DEPTH = metrics.sampled(
     "workqueue_depth",
-    "Writes that wait for a batch of quota admission.",
+    "Number of API requests that are waiting for a quota admission batch.",
     ("name",),
     stability="BETA",
 )

@@ -119,7 +119,7 @@ def test_helm_adds_a_quota_to_a_binding_in_use_in_two_upgrades(
     (sponsor.folder / "chart/templates/sponsor.yaml").write_text(template)
     create, bind = sponsor.commands("helm-second-quota")
 
-    assert "a binding that is in use cannot wait" in sponsor.run(bind, status=1)
+    assert "a binding that is in use cannot refer to a missing quota" in sponsor.run(bind, status=1)
     assert remaining(cluster, namespace) == [CROSS, "Quota", "Shoot"]
     sponsor.run(create)
     sponsor.run(bind)
@@ -143,7 +143,7 @@ def test_kubectl_deletes_the_file_that_it_applied(cluster: RealCluster, sponsor:
 
     told = sponsor.run(sponsor.commands("prune")[1])
 
-    assert f"Quota {namespace}/quota stays in force" in told
+    assert f"Quota {namespace}/quota stays in effect" in told
     assert remaining(cluster, namespace) == []
 
 
@@ -230,7 +230,9 @@ def test_flux_applies_the_sponsors_set_and_then_the_members(
     apply(small)
     assert apply(*sponsors_set(namespace), small).count(" unchanged\n") == 4
 
-    assert "in use cannot wait" in apply(*with_share(namespace, bound=True), status=1)
+    assert "in use cannot refer to a missing quota" in apply(
+        *with_share(namespace, bound=True), status=1
+    )
     apply(*with_share(namespace, bound=False))
     apply(*with_share(namespace, bound=True))
     apply(*sponsors_set(namespace))

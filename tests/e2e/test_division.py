@@ -126,7 +126,7 @@ def test_a_department_admin_divides_her_quota_and_reaches_nothing_beyond_it(
 
     students = company.child("students", 2, scope="project")
     assert "add up" not in company.divide(company.child("vision", 40), students)
-    assert f"{GPU}=82, but it has only 64" in company.divide(company.child("speech", 40))
+    assert f"{GPU}=82, but the parent has only 64" in company.divide(company.child("speech", 40))
     assert company.claims("vision", 40) == company.claims("shop", 50) == ""
     assert "exceeded quota: vision" in company.claims("vision", 1)
     assert "exceeded quota: students" in company.claims("students", 3)
@@ -205,7 +205,7 @@ def assert_she_cannot_raise_or_leave_her_quota(company: Company) -> None:
     company.asks("speech", company.home, "speech", 100)
     company.asks("vision", company.platform, "research", 100)
     assert grant("speech").returncode == 0
-    assert "cannot decide" in refusal(grant("vision"))
+    assert "cannot approve or deny" in refusal(grant("vision"))
     assert "exceeded quota: research" in company.claims("speech", 19)
 
     def patch(namespace: str, name: str, spec: Object) -> str:
@@ -240,7 +240,7 @@ def assert_refusals_tell_nothing_of_others(company: Company) -> None:
         )
 
     assert as_child_of("sales") == as_child_of("nothing")
-    assert "needs the verb divide" in as_child_of("sales")
+    assert "requires the divide verb" in as_child_of("sales")
 
     each = company.child("shop", 60, scope="project", parent=f"{company.platform}/sales")
     each["metadata"]["namespace"], each["spec"]["namespaceSelector"] = company.named("shop"), {}
@@ -250,7 +250,7 @@ def assert_refusals_tell_nothing_of_others(company: Company) -> None:
     )
     company.asks("shop", company.named("shop"), "shop", 7)
     assert decision_on("request") == decision_on("nothing")
-    assert "cannot decide" in decision_on("request")
+    assert "cannot approve or deny" in decision_on("request")
     for path in (
         f"{company.platform}/quotas/sales/usage",
         f"{company.named('shop')}/quotarequests",

@@ -155,8 +155,12 @@ async def test_writes_that_do_not_land_hold_room_once_for_each_name_and_in_bound
     await until(lambda: is_refused(a_pod("db", first), "exceeded quota of pending creates: 1 pods"))
     large = a_pod("web", first, {"cpu": "3"})
     assert await ask(service, large) == ""
-    await until(lambda: is_refused(a_pod("web", second, {"cpu": "4"}), "only pending writes"))
-    assert "only pending" not in await ask(service, a_pod("web", second, {"cpu": "5"}))
+    await until(
+        lambda: is_refused(
+            a_pod("web", second, {"cpu": "4"}), "would fit without the quota that is reserved"
+        )
+    )
+    assert "would fit without" not in await ask(service, a_pod("web", second, {"cpu": "5"}))
     assert 'has no namespace "elsewhere"' in await ask(service, a_pod("web", "elsewhere"))
 
 

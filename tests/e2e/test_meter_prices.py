@@ -31,7 +31,9 @@ def test_a_meter_that_may_not_read_nodes_says_so(cluster: RealCluster, metering:
 
     cluster.apply(team.meter(prices=[CPU | {"nodeLabels": {"pool": "spot"}}, CPU]))
     cluster.wait(
-        lambda: any("grant the meter" in it["message"] for it in metering.conditions("pods"))
+        lambda: any(
+            "give the meter permission" in it["message"] for it in metering.conditions("pods")
+        )
     )
     [condition] = metering.conditions("pods")
     assert (condition["status"], condition["reason"]) == ("False", "NotWatching")

@@ -139,7 +139,7 @@ def test_a_webhook_that_kube_apiserver_cannot_reach_is_not_in_force(cluster, met
 
     cluster.wait(lambda: "connection refused" in str(cluster.get("meter", "pods")["status"]))
     assert [each["reason"] for each in metering.conditions("pods")] == ["WebhookNotInForce"]
-    assert "the webhook is not in force" in meter.log()
+    assert "the webhook is not active" in meter.log()
 
 
 @pytest.mark.slow

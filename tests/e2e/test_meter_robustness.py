@@ -69,7 +69,7 @@ async def test_a_deployment_that_a_resource_quota_refuses_leaves_room_for_its_si
         pod = a_pod(f"gpu-{number}", sibling)
         with_gpu(pod["spec"])
         assert (await create_pod(api, pod)).status == 201
-    assert "something else has refused" in "".join(await failures(api, stuck))
+    assert "was refused by something else" in "".join(await failures(api, stuck))
 
 
 async def test_a_deployment_of_200_replicas_that_fit_starts_without_a_refusal(

@@ -122,7 +122,7 @@ def test_a_shared_grant_outlasts_a_members_delete_and_ends_with_its_namespace(
     assert "created" in create(cluster, request, who)
     assert decide(cluster, cluster.admin, team) == ""
     refused = cluster.kubectl("delete", "qreq", "request", "-n", team, config=who, check=False)
-    assert "this needs the verb approve" in refusal(refused)
+    assert "this requires the approve verb" in refusal(refused)
     assert limit() == "7"
 
     cluster.kubectl("delete", "namespace", team, "--wait=false")
@@ -159,7 +159,9 @@ def test_a_decision_needs_the_verb_approve_on_the_quota(cluster, namespace, proj
         cluster, who, "update", f"quotarequests.{GROUP}", "--subresource=approval", "-n", mine
     )
 
-    assert f"cannot decide about quota {namespace}/share" in decide(cluster, who, mine)
+    assert f"cannot approve or deny requests for quota {namespace}/share" in decide(
+        cluster, who, mine
+    )
 
     cluster.kubectl("create", "role", "approve-quotas", "-n", namespace, "--verb=approve",
                     f"--resource=quotas.{GROUP}")  # fmt: skip

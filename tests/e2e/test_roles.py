@@ -232,7 +232,7 @@ def test_the_role_edit_can_neither_pad_a_shoot_nor_remove_a_protected_finalizer(
     padding = encode({"metadata": {"annotations": {"padding": "x" * 200_000}}})
     protect, release = (encode({"metadata": {"finalizers": left}}) for left in (["gardener"], None))
 
-    assert "project members may store at most 131072" in editor(*patch, stdin=padding)
+    assert "the maximum for non-administrators is 131072" in editor(*patch, stdin=padding)
     assert [sponsor(*patch, stdin=padding), sponsor(*patch, stdin=protect)] == ["", ""]
-    assert "update on shoots/finalizers" in editor(*patch, stdin=release)
+    assert "update verb on shoots/finalizers" in editor(*patch, stdin=release)
     assert sponsor(*patch, stdin=release) == ""

@@ -109,7 +109,7 @@ async def test_a_selector_needs_rights_in_all_namespaces_and_members_see_only_su
     quota = team.a_quota("shared", 2)
     patch = ("patch", "-n", team.home, f"{QUOTAS}/team", "--type=merge", "-p")
     everywhere = '{"spec": {"namespaceSelector": {"matchLabels": null}}}'
-    why = "this needs the verb update on quotas in all namespaces"
+    why = "this requires the update verb on quotas in all namespaces"
 
     created = cluster.kubectl("create", "-f", "-", stdin=encode(quota), config=sponsor, check=False)
     assert why in refusal(created)

@@ -331,7 +331,7 @@ def test_a_department_admin_divides_her_quota(start, institute, cluster) -> None
     admin.fill({"GPUs": "20"})
     admin.click("Continue")
     admin.sees("The whole has 8")
-    admin.sees("but it has only 8")
+    admin.sees("but the parent has only 8")
     admin.click("Create this quota")
 
     admin.sees("20 given away", ".tree")

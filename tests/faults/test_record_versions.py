@@ -64,7 +64,7 @@ async def test_a_record_in_a_newer_format_is_neither_misread_nor_overwritten(
                 answer = await request
                 assert answer.status == 503, answer
                 assert "in a format that this release of the server does not know" in answer.message
-            await until(lambda: "steps down" in server.log())
+            await until(lambda: "is stepping down" in server.log())
             assert await stored(etcd.endpoint, QUOTA) == newer
             assert not server.is_ready()
             assert "Traceback" not in server.log()

@@ -124,7 +124,7 @@ async def test_a_member_cannot_store_a_large_object(project: Project, kind: str)
     status, body = await project.create("member", padded(project.new(kind), MEMBER_BYTES[kind]))
 
     assert status == 413
-    assert f"project members may store at most {MEMBER_BYTES[kind]}" in body["message"]
+    assert f"the maximum for non-administrators is {MEMBER_BYTES[kind]}" in body["message"]
 
 
 @pytest.mark.parametrize("kind", ["QuotaRequest", "PrivateSecretBinding"])
@@ -132,7 +132,7 @@ async def test_nobody_can_store_a_megabyte_in_a_small_kind(project: Project, kin
     status, body = await project.create("operator", padded(project.new(kind), 1_000_000))
 
     assert status == 413
-    assert "at most 262144 are allowed" in body["message"]
+    assert "the maximum is 262144" in body["message"]
 
 
 @pytest.mark.parametrize("kind", MEMBER_BYTES)
@@ -145,7 +145,7 @@ async def test_members_get_exactly_the_allowed_number_of_objects(
 
     refusals = [body["message"] for status, body in answers if status != 201]
     assert len(refusals) == 8 - MAX_OBJECTS
-    assert all(f"members may store at most {MAX_OBJECTS}: delete some" in text for text in refusals)
+    assert all(f"non-administrators is {MAX_OBJECTS}: delete some" in text for text in refusals)
     assert (await project.create("operator", project.new(kind)))[0] == 201
 
 
@@ -215,7 +215,7 @@ async def test_only_who_may_update_finalizers_removes_a_protected_one(
     assert (await project.patch("member", shoot, only_protected))[0] == 200
     status, body = await project.patch("member", shoot, none)
     assert status == 403
-    assert "this needs the verb update on shoots/finalizers" in body["message"]
+    assert "this requires the update verb on shoots/finalizers" in body["message"]
     asked = cluster.reviewed[-1]["resourceAttributes"]
     assert (asked["verb"], asked["resource"], asked["subresource"]) == (
         "update",
@@ -255,7 +255,7 @@ async def test_a_member_cannot_store_thousands_of_labels(project: Project) -> No
     status, body = await project.patch("member", shoot, {"metadata": {"labels": {"more": ""}}})
 
     assert status == 413
-    assert "has 101 labels, but project members may store at most 100" in body["message"]
+    assert "has 101 labels, but the maximum for non-administrators is 100" in body["message"]
     assert (await project.patch("operator", shoot, {"metadata": {"labels": {"a": ""}}}))[0] == 200
     assert (await project.patch("member", shoot, annotated("note", "no more labels")))[0] == 200
 

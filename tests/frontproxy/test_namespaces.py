@@ -172,7 +172,7 @@ async def test_the_leader_reports_objects_of_a_namespace_until_it_exists_again(
 
         cluster.remove_namespace(namespace)
         await until(lambda: counts(2), in_thread=True)
-        assert f"namespace {namespace} does not exist, but has 2 objects" in leader.log()
+        assert f"namespace {namespace} does not exist but still has 2 objects" in leader.log()
 
         cluster.add_namespace(namespace)
         await until(lambda: counts(0), in_thread=True)

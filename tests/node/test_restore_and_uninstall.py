@@ -72,7 +72,7 @@ def test_the_emergency_switch_admits_pods_while_etcd_is_down(node: Node, team: T
     try:
         members = "--selector=app.kubernetes.io/name=quotaapi-etcd"
         node.kubectl("wait", OURS, "pods", members, "--for=delete", TIMEOUT)
-        assert "cannot be checked" in team.create_pod("refused", pod_spec()).stderr
+        assert "unable to check quotas" in team.create_pod("refused", pod_spec()).stderr
 
         began = time.monotonic()
         node.shell(example("docs/operations.md", "emergency-on"))

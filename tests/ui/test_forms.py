@@ -188,7 +188,7 @@ def test_a_team_asks_for_more_of_a_shared_quota_and_cannot_withdraw_the_grant(
     assert "Withdraw" not in Reader(site.url, user, f"/requests/{team}/{name}").text()
     page = Reader(site.url, user, f"/requests/{team}/{name}/withdraw")
     page.press("Withdraw the request")
-    assert "this needs the verb approve" in page.text()
+    assert "this requires the approve verb" in page.text()
 
 
 def test_a_sponsor_without_rights_in_the_project_reads_the_same_in_page_and_plugin(

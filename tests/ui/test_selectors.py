@@ -53,10 +53,10 @@ def test_a_sponsor_creates_a_quota_with_a_selector_and_sees_who_uses_it(
     browser.fill({"Metric 1": LICENSES, "Limit 1": "5"})
     browser.press("Continue")
     browser.sees(f"It selects 1 namespace: {team}.")
-    browser.sees("Warning: the quota is not enforced: no Meter charges requests.cpu")
+    browser.sees("Warning: the quota is not enforced: no Meter counts requests.cpu")
 
     browser.press("Create this quota")
-    browser.sees("This quota is not enforced: no Meter charges requests.cpu")
+    browser.sees("This quota is not enforced: no Meter counts requests.cpu")
     assert "in force" not in browser.text()
     site.have(a_claim("build-4711", {LICENSES: "2"}, namespace=team, binding=None))
 
@@ -133,7 +133,7 @@ def test_a_part_is_made_from_the_page_of_its_quota_and_shown_in_the_tree(site, t
     assert page.hint(LICENSES) == "The whole has 5."
     page.fill({"Name": "part", "Namespace": head, LABELS: "*", LICENSES: "7"})
     page.press("Continue")
-    assert f"add up to {LICENSES}=7, but it has only 5" in page.text()
+    assert f"add up to {LICENSES}=7, but the parent has only 5" in page.text()
     page.press("Create this quota")
 
     wait_until(
@@ -161,10 +161,10 @@ def test_the_server_warns_before_a_grant_overcommits_a_parent_and_before_it_is_d
     site.have(request)
 
     page = Reader(site.url, SPONSOR, f"/requests/{team}/more")
-    assert f"{LICENSES}=7, but it has only 5" in page.text()
+    assert f"{LICENSES}=7, but the parent has only 5" in page.text()
     page.fill({LICENSES: "2"})
     page.press("Grant")
-    assert f"{LICENSES}=6, but it has only 5" in page.text()
+    assert f"{LICENSES}=6, but the parent has only 5" in page.text()
     stored = site.api("GET", f"namespaces/{team}/quotarequests/more").json()
     assert stored["status"]["phase"] == "Pending"
     page.press("Confirm")
@@ -330,7 +330,7 @@ def test_a_member_sees_claims_and_what_is_left(site, browser, team) -> None:
 def test_a_member_is_told_that_a_quota_is_not_enforced(site, team, capsys) -> None:
     site.have(quota_of(team))
     member = site.user(f"view@{team}")
-    said = f"quota {team}/budget is not enforced: no Meter charges requests.cpu"
+    said = f"quota {team}/budget is not enforced: no Meter counts requests.cpu"
 
     assert said in Reader(site.url, member, f"/namespaces/{team}").text()
     start = Reader(site.url, member, f"/?namespace={team}").text()

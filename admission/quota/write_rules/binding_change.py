@@ -62,7 +62,7 @@ def no_machine_type_in_common(quotas: Sequence[QuotaView]) -> Iterator[str]:
         names = " and ".join(sorted(allowed))
         yield (
             f"quotas: spec.machineTypes of {names} contradict each other: no machine type is in "
-            "all of them, and every shoot of this binding will be refused"
+            "all of them, so every Shoot that uses this binding will be refused"
         )
 
 
@@ -134,7 +134,7 @@ class BindingChange(ObjectChange):
         raise InUseError(
             self._attributes,
             describe_users(ledger.count, noun, names),
-            meanwhile="admits nothing new",
+            meanwhile="accepts no new usage",
         )
 
     def _move(self, balances: Balances, *, enter: bool) -> None:
@@ -177,15 +177,19 @@ class BindingChange(ObjectChange):
             if quota is not None:
                 found.append(quota)
                 if quota.selects:
-                    why = f"the Quota {namespace}/{name} has a namespace selector, so no binding may name it"
+                    why = (
+                        f"the Quota {namespace}/{name} has a namespace selector, so a binding "
+                        "cannot refer to it"
+                    )
                     causes.append(field_errors.forbidden(path, why))
                 elif quota.terminating and key in self._added:
                     why = f"the Quota in namespace {field_errors.go_quote(namespace)} is being deleted"
                     causes.append(field_errors.not_found(path, name, why))
             elif balances.count_ledger(self._ledger).count:
                 why = (
-                    f"there is no Quota of this name in namespace {field_errors.go_quote(namespace)}; "
-                    "create it first, since a binding that is in use cannot wait for a quota"
+                    "there is no Quota of this name in namespace "
+                    f"{field_errors.go_quote(namespace)}; create it first, because a binding that "
+                    "is in use cannot refer to a missing quota"
                 )
                 causes.append(field_errors.not_found(path, name, why))
             elif allows_missing(self._obj):

@@ -104,8 +104,9 @@ class ChargePath:
         if selection is None or not selection.excess:
             return ""
         return (
-            f"{MAX_QUOTAS + selection.excess} quotas select namespace {self.namespace}, but at most "
-            f"{MAX_QUOTAS} can be enforced: ask the operator to change its labels or their selectors"
+            f"{MAX_QUOTAS + selection.excess} quotas select namespace {self.namespace}, but at "
+            f"most {MAX_QUOTAS} can be enforced: ask an administrator to change the namespace's "
+            "labels or the quotas' selectors"
         )
 
     def _open_namespace(self, balances: Balances) -> NamespaceLedger:

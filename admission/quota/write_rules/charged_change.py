@@ -173,7 +173,9 @@ class ChargedChange(ObjectChange):
             checked = self._attributes.relied_on.get(CHECKED_BINDINGS)
             if binding.allows_missing and isinstance(checked, set) and binding.uid not in checked:
                 raise errors.timeout(
-                    "the secret binding was created meanwhile; nothing was stored", 1
+                    "the secret binding was created while the request was being processed; "
+                    "nothing was stored",
+                    1,
                 )
 
     def _blocked(self, balances: Balances, *, needs_room: bool) -> str:
@@ -182,7 +184,7 @@ class ChargedChange(ObjectChange):
             binding = balances.binding(key)
             why = balances.targets(key).fault
             if needs_room and binding and binding.terminating:
-                why = "is being deleted, and admits no growth"
+                why = "is being deleted, so usage cannot increase"
             if why:
                 return f"its secret binding {split_object_key(key)[2]} {why}"
         return self.path.excess(balances) if needs_room else ""

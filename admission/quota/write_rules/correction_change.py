@@ -111,8 +111,9 @@ class CorrectionChange(ObjectChange):
             available = spent.get(metric, 0)
             if available + self._amounts[metric] < 0:
                 detail = (
-                    f"would take the spending of namespace {self._namespace} on {self._date} below zero; "
-                    f"including earlier corrections, you can subtract at most {decimal_text(available)}"
+                    f"would take the spending of namespace {self._namespace} on {self._date} "
+                    "below zero; after earlier corrections, you can subtract at most "
+                    f"{decimal_text(available)}"
                 )
                 if metric not in spent:
                     detail = (

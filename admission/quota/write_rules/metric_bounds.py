@@ -30,8 +30,9 @@ def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount])
     names = without_adjustments(dict.fromkeys(grown))
     if new := _beyond(MAX_PER_NAMESPACE, own, names):
         yield (
-            f"a namespace may use at most {MAX_PER_NAMESPACE} different metrics at a time, and this "
-            f"one has no room for {new}: delete claims, or use a metric that they use already"
+            f"a namespace can use at most {MAX_PER_NAMESPACE} different metrics at a time, so "
+            f"this one cannot add {new}: delete some claims, or use a metric that is already in "
+            "use"
         )
     for account in accounts:
         if account.total is not None and _beyond(MAX_PER_QUOTA, account.used, names):
@@ -39,8 +40,9 @@ def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount])
             limited = {limit.metric for limit in account.limits}
             if new := _beyond(MAX_PER_QUOTA, account.used, set(names) - limited):
                 yield (
-                    f"quota {quota.namespace}/{quota.name} counts at most {MAX_PER_QUOTA} different "
-                    f"metrics, and has no room for {new}: ask its sponsor to set a limit for it"
+                    f"quota {quota.namespace}/{quota.name} tracks at most {MAX_PER_QUOTA} "
+                    f"different metrics, so it cannot add {new}: ask the quota owner to set a "
+                    "limit for that metric"
                 )
 
 

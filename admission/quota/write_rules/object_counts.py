@@ -89,8 +89,9 @@ class CountLimits:
                 raise attributes.forbidden(exceeded_message(quota, [row]))
         if self.ceiling is not None and used >= self.ceiling:
             raise attributes.forbidden(
-                f"namespace {attributes.namespace} has {used} {attributes.resource.plural}, and project "
-                f"members may store at most {self.ceiling}: delete some, or ask the operator to raise "
+                f"namespace {attributes.namespace} already has {used} "
+                f"{attributes.resource.plural}, and the maximum for non-administrators is "
+                f"{self.ceiling}: delete some, or ask an administrator to raise "
                 "--max-objects-per-namespace"
             )
 

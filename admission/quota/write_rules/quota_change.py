@@ -113,7 +113,7 @@ class QuotaChange(ObjectChange):
         grants = self._reference_index.grants_of(namespace, name, MAX_NAMED_USERS)
         names = [*bindings, *(f"{grant} (QuotaRequest, ends with the quota)" for grant in grants)]
         noun = "object" if grants else "binding"
-        meanwhile = "stays" if selects else "stays in force"
+        meanwhile = "stays" if selects else "stays in effect"
         raise InUseError(self._attributes, describe_users(count, noun, names), meanwhile=meanwhile)
 
     def _store_quota(self, balances: Balances, obj: Object) -> None:

@@ -30,19 +30,19 @@ PROGRESSING: Final[Object] = {
 APPLIED: Final[Object] = {
     "status": "True",
     "reason": "SelectorApplied",
-    "message": "all namespaces follow the selector",
+    "message": "the selector has been applied to all namespaces",
 }
 NOT_JUDGED: Final[Object] = {
     "status": "Unknown",
     "reason": "Progressing",
-    "message": "the server has not yet checked the present spec",
+    "message": "the server has not checked the current spec yet",
 }
 
 # They name no quota: the readers of a child may know nothing about the ancestors of its parent.
 _DETACHMENTS: Final = {
-    Detachment.PARENT_NOT_FOUND: "spec.parentRef names no quota of scope shared",
-    Detachment.TOO_MANY_CHILDREN: f"its parent has {MAX_CHILDREN} older children, and may have no more",
-    Detachment.TOO_DEEP: f"a divided quota may have {MAX_DEPTH} levels, and its parent is on the last",
+    Detachment.PARENT_NOT_FOUND: "spec.parentRef does not refer to a quota of scope shared",
+    Detachment.TOO_MANY_CHILDREN: f"its parent already has {MAX_CHILDREN} older child quotas, which is the maximum",
+    Detachment.TOO_DEEP: f"a tree of quotas can have at most {MAX_DEPTH} levels, and its parent is on the last one",
     Detachment.PARENT_DETACHED: "its ancestors form a cycle, or one of them selects nothing",
 }
 
@@ -58,8 +58,8 @@ def too_many_quotas(namespaces: Sequence[str]) -> Object:
     return {
         "status": "False",
         "reason": "TooManyQuotas",
-        "message": f"more than {MAX_QUOTAS} quotas select these namespaces, so this one does not count "
-        f"them, and nothing in them can grow: {some_names(namespaces)}",
+        "message": f"more than {MAX_QUOTAS} quotas select these namespaces, so this quota does not count "
+        f"them, and their usage cannot increase: {some_names(namespaces)}",
     }
 
 

@@ -99,7 +99,7 @@ class LedgerRepair:
             usage.touched = True
             usage.grants = self._finding.grants
         elif self._finding.used or self._finding.grants:
-            raise InconsistentRecord(f"{self.key} counts on a quota that does not exist")
+            raise InconsistentRecord(f"{self.key} counts against a quota that does not exist")
         else:
             balances.stray_usage(self.key).touched = True
 

@@ -67,7 +67,7 @@ class RequestChange(ObjectChange):
         quota = balances.quota(self._quota)
         if self._after is None:
             if quota is None:
-                raise InconsistentRecord(f"quota of a grant is gone: {self._quota}")
+                raise InconsistentRecord(f"the quota of a grant does not exist: {self._quota}")
             return quota
         if quota is None:
             _, namespace, name = split_object_key(self._quota)
@@ -81,17 +81,20 @@ class RequestChange(ObjectChange):
         """Yields the reasons why the request cannot be granted on this quota."""
         where = f"quota {quota.namespace}/{quota.name}"
         if not quota.scope.is_requestable:
-            detail = f"{where} has scope {quota.scope.value}: only its owner can raise it"
+            detail = f"{where} has scope {quota.scope.value}, so only its owner can raise it"
             yield field_errors.forbidden(QUOTA_REF, detail)
         elif quota.terminating:
             yield field_errors.forbidden(QUOTA_REF, f"{where} is being deleted")
         elif self._before is None and len(self._ledger(balances, quota).grants) >= MAX_GRANTS:
-            detail = f"{where} has {MAX_GRANTS} grants already: take some back, and raise the quota itself"
+            detail = (
+                f"{where} already has {MAX_GRANTS} grants, which is the maximum: revoke some, and "
+                "raise the quota itself instead"
+            )
             yield field_errors.forbidden(QUOTA_REF, detail)
         elif quota.parent and self._is_too_large(self._ledger(balances, quota)):
             detail = (
-                f"the grants of {where} would take more than {MAX_CHILD_GRANT_BYTES} bytes, which is the "
-                "maximum for a child quota: take some back, and raise the quota itself"
+                f"the grants of {where} would take more than {MAX_CHILD_GRANT_BYTES} bytes, which "
+                "is the maximum for a child quota: revoke some, and raise the quota itself instead"
             )
             yield field_errors.forbidden(QUOTA_REF, detail)
         elif self._obj is not None and (record := balances.read(self._quota)) is not None:
@@ -109,8 +112,8 @@ class RequestChange(ObjectChange):
         noun = quota.budget.period.noun
         if "budget" in (self._after or {}) and not (until and parse_rfc3339(until) <= renewal):
             yield (
-                f"the budget is raised in every {noun} until {until or 'the grant is taken back'}; "
-                f"for this {noun} only, grant it until {format_rfc3339(renewal)}"
+                f"the budget is raised in every {noun} until {until or 'the grant is revoked'}; "
+                f"to raise it for this {noun} only, grant it until {format_rfc3339(renewal)}"
             )
 
     def _ledger(self, balances: Balances, quota: QuotaView) -> SpendingLedger:

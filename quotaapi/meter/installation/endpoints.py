@@ -30,11 +30,11 @@ LARGE_REVIEW_BYTES: Final = 128 * 1024
 _MAX_PROBE_BYTES: Final = 64 * 1024
 
 _READY = metrics.sampled(
-    "quotaapi_meter_replica_ready", "1 if /readyz of this replica of the meter passes."
+    "quotaapi_meter_replica_ready", "1 if this replica of the meter passes its /readyz check."
 )
 _UNAUTHORIZED = metrics.counter(
     "quotaapi_meter_unauthorized_requests_total",
-    "Calls of the meter's webhook without a valid token, which therefore reserved nothing.",
+    "Number of calls to the meter's webhook that had no valid token. They reserve no quota.",
 )
 
 

@@ -139,7 +139,7 @@ class WebhookReconciler:
             # A refusal of the configuration may quote the token, which must reach neither log nor status.
             self._fault = re.sub(r"/(review|probe)/[\w-]+", "", str(error))[:_FAULT_LENGTH]
             self._report({})
-            raise InstallationError(f"the webhook is not in force: {self._fault}") from None
+            raise InstallationError(f"the webhook is not active: {self._fault}") from None
         self._failures = 0
         return seconds
 
@@ -150,7 +150,7 @@ class WebhookReconciler:
         owners = await owner_references(self._client, self._installation.owner)
         if owners is None:
             raise InstallationError(
-                f"the ClusterRole {self._installation.owner} of --owner does not exist"
+                f"the ClusterRole {self._installation.owner} named by --owner does not exist"
             )
         await self._sync_secret(owners)
         token = configuration.token_in((stored or {}).get("webhooks") or [])
@@ -171,7 +171,7 @@ class WebhookReconciler:
         if webhooks:
             await self._probe()
         if webhooks.keys() != self._proven.keys():
-            _log.info("the webhook is in force for %s", ", ".join(webhooks) or "no Meter")
+            _log.info("the webhook is active for %s", ", ".join(webhooks) or "no Meter")
         self._fault = ""
         self._report(webhooks)
         return _CHECK_SECONDS
@@ -245,7 +245,7 @@ class WebhookReconciler:
         )
         if self._fingerprint not in response.warnings:
             raise InstallationError(
-                "kube-apiserver does not call the webhooks of the present configuration"
+                "kube-apiserver is not calling the webhooks of the current configuration"
             )
 
     def _report(self, proven: Mapping[str, list[Object]]) -> None:

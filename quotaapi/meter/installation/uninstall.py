@@ -16,7 +16,7 @@ from quotaapi.kube.objects import find
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION, InstallationError
 from quotaapi.meter.keys import CLAIMS, METERS, RELEASE_FINALIZER
 
-STILL_RUNNING: Final = "a meter still runs for this cluster: stop it, and uninstall again"
+STILL_RUNNING: Final = "a meter is still running for this cluster: stop it, then uninstall again"
 
 _WORKERS: Final = 16
 _PASSES: Final = 3

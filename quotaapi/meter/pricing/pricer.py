@@ -69,7 +69,7 @@ class Price:
         """
         usage = self.counted(limited)
         if len(usage) > MAX_CLAIMED_METRICS:
-            problem = f"it uses {len(usage)} metrics, and the most is {MAX_CLAIMED_METRICS}"
+            problem = f"it uses {len(usage)} metrics, but the maximum is {MAX_CLAIMED_METRICS}"
             raise Unpriceable(problem, read=self.read)
         return usage
 
@@ -259,7 +259,7 @@ def _plus(amounts: Amounts, more: Usage) -> Amounts:
 
 def _check_names(usage: Usage) -> None:
     if (count := sum(map(bool, usage.values()))) > MAX_NAMES:
-        raise Unpriceable(f"it names {count} metrics, and the most is {MAX_NAMES}")
+        raise Unpriceable(f"it names {count} metrics, but the maximum is {MAX_NAMES}")
 
 
 def _chargeable(usage: Usage) -> Usage:

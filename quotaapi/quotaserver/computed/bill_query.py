@@ -86,14 +86,14 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> BillQue
     if continue_token:
         following = parsed_date(continue_token)
         if following is None or following > last:
-            raise invalid("continue", continue_token, "the token of the previous page")
+            raise invalid("continue", continue_token, "the token from the previous page")
         first = following
     group_by = query.first(given, "groupBy") or BY_NAMESPACE
     if not is_bill_grouping(group_by):
-        raise invalid("groupBy", group_by, "namespace, quota, or label: and the key of a label")
+        raise invalid("groupBy", group_by, "namespace, quota or label:KEY")
     interval = query.first(given, "interval")
     if interval not in ("", DAY):
-        raise invalid("interval", interval, f"{DAY}, or absent for one sum of all days")
+        raise invalid("interval", interval, f"{DAY}, or omitted to get the sum of all days")
     metrics = filter(None, query.first(given, "metrics").split(","))
     return BillQuery(
         now=now,
@@ -140,9 +140,9 @@ def _object_grouping(given: Query) -> ObjectGrouping | None:
     if not (by := query.first(given, "objectsBy")):
         return None
     if not is_grouping(by):
-        raise invalid("objectsBy", by, "workload, creator, or label: and the key of a label")
+        raise invalid("objectsBy", by, "workload, creator or label:KEY")
     if query.first(given, "quota"):
-        expected = "absent if a quota is given. Use groupBy in the quota's usage report instead"
+        expected = "omitted if a quota is given. Use groupBy in the quota's usage report instead"
         raise invalid("objectsBy", by, expected)
     if (limit := query.integer(given, "maxGroups") or MAX_GROUPS) < 0:
         raise invalid("maxGroups", str(limit), "positive")
@@ -188,7 +188,7 @@ def date_parameter(given: Query, parameter: str) -> date | None:
     text = query.first(given, parameter)
     parsed = parsed_date(text)
     if text and parsed is None:
-        raise invalid(parameter, text, "a day such as 2026-11-09")
+        raise invalid(parameter, text, "a date such as 2026-11-09")
     return parsed
 
 

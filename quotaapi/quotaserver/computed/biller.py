@@ -223,7 +223,7 @@ class Biller:
         """Yields the warnings about the query. They do not depend on any spending, so they cannot reveal it."""
         oldest = query.now.date() - timedelta(KEPT_DAYS)
         if query.first < oldest:
-            yield f"the days before {oldest} are no longer kept"
+            yield f"the days before {oldest} are no longer stored"
         key = query.group_by.removeprefix(LABEL_PREFIX)
         if key != query.group_by and key not in self.billing_labels:
             known = ", ".join(self.billing_labels) or "none"
@@ -236,8 +236,9 @@ class Biller:
         """Returns a warning for each Meter that is not ready, unless it was ready until after the bill's last day."""
         metering = await self.metered.metering(cached=True)
         return [
-            f"the Meter {meter.name} has not been ready since {format_rfc3339(since)}, so spending "
-            f"from then on may be wrong: `kubectl describe meter {meter.name}` says why"
+            f"the Meter {meter.name} has not been ready since {format_rfc3339(since)}, so "
+            f"spending from then on may be wrong: run `kubectl describe meter {meter.name}` for "
+            "details"
             for meter in metering.meters.values()
             if (since := meter.unready_since) is not None
             and since + PATIENCE <= query.now

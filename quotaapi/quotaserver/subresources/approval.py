@@ -44,8 +44,8 @@ async def approval(rights: Rights, api: Api, rest: Rest, exchange: Exchange) -> 
     transform.check_response(exchange, representation)
     if not await _may_know(rights, rest, exchange):
         why = (
-            f"User {field_errors.go_quote(exchange.user.name)} cannot decide about it: it does not exist, "
-            "or this needs the verb approve on its quota"
+            f"User {field_errors.go_quote(exchange.user.name)} cannot approve or deny it: either "
+            "it does not exist, or the user lacks the approve verb on its quota"
         )
         raise errors.forbidden(rest.resource, info.name, why)
     written = await api.mutations.run(
@@ -87,7 +87,7 @@ async def _read(exchange: Exchange, resource: Resource, media_type: str) -> Obje
         raise errors.bad_request(f"cannot decode a {quotadecision.KIND}: {error}") from None
     decision = decoded.value
     if not isinstance(decision, dict):
-        raise errors.bad_request(f"the body must be a {quotadecision.KIND}, which is an object")
+        raise errors.bad_request(f"the request body must be a {quotadecision.KIND} object")
     if exchange.audit is not None:
         exchange.audit.set_request(Body(data, not media_type.endswith("json")))
     if unknown := quotadecision.DECISION.prune(decision):

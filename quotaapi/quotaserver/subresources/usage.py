@@ -67,7 +67,7 @@ async def own_usage(
     representation = accepted(exchange.header("Accept"))
     asked = usage_query(query.parse(info.query), reporter.now())
     if asked.project not in ("", info.namespace):
-        raise invalid("project", asked.project, "the namespace of the request, or absent")
+        raise invalid("project", asked.project, "the same as the namespace in the URL, or omitted")
     if asked.bill is not None:
         raise invalid("include", BILL, "one of the lists. For a namespace's bill, list its bills")
     if asked.refusals is not None:
@@ -93,7 +93,7 @@ def usage_query(given: Query, now: datetime) -> UsageQuery:
         return replace(whole, include=(), refusals=refusal_query(given, now, token))
     start, *after = (token or LISTS[0]).split("/")
     if start not in _PARTS:
-        raise invalid("continue", token, "the field continue of the previous page")
+        raise invalid("continue", token, "the token from the previous page")
     if (limit := query.integer(given, "limit") or DEFAULT_LIMIT) < 0:
         raise invalid("limit", str(limit), "positive")
     group_by = query.first(given, "groupBy")
@@ -106,7 +106,7 @@ def usage_query(given: Query, now: datetime) -> UsageQuery:
         bill = bill_query(given, now, "/".join(after) if start == BILL else "")
         group_by = ""
     elif group_by and not is_grouping(group_by):
-        raise invalid("groupBy", group_by, "workload, creator, or label: and the key of a label")
+        raise invalid("groupBy", group_by, "workload, creator or label:KEY")
     return UsageQuery(
         now=now,
         project=namespace_parameter(given, "project"),

@@ -81,7 +81,7 @@ async def test_who_binds_quotas_without_a_machine_type_in_common_is_warned(
 
     told = [
         '299 - "quotas: spec.machineTypes of garden-trial/large and garden-trial/small contradict each '
-        'other: no machine type is in all of them, and every shoot of this binding will be refused"'
+        'other: no machine type is in all of them, so every Shoot that uses this binding will be refused"'
     ]
     assert await warned("POST", "large", "small", path="", dry_run=True) == told
     assert await warned("POST", "large", "some", path="") == []
@@ -99,7 +99,7 @@ async def test_who_omits_the_quota_of_an_accounts_other_bindings_is_warned(api: 
     naming = await api.create(a_binding(name="new", quotas=["quota"]))
     dropping = await api.patch("CrossSecretBinding", "garden-dev", "new", {"quotas": []})
 
-    assert "name the quota garden-trial/quota of scope secret" in omitting.warnings[0]
+    assert "refer to the quota garden-trial/quota of scope secret" in omitting.warnings[0]
     assert dropping.warnings == omitting.warnings
     assert elsewhere.warnings == naming.warnings == ()
 

@@ -110,7 +110,7 @@ class TestMetering:
         await set_finalizers()
 
         assert refused.status == 403
-        assert "waits for the finalizers example.com/stay" in refused.message
+        assert "is waiting for the finalizers example.com/stay" in refused.message
         assert (await metered.create_pod("web", team)).status == 201
 
     async def test_the_webhook_is_repaired_and_goes_with_the_last_meter(

@@ -162,7 +162,7 @@ async def test_a_claim_for_an_earlier_shoot_of_the_same_name_is_refused(api: Api
     refused = await api.create(a_metered_claim(shoot=earlier))
 
     assert refused.status == 422
-    assert "no Shoot of this name with the uid earlier" in refused.message
+    assert "no Shoot with this name and the uid earlier" in refused.message
 
 
 async def warnings_of(api: Api, *metrics: str) -> list[str]:
@@ -170,7 +170,7 @@ async def warnings_of(api: Api, *metrics: str) -> list[str]:
     created = await api.create(quota, dry_run=True)
     assert created.status == 201, created
     texts = (each.removeprefix("299 - ").strip('"') for each in created.warnings)
-    return [each for each in texts if "charges" in each or "enforced" in each]
+    return [each for each in texts if "Meter counts" in each or "enforced" in each]
 
 
 async def test_cpu_beside_the_storage_of_a_resource_quota_is_said_to_limit_no_pod(api: Api) -> None:
@@ -179,10 +179,10 @@ async def test_cpu_beside_the_storage_of_a_resource_quota_is_said_to_limit_no_po
     await api.have(a_profile())
 
     assert without_profile == [
-        "the quota is not enforced: nothing charges cpu: to limit pods, use requests.cpu"
+        "the quota is not enforced: nothing counts cpu: to limit pods, use requests.cpu"
     ]
     assert await warnings_of(api, "cpu", "requests.storage") == [
-        "spec.metrics: no Meter charges cpu: to limit pods, use requests.cpu"
+        "spec.metrics: no Meter counts cpu: to limit pods, use requests.cpu"
     ]
     assert await warnings_of(api, "cpu", "requests.cpu") == []
 
@@ -205,7 +205,7 @@ async def test_requests_that_a_meter_charges_through_pod_resources_get_no_warnin
     charges = [{"metrics": "podResources(object.spec.template.spec)"}]
     await api.have(a_meter("jobs.batch", charges=charges))
 
-    assert "no Meter charges requests.cpu: create the Meter pods" in str(before)
+    assert "no Meter counts requests.cpu: create the Meter pods" in str(before)
     assert await warnings_of(api, "requests.cpu") == []
 
 
@@ -215,7 +215,7 @@ async def test_requests_that_a_meter_charges_through_pod_resources_get_no_warnin
         ("requests.cpu gpu", "use a name such as requests.nvidia.com/gpu"),
         ("nvidia.com/gpu", "to limit pods, use requests.nvidia.com/gpu"),
         ("limits.example.com/fpga", "to limit pods, use requests.example.com/fpga"),
-        ("cost", "give the Meter pods prices"),
+        ("cost", "add prices to the Meter pods"),
         ("ray.io/storge", "did you mean ray.io/storage?"),
         ("count/raycluster.ray.io", "did you mean count/rayclusters.ray.io?"),
         ("count/jobs.batch", "create the Meter jobs.batch"),
@@ -275,7 +275,7 @@ async def test_a_quota_for_pods_without_a_selector_gets_a_warning(api: Api) -> N
     after = await api.create(a_quota(name="b", metrics={"requests.cpu": "1"}))
 
     assert not before.warnings
-    assert "create it with a selector" in str(after.warnings)
+    assert "create it again with a selector" in str(after.warnings)
 
 
 async def test_an_edit_of_a_meter_does_not_disturb_the_condition_enforced(

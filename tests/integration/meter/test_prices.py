@@ -173,8 +173,8 @@ async def test_invalid_gpu_weights_are_refused(api: Api, name: str, weights: Obj
     [
         ([CPU | {"metric": "requests.memory", "per": 1}], "did you mean `1Gi`?"),
         ([CHEAP, CHEAP, CPU], "spec.prices[1]: never applies"),
-        ([CPU | {"metric": "services"}], "put it into the Meter services"),
-        ([CPU | {"metric": "cpu"}], "does not charge cpu: did you mean requests.cpu?"),
+        ([CPU | {"metric": "services"}], "move it to the Meter services"),
+        ([CPU | {"metric": "cpu"}], "does not count cpu: did you mean requests.cpu?"),
         ([CPU | {"metric": "nvidia.com/gpu"}], "did you mean requests.nvidia.com/gpu?"),
         ([CPU | {"metric": "gpu"}], "such as requests.nvidia.com/gpu"),
     ],
@@ -206,7 +206,7 @@ async def test_requests_that_count_twice_get_a_warning(api: Api, spec: Object, w
     for first, second in ((pods, jobs), (jobs, pods)):
         assert (await api.create(first)).warnings == ()
         warnings = (await api.create(second, dry_run=True)).warnings
-        assert ["count twice" in text for text in warnings] == [True] * warns
+        assert ["counted twice" in text for text in warnings] == [True] * warns
         await api.delete_object(first)
 
 

@@ -93,7 +93,7 @@ async def test_under_ignore_an_outage_refuses_nothing_and_is_charged_afterwards(
     await asyncio.to_thread(meter.start)
 
     assert (without_server.status, without_meter.status) == (201, 201)
-    assert "only because of the failurePolicy Ignore" in "".join(without_server.warnings)
+    assert "only because the Meter's failurePolicy is Ignore" in "".join(without_server.warnings)
     await metered.until_used(team, {"pods": "3"})
 
 
@@ -191,7 +191,7 @@ async def test_retries_of_one_workload_hold_the_room_of_one_pod(metered: Metered
     assert "veto" in first.message
     assert {each.status for each in retries} == {403}
     assert WAIT in retries[0].message
-    assert 'something else has refused "web-0" of the same ReplicaSet web' in retries[0].message
+    assert '"web-0" of the same ReplicaSet web was refused by something else' in retries[0].message
     # The meter admits a retry under the same name, and a dry run.
     assert "veto" in (await create_owned(metered, "web-0", team, "web")).message
     assert "veto" in (await create_owned(metered, "trial", team, "web", dryRun="All")).message

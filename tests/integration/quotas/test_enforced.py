@@ -249,7 +249,7 @@ async def test_cost_needs_a_price_for_something_that_pods_are_charged(
 ) -> None:
     await api.have(a_meter(), a_quota(scope="shared", metrics={"cost": "2"}, selects=BLUE))
     await report(api, clock, "True")
-    assert "give the Meter pods prices" in await becomes(api, "False", "NothingCharges")
+    assert "add prices to the Meter pods" in await becomes(api, "False", "NothingCharges")
     await edit_meter(api, prices=[{"metric": "requests.cpu", "perHour": "1"}])
     await becomes(api, "True", "Metered")
     await edit_meter(api, prices=[{"metric": "cpu", "perHour": "1"}])
@@ -265,7 +265,7 @@ async def test_only_a_write_that_changes_what_is_limited_is_warned(api: Api) -> 
     added = await api.patch("Quota", "garden-trial", "quota", {"spec": {"metrics": {"pods": "5"}}})
 
     assert not raised.warnings
-    assert "no Meter charges pods, requests.cpu" in str(added.warnings)
+    assert "no Meter counts pods, requests.cpu" in str(added.warnings)
 
 
 async def test_no_client_can_set_the_condition(api: Api) -> None:

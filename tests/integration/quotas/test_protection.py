@@ -65,7 +65,7 @@ async def test_a_deleted_binding_keeps_its_clusters_and_admits_no_growth(api: Ap
 
     deleted = await api.delete_object(BINDING)
 
-    assert "garden-dev/binding admits nothing new" in deleted.warnings[0]
+    assert "garden-dev/binding accepts no new usage" in deleted.warnings[0]
     assert "it is used by 1 shoot: garden-dev/first" in deleted.warnings[0]
     (applied,) = await api.items("AppliedQuota", "garden-dev")
     assert applied["status"]["terminatingBindings"] == ["binding"]

@@ -142,7 +142,7 @@ async def test_what_cannot_be_granted_is_said(api: Api) -> None:
     foreign = await api.create(a_request(quota="total", metrics={"cpu": "1"}))
     assert foreign.status == 422
     assert "no such quota of scope project or shared applies" in foreign.message
-    assert "(known: garden-trial/share)" in foreign.message
+    assert "(available: garden-trial/share)" in foreign.message
 
     unlimited = await api.create(a_request(quota="share", metrics={"memory": "1Gi"}))
     assert unlimited.status == 422

@@ -90,11 +90,12 @@ async def test_children_that_exceed_their_parent_warn_whoever_divides_or_writes_
 
     assert await department.write(a_part("speech", 24)) == []
     assert await department.write(a_part("robots", 5)) == [
-        "the limits of the children of quota platform/research add up to gpu=65, but it has only "
-        "64: they cannot all use their share"
+        "the limits of the child quotas of platform/research add up to gpu=65, but the parent has only "
+        "64, so they cannot all use their full share"
     ]
     assert (
-        "gpu=60, but it has only 59" in (await department.write(a_part("research", 59), "admin"))[0]
+        "gpu=60, but the parent has only 59"
+        in (await department.write(a_part("research", 59), "admin"))[0]
     )
     assert await department.write(a_part("speech", 1000), "team-lead") == []
 
@@ -112,7 +113,7 @@ async def test_budgets_are_added_if_they_have_the_period_of_the_parent() -> None
     (warning,) = await department.write(a_part("speech", 1, hours=30))
 
     assert warning.startswith(
-        "the budgets of the children of quota platform/research add up to gpu=110"
+        "the budgets of the child quotas of platform/research add up to gpu=110"
     )
     assert await department.write(a_part("speech", 1, hours=30, period="Once")) == []
 
@@ -120,7 +121,7 @@ async def test_budgets_are_added_if_they_have_the_period_of_the_parent() -> None
 async def test_a_full_parent_takes_no_further_child_and_its_children_can_be_changed() -> None:
     department = Department(*(a_part(f"team-{number}", 1) for number in range(MAX_CHILDREN)))
 
-    with pytest.raises(StatusError, match="platform/research has 100 children"):
+    with pytest.raises(StatusError, match="platform/research already has 100 child quotas"):
         await department.write(a_part("more", 1))
     assert await department.write(a_part("team-0", 2)) == []
 

@@ -62,7 +62,7 @@ async def test_only_an_observer_writes_a_claim_for_an_object_of_a_cluster(
     lookups: FakeLookups, new: Object | None, old: Object | None
 ) -> None:
     await validate(lookups, write(OBSERVER, new, old))
-    with pytest.raises(StatusError, match="needs the verb update on quotaclaims/status"):
+    with pytest.raises(StatusError, match="requires the update verb on quotaclaims/status"):
         await validate(lookups, write(CLAIMANT, new, old))
 
 
@@ -73,7 +73,7 @@ async def test_a_claimant_cannot_plant_a_claim_under_the_name_that_a_meter_will_
     common, claim = (QUOTA_CLAIM, NAMESPACE, name), a_claim(name, namespace=NAMESPACE)
 
     await validate(lookups, CreateAttributes(*common, OBSERVER, claim))
-    with pytest.raises(StatusError, match="needs the verb update on quotaclaims/status"):
+    with pytest.raises(StatusError, match="requires the update verb on quotaclaims/status"):
         await validate(lookups, CreateAttributes(*common, CLAIMANT, claim))
 
 
@@ -133,7 +133,7 @@ async def test_the_number_of_claims_in_a_namespace_is_bounded_only_for_claimants
     common = QUOTA_CLAIM, NAMESPACE, "claim"
 
     await full.validate(CreateAttributes(*common, OBSERVER, PLAIN, dry_run=True))
-    with pytest.raises(StatusError, match="at most 500"):
+    with pytest.raises(StatusError, match="non-administrators is 500"):
         await full.validate(CreateAttributes(*common, CLAIMANT, PLAIN, dry_run=True))
 
 

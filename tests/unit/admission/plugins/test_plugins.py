@@ -184,10 +184,10 @@ async def test_an_expiration_beyond_the_lifetime_is_a_422_at_the_annotation(
     assert caught.value.code == 422
     assert caught.value.message == (
         'Shoot.garden.sapcloud.io "demo" is invalid: '
-        "metadata.annotations[shoot.garden.sapcloud.io/expirationTimestamp]: "
-        'Invalid value: "2019-05-01T00:00:00Z": must not be later than 2019-04-15T12:00:00Z, '
-        "the creation plus 14 days (clusterLifetimeDays of quota garden-trial/a), "
-        "unless set by who may update this quota"
+        "metadata.annotations[shoot.garden.sapcloud.io/expirationTimestamp]: Invalid value: "
+        '"2019-05-01T00:00:00Z": must not be later than 2019-04-15T12:00:00Z, the creation time '
+        "plus 14 days (clusterLifetimeDays of quota garden-trial/a); only users who can update "
+        "this quota may set a later time"
     )
 
 
@@ -637,7 +637,7 @@ async def test_a_shoot_on_a_binding_whose_secret_is_gone_gets_a_warning(
     await referring(lookups).validate(attributes)
 
     (warning,) = attributes.warnings
-    assert f"names the secret {NAMESPACE}/core, which does not exist" in warning
+    assert f"refers to the secret {NAMESPACE}/core, which does not exist" in warning
     assert lookups.asked == [f"existed {NAMESPACE}/core"]
 
 

@@ -55,7 +55,7 @@ class Case:
 
 @pytest.mark.parametrize("phase", [NamespacePhase.ACTIVE, NamespacePhase.UNKNOWN])
 async def test_a_member_cannot_delete_a_grant_that_others_rely_on(phase: NamespacePhase) -> None:
-    with pytest.raises(StatusError, match="this needs the verb approve"):
+    with pytest.raises(StatusError, match="this requires the approve verb"):
         await Case(namespace_phase=phase).delete()
 
 

@@ -91,7 +91,7 @@ async def test_what_profiles_have_passes_in_silence_and_asks_the_cache_alone() -
 async def test_a_quota_that_comes_before_every_profile_is_told() -> None:
     [warning] = await warnings(Profiles(), quota(**{"storage.standard": "1Ti"}))
 
-    assert warning.endswith("to limit volume claims, use requests.storage")
+    assert warning.endswith("to limit PersistentVolumeClaims, use requests.storage")
 
 
 async def test_an_unknown_machine_type_says_which_clusters_are_refused() -> None:

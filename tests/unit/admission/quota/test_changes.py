@@ -446,7 +446,7 @@ def test_a_new_expiration_rests_on_the_lifetimes_that_it_was_checked_against(
     simulator.run(extended)
     outdated = simulator.write(key, a_shoot(machines=2))
     outdated.attributes.relied_on[LIFETIMES] = ()
-    with pytest.raises(StatusError, match="changed meanwhile"):
+    with pytest.raises(StatusError, match="changed while the request"):
         simulator.run(outdated)
 
     assert simulator.charge(key) == charged

@@ -47,7 +47,7 @@ def test_a_quota_with_too_many_metrics_still_takes_those_that_it_limits(
     flood(simulator, "late")
 
     for refused in (a_claim("many", many), a_binding(namespace="late", quotas=["quota"])):
-        with pytest.raises(StatusError, match="quota garden-trial/quota counts at most 1024"):
+        with pytest.raises(StatusError, match="quota garden-trial/quota tracks at most 1024"):
             simulator.put(refused)
     simulator.put(a_quota(metrics=many))
     simulator.put(a_claim("many", many | {"requests.cpu": "1"}))

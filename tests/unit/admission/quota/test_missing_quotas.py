@@ -75,7 +75,9 @@ def test_a_binding_with_charges_cannot_wait_for_a_quota(simulator: QuotaSimulato
     simulator.put(waiting("early"))
     simulator.put(a_shoot(machines=1))
 
-    with pytest.raises(StatusError, match="a binding that is in use cannot wait"):
+    with pytest.raises(
+        StatusError, match="a binding that is in use cannot refer to a missing quota"
+    ):
         simulator.put(waiting("late"))
 
 
@@ -110,7 +112,7 @@ def test_a_binding_whose_secret_was_not_looked_for_admits_nothing(
     write.attributes.relied_on[CHECKED_BINDINGS] = set()
     simulator.put(waiting("early"))
 
-    with pytest.raises(StatusError, match="the secret binding was created meanwhile"):
+    with pytest.raises(StatusError, match="the secret binding was created while the request"):
         simulator.run(write)
 
 

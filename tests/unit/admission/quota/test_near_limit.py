@@ -55,7 +55,7 @@ def test_the_condition_comes_and_goes_with_the_usage(simulator: QuotaSimulator) 
     assert condition(simulator, USAGE) == ("True", "Exhausted", "cpu 10 of 10 (100%)")
 
     simulator.put(shoot(3))
-    below = ("False", "BelowThreshold", "less than 80% of every limit is used")
+    below = ("False", "BelowThreshold", "usage is below 80% of every limit")
     assert condition(simulator, USAGE) == below
 
 

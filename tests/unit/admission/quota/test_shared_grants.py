@@ -34,7 +34,7 @@ def test_a_full_ledger_takes_no_new_grant_but_a_changed_one(simulator: QuotaSimu
     for number in range(MAX_GRANTS):
         grant(simulator, f"ns-{number}")
 
-    with pytest.raises(StatusError, match="has 100 grants already"):
+    with pytest.raises(StatusError, match="already has 100 grants"):
         grant(simulator, "one-more")
     grant(simulator, "ns-0", cpus=3)
 

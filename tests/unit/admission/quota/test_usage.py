@@ -6,7 +6,7 @@ NANO = 10**9
 
 
 def test_a_ledger_that_would_fall_below_zero_is_an_error() -> None:
-    with pytest.raises(ValueError, match="below zero"):
+    with pytest.raises(ValueError, match="would become negative"):
         add({"cpu": NANO}, {"cpu": -2 * NANO})
 
 

@@ -77,9 +77,9 @@ def test_a_refusal_names_the_quota_and_its_end() -> None:
     [item] = created(expires=BEYOND).beyond
     assert item.refusal.field == PATH
     assert item.refusal.message == (
-        f'Invalid value: "{BEYOND}": must not be later than 2019-04-15T12:00:00Z, '
-        "the creation plus 14 days (clusterLifetimeDays of quota garden-trial/fortnight), "
-        "unless set by who may update this quota"
+        f'Invalid value: "{BEYOND}": must not be later than 2019-04-15T12:00:00Z, the creation '
+        "time plus 14 days (clusterLifetimeDays of quota garden-trial/fortnight); only users who "
+        "can update this quota may set a later time"
     )
 
 

@@ -230,11 +230,11 @@ def test_disabled_admission_plugins_add_up() -> None:
         ("--disable-admission-plugins=QuotaAdmission", "cannot be disabled"),
         (
             "--disable-admission-plugins=CreatedBy --enable-admission-plugins=CreatedBy",
-            "another option",
+            "another flag",
         ),
         (
             "--disable-admission-plugins=DeletionConfirmation --require-deletion-confirmation",
-            "another option",
+            "another flag",
         ),
     ],
 )

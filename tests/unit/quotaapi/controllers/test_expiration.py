@@ -149,7 +149,10 @@ async def test_no_event_reports_a_deletion_that_was_refused() -> None:
 
 async def test_a_deletion_that_hangs_or_fails_holds_up_no_other() -> None:
     rig = await shoots(a=PAST, b=PAST)
-    hangs, fails = asyncio.Event().wait, AsyncMock(side_effect=InconsistentRecord("below zero"))
+    hangs, fails = (
+        asyncio.Event().wait,
+        AsyncMock(side_effect=InconsistentRecord("would become negative")),
+    )
     webhooks: list[Any] = [hangs, fails]
     rig.before_write = lambda: webhooks.pop(0)() if webhooks else asyncio.sleep(0)
 

@@ -268,7 +268,7 @@ async def test_a_binding_neither_uses_nor_keeps_a_quota_with_a_selector(platform
     await platform.one.put(waiting)
     await platform.quota()
 
-    with pytest.raises(errors.StatusError, match="no binding may name it"):
+    with pytest.raises(errors.StatusError, match="a binding cannot refer to it"):
         await platform.one.put(a_binding(name="late", quotas=["team"]))
     with pytest.raises(errors.StatusError, match="which has a namespace selector"):
         await platform.one.put(a_shoot(binding="waiting"))

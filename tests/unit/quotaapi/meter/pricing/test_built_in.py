@@ -224,14 +224,14 @@ def test_dynamic_names_are_charged_only_if_a_quota_limits_them() -> None:
     charged = found.charged({f"requests.{DONGLE}"})
 
     assert charged == running(cpu=1, dongle=2) | nanos({"count/pods": 1})
-    with pytest.raises(Unpriceable, match="45 metrics, and the most is 32"):
+    with pytest.raises(Unpriceable, match="45 metrics, but the maximum is 32"):
         found.charged(found.dynamic)
 
 
 def test_a_pod_cannot_fill_the_meters_memory_with_dynamic_names() -> None:
     dynamic = {f"example.com/n{n}": 1 for n in range(1000)}
 
-    with pytest.raises(Unpriceable, match="it names 1002 metrics, and the most is 64"):
+    with pytest.raises(Unpriceable, match="it names 1002 metrics, but the maximum is 64"):
         price("pods", pod(container("a", **dynamic)))
 
 

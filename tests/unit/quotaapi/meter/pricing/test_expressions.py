@@ -107,7 +107,7 @@ def test_only_names_that_are_built_from_the_object_are_dynamic() -> None:
         ({"metrics": "object.spec.size"}, "metrics", "must be a map"),
         ({"metrics": "{object.spec.class: 1}"}, "metrics", "'fast' is not a metric"),
         ({"metrics": "podResources(object)"}, "metrics", "such as object.spec.template.spec"),
-        (charging("{'slow': 1}[object.spec.class]"), "metrics", "fast: the map or table lacks"),
+        (charging("{'slow': 1}[object.spec.class]"), "metrics", "fast: the map has no such entry"),
         ({"metrics": "podResources({'containers': [1]})"}, "metrics", "needs the spec of a pod"),
     ],
 )
@@ -211,7 +211,7 @@ def test_a_name_that_no_object_can_have_is_not_kept_with_the_price() -> None:
     [
         ("{'cpu': ", "Syntax error"),
         ("{'cpu': item.cpu}", "undeclared reference to 'item.cpu'; this expression may use object"),
-        ("{'cpu': item}", "item exists only in times and metrics of a charge with forEach"),
+        ("{'cpu': item}", "item is available only in times and metrics"),
         ("{'memory': 10Gi}", "write a quantity as a string"),
         ("true ? {} : {?'instances': optional.of(1)}", "'instances' is not a metric"),
         ("{'shoots': 1}", "only the server counts shoots"),
