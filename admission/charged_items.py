@@ -6,7 +6,7 @@ from admission.plugins.created_by import CREATED_BY
 from admission.shoots.lifetimes import expiration_of
 from apis.garden.v1beta1.quotaclaim import charged_of, running_of, state_of
 from apis.garden.v1beta1.register import SHOOT
-from apis.garden.v1beta1.usagereport import revealed
+from apis.garden.v1beta1.usagereport import CREATOR, LABEL_PREFIX, WORKLOAD, revealed
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
@@ -36,3 +36,23 @@ def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
     if running is not None and running != charged_of(obj):
         item["running"] = running
     return item
+
+
+def group_of(item: Object, group_by: str) -> str:
+    """Returns the name of an item's group when objects are added up by workload, creator or label."""
+    if group_by == CREATOR:
+        return text_at(item, "createdBy")
+    if group_by != WORKLOAD:
+        return text_at(item, "objectRef", "labels", group_by.removeprefix(LABEL_PREFIX))
+    if not (workload := text_at(item, "objectRef", "workload")):
+        return ""
+    charged_in = item["metadata"]["namespace"]
+    namespace = text_at(item, "objectRef", "namespace")
+    inside = text_at(item, "shootRef", "name"), "" if namespace == charged_in else namespace
+    return "/".join(filter(None, (charged_in, *inside, workload)))
+
+
+def is_within(item: Object, group: str) -> bool:
+    """Reports whether an item is in a group, such as `label:owner=ada`. An empty `group` includes every item."""
+    group_by, _, name = group.partition("=")
+    return not group or group_of(item, group_by) == name

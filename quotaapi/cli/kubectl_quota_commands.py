@@ -18,6 +18,7 @@ from quotaapi import __version__
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
 from quotaapi.console.bills import BillQuery
 from quotaapi.console.calls import GROUP_PATH, ConsoleError, new_object
+from quotaapi.console.corrections import CorrectionRequest
 from quotaapi.console.display import time_words
 from quotaapi.console.faults import faults
 from quotaapi.console.limits import applied_limits
@@ -150,7 +151,7 @@ async def _report(session: Session, options: Options) -> int:
 
 
 async def _correct(session: Session, options: Options) -> int:
-    request = correction.CorrectionRequest(
+    request = CorrectionRequest(
         session.namespace,
         options.date,
         dict(options.metric),

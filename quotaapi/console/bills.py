@@ -34,28 +34,38 @@ PRESENT: Final = DayRange(date(2999, 12, 31), date(2999, 12, 31))
 
 @dataclass(frozen=True, slots=True)
 class ObjectGrouping:
-    """A request for the `limit` largest groups of objects by the metric `sort_by`, such as the largest workloads."""
+    """A request for the `limit` largest groups of objects by the metric `sort_by`, such as the largest workloads.
+
+    Unless `within` is empty, only the objects of that group count, such as `label:owner=ada`.
+    """
 
     by: str
     sort_by: str
     limit: int
+    within: str = ""
 
     @property
     def parameters(self) -> dict[str, str]:
-        return {"objectsBy": self.by, "sortBy": self.sort_by, "maxGroups": str(self.limit)}
+        return {
+            "objectsBy": self.by,
+            "within": self.within,
+            "sortBy": self.sort_by,
+            "maxGroups": str(self.limit),
+        }
 
 
 @dataclass(frozen=True, slots=True)
 class BillQuery:
     """A request for the bill. Without a `period`, it covers the server's present month until today.
 
-    `quota`, `namespace` and `metrics` filter the bill, unless they are empty.
+    `quota`, `namespace`, `label` and `metrics` filter the bill, unless they are empty. `label` has the form `KEY=VALUE`.
     """
 
     period: DayRange | None = None
     group_by: str = BY_NAMESPACE
     quota: QuotaKey | None = None
     namespace: str = ""
+    label: str = ""
     by_day: bool = False
     metrics: tuple[str, ...] = ()
     objects: ObjectGrouping | None = None
@@ -168,6 +178,7 @@ def _places(query: BillQuery, home: str) -> Iterator[tuple[str, dict[str, str], 
 def _common_parameters(query: BillQuery) -> dict[str, str]:
     return {
         **(query.period.parameters if query.period else {}),
+        "label": query.label,
         "groupBy": query.group_by,
         "interval": DAY if query.by_day else "",
         "metrics": ",".join(query.metrics),

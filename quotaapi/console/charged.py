@@ -1,6 +1,7 @@
 """Describes what is charged: clusters, claims, and the metered objects that claims stand for."""
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -80,6 +81,16 @@ class ChargedObject:
         """The state of a metered object that spends nothing, such as `Pending`. It is empty for all others."""
         state = text_at(self.item, "state")
         return "" if state == RUNNING else state
+
+    @property
+    def running(self) -> Mapping[str, int]:
+        """The amounts that are running, and so are being billed."""
+        return nanos_by_metric(self.item["running"]) if "running" in self.item else self.amounts
+
+    @property
+    def pending(self) -> Mapping[str, int]:
+        """The amounts that are reserved but not running."""
+        return Counter(self.amounts) - Counter(self.running)
 
     def name_from(self, here: str) -> str:
         """Returns the name by which kubectl finds the object, after its namespace if that is not `here`."""

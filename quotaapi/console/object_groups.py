@@ -49,11 +49,14 @@ class ObjectGroups:
 
 
 async def read_groups(
-    asker: Asker, bill: Bill, by: str, metric: str, limit: int = MAX_GROUPS
+    asker: Asker, bill: Bill, by: str, metric: str, limit: int = MAX_GROUPS, *, within: str = ""
 ) -> ObjectGroups:
-    """Returns the `limit` largest groups by `metric`, among the objects that a bill covers. Raises KubeError."""
+    """Returns the `limit` largest groups by `metric`, among the objects that a bill covers. Raises KubeError.
+
+    `within` restricts the objects to those of another group, such as `label:owner=ada`.
+    """
     scope = scope_of(bill)
-    grouping = ObjectGrouping(by, metric, limit)
+    grouping = ObjectGrouping(by, metric, limit, within)
     if scope.quota:
         return parse_groups(await _under_quota(asker, scope, grouping))
     query = replace(scope, period=PRESENT, objects=grouping)
@@ -94,6 +97,7 @@ async def _under_quota(asker: Asker, scope: BillQuery, grouping: ObjectGrouping)
     """Reads the groups from the quota's UsageReport, which knows the objects that are charged through bindings."""
     parameters = (
         ("groupBy", grouping.by),
+        ("within", grouping.within),
         ("sortBy", grouping.sort_by),
         ("limit", str(grouping.limit)),
         ("project", scope.namespace),

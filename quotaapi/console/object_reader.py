@@ -125,16 +125,17 @@ async def findable(
     queries: Sequence[ObjectQuery] = EVERYTHING,
     *,
     project: str = "",
+    quotas: Sequence[Object] | None = None,
     largest_by: str = "",
 ) -> ChargedObjects:
     """Returns the charged objects. Even if some are cut off, it includes all that have the name."""
-    found = await charged(asker, queries, project=project, largest_by=largest_by)
+    found = await charged(asker, queries, project=project, quotas=quotas, largest_by=largest_by)
     name = name.strip()
     if not found.cut or dns1123_subdomain(name):
         return found
     named = [each.having("metadata.name", name) for each in queries]
     named += [each.having("objectRef.name", name) for each in queries if each != CLUSTERS]
-    more = await charged(asker, named, project=project)
+    more = await charged(asker, named, project=project, quotas=quotas)
     return replace(found, objects=once_each([*found.objects, *more.objects]))
 
 
@@ -166,6 +167,9 @@ async def _reported(
         paths = await report_paths(asker, parameters["project"])
     else:
         paths = tuple(usage_path(*key_of(each)) for each in quotas)
+        if asker.home and parameters["project"] == asker.home:
+            # Team members can read only their own namespace's part of a quota's report.
+            paths += tuple(usage_path(*key_of(quota), member_of=asker.home) for quota in quotas)
     fields = ",".join((f"kind={BY_PLURAL[query.plural].kind}", *query.terms))
     asked = {**parameters, "fieldSelector": fields} | (
         {"limit": str(query.limit)} if query.limit else {}

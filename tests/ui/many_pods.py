@@ -123,7 +123,7 @@ def main(pods: int) -> None:
         ):
             _time(site, f"top {arguments}", partial(first_in_the_plugin, site, user, arguments))
         for user, path in (
-            (SPONSOR, "/inventory?objects-sort=-cpu"),
+            (SPONSOR, "/usage?by=object&objects-sort=-cpu"),
             (SPONSOR, f"/quotas/{QUOTA}?objects-sort=-cpu"),
             (member, f"/namespaces/{PROJECT}?claims-sort=-cpu"),
         ):

@@ -78,6 +78,11 @@ class Reader:
         names = [text_of(each[0]) for each in headings]
         return [dict(zip(names, map(text_of, row), strict=True)) for row in rows]
 
+    def count(self) -> int:
+        """Returns the number of rows on all pages of the first table, as its heading says."""
+        badge = next(span for span in self.page.iter("span") if span.get("class") == "badge amount")
+        return int(text_of(badge).split()[0].replace(",", ""))
+
     def hint(self, label: str) -> str:
         """Returns the text below a field, which begins with its errors."""
         return self.text(self.control(label).attrib["aria-describedby"])

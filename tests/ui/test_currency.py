@@ -39,7 +39,7 @@ def test_clients_learn_the_currency_from_the_api(
         text = Reader(site.url, SPONSOR, "/quotas/garden-trial/total").text()
         assert "5,000.00 EUR a month" in text
 
-        for path in ("/inventory", "/projects", "/clusters/blue/dev"):
+        for path in ("/usage?by=object", "/usage", "/clusters/blue/dev"):
             assert "EUR per hour" in Reader(site.url, SPONSOR, path).text()
 
         assert site.plugin(SPONSOR, "top", "-n", "blue") == 0

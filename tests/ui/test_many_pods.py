@@ -33,7 +33,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
 @pytest.mark.parametrize(
     ("user", "path"),
     [
-        (SPONSOR, "/inventory?objects-sort=-cpu"),
+        (SPONSOR, "/usage?by=object&objects-sort=-cpu"),
         (SPONSOR, f"/quotas/{QUOTA}?objects-sort=-cpu"),
         (MEMBER, f"/namespaces/{PROJECT}?claims-sort=-cpu"),
     ],
@@ -49,7 +49,18 @@ def test_a_quota_names_its_largest_workloads(site) -> None:
 
     first = page.rows()[0]
     assert first["Workload"].startswith("w0001")
-    assert [first[it] for it in ("Project", "Objects", "CPUs")] == [PROJECT, "100", "200"]
+    assert (first["Pending objects"], first["Pending CPUs"]) == ("100", "200")
+
+
+@pytest.mark.parametrize("user", [SPONSOR, MEMBER, "operator@platform"])
+def test_a_workload_leads_to_all_of_its_pods(site, user: str) -> None:
+    page = Reader(site.url, site.user(user), f"/?namespace={user.partition('@')[2]}")
+    page.open("/usage?by=workload")
+
+    page.press("w0001")
+
+    assert page.count() == 100
+    assert "too many" not in page.text()
 
 
 @pytest.mark.parametrize(

@@ -96,8 +96,8 @@ def test_without_money_the_start_page_ranks_by_gpus_and_counts_nothing_twice(sit
     [
         (SPONSOR, "", [("ben", "2", "9"), ("ada", "2", "6")]),
         (SPONSOR, "quota=platform/research", [("ada", "2", "6"), ("ben", "1", "4")]),
-        (SPONSOR, "project=shop", [("ben", "1", "5")]),
-        (MEMBER, "project=vision", [("ada", "2", "6")]),
+        (SPONSOR, "namespace=shop", [("ben", "1", "5")]),
+        (MEMBER, "namespace=vision", [("ada", "2", "6")]),
     ],
 )
 def test_usage_by_label_counts_each_object_once(site, user, query, expected) -> None:
@@ -106,19 +106,20 @@ def test_usage_by_label_counts_each_object_once(site, user, query, expected) -> 
 
     page.press("By label owner")
 
-    assert [(it["owner"], it["Objects"], it["GPUs"]) for it in page.rows()] == expected
+    *rows, _total = page.rows()
+    assert [(row["owner"], row["Pending objects"], row["Pending GPUs"]) for row in rows] == expected
 
 
 def test_the_usage_of_another_project_is_refused_and_not_shown_as_empty(site) -> None:
     page = Reader(site.url, MEMBER, "/namespaces/vision")
 
-    page.open("/usage?project=shop")
+    page.open("/usage?namespace=shop")
 
     assert page.status == 403
 
 
 def test_a_table_of_pods_has_no_empty_column_and_does_not_name_the_only_cluster(site) -> None:
-    first, *_ = Reader(site.url, SPONSOR, "/inventory").rows()
+    first, *_ = Reader(site.url, SPONSOR, "/usage?by=object").rows()
 
-    assert list(first) == ["Name", "Project", "CPUs", "GPUs"]
-    assert first["Name"].endswith("pod of Job/rank · pending, spends nothing")
+    assert list(first) == ["Name", "Namespace", "Pending GPUs", "Pending CPUs"]
+    assert "6f1c0d2e" not in first["Name"]

@@ -28,6 +28,7 @@ MEMBER = "view@blue"
 TOTAL, SHARE = "/quotas/garden-trial/total", "/quotas/garden-trial/share"
 CROWD = MAX_PROJECT_DAYS // RANGES["year"] + 1
 LONG_METRIC = f"{'w' * 60}.example.com/{'W' * 60}"
+BILL_OF_TOTAL = "/bill?quota=garden-trial/total"
 
 
 def budgeted(quota: Object, metrics: dict[str, str], **more: str) -> Object:
@@ -98,10 +99,10 @@ def test_a_sponsor_sees_last_weeks_usage_in_three_clicks(site) -> None:
 def test_a_sponsor_learns_what_a_project_cost_last_month_in_two_clicks(site) -> None:
     page = Reader(site.url, SPONSOR)
 
-    page.press("Report")
+    page.press("Bill")
     page.press("Previous month, November")
 
-    assert "Report for November 2090" in page.text()
+    assert "Bill for November 2090" in page.text()
     red, blue, *_, total = page.rows()
     assert [(row["Namespace"], row["Cost"]) for row in (red, blue, total)] == [
         ("red", "1,440.00"),
@@ -111,14 +112,14 @@ def test_a_sponsor_learns_what_a_project_cost_last_month_in_two_clicks(site) -> 
 
 
 def test_a_report_covers_a_quarter_or_any_days(site) -> None:
-    page = Reader(site.url, SPONSOR, f"{TOTAL}/report")
+    page = Reader(site.url, SPONSOR, BILL_OF_TOTAL)
 
     page.press("This quarter")
-    assert "Total 2,844.00" in page.text()
+    assert page.rows()[-1]["Cost"] == "2,844.00"
     page.fill({"First day": "2090-11-30", "Last day": "2090-12-01"})
     page.press("Show these days")
-    assert "Report for 2090-11-30 to 2090-12-01" in page.text()
-    assert "Total 144.00" in page.text()
+    assert "Bill for 2090-11-30 to 2090-12-01" in page.text()
+    assert page.rows()[-1]["Cost"] == "144.00"
 
 
 def test_a_chart_covers_last_month_or_any_days(site) -> None:
@@ -145,7 +146,7 @@ def test_the_start_page_has_the_spending_of_the_month_and_counts_nothing_twice(s
 def test_the_report_has_the_csv_of_the_plugin(site, capsys) -> None:
     assert site.plugin(SPONSOR, "report", "-A", "--month=2090-11", "-o", "csv") == 0
 
-    exported = download(Reader(site.url, SPONSOR, "/report?month=2090-11"), "Export CSV")
+    exported = download(Reader(site.url, SPONSOR, "/bill?month=2090-11"), "Export CSV")
     assert '"blue"' in exported
     assert exported == capsys.readouterr().out
 
@@ -160,7 +161,7 @@ def test_a_member_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -
     page.press("November")
     assert "Cost 720.00" in page.text()
     assert '"red"' not in download(page, "Export CSV", MEMBER)
-    assert Reader(site.url, MEMBER, f"{TOTAL}/report").status == 403
+    assert Reader(site.url, MEMBER, BILL_OF_TOTAL).status == 403
 
 
 def test_an_overdrawn_budget_shows_on_the_project(site) -> None:
@@ -225,7 +226,7 @@ def test_of_very_many_projects_the_page_reads_little_and_says_what_it_leaves_out
 def test_a_sponsor_without_rights_in_a_project_sees_its_history_and_cost(site) -> None:
     page = Reader(site.url, site.user("operator@garden-trial"), "/?namespace=garden-trial")
 
-    for name in ("Report", "blue", "November"):
+    for name in ("Bill", "blue", "Last month"):
         page.press(name)
 
     assert "Cost 720.00" in page.text()
@@ -235,7 +236,7 @@ def test_a_sponsor_without_rights_in_a_project_sees_its_history_and_cost(site) -
 def test_hostile_choices_are_ignored_or_refused(site) -> None:
     text = quote(" ".join(HOSTILE))
     chosen = Reader(site.url, MEMBER, f"/namespaces/blue?metric={text}&range={text}&under={text}")
-    month = Reader(site.url, SPONSOR, f"/report?month={text}")
+    month = Reader(site.url, SPONSOR, f"/bill?month={text}")
 
     assert "Cost of each day" in chosen.text("history")
     assert len(list(chosen.page.iter("script"))) == 1
@@ -310,7 +311,7 @@ def test_a_sponsor_is_warned_of_a_budget_that_would_delete_clusters(site) -> Non
     [
         TOTAL,
         f"/namespaces/red?metric={LONG_METRIC}",
-        f"{TOTAL}/report",
+        BILL_OF_TOTAL,
     ],
 )
 def test_a_view_with_history_is_accessible_in_light_and_dark_and_on_a_phone(

@@ -44,9 +44,9 @@ VIEWS = {
     "meter": (SPONSOR, "/meters/pods"),
     "prices": (SPONSOR, "/meters/pods/prices"),
     "claims": ("view@ci", "/namespaces/ci"),
-    "projects": (SPONSOR, "/projects"),
+    "namespaces": (SPONSOR, "/usage"),
     "usage": (SPONSOR, "/usage?by=creator"),
-    "inventory": (SPONSOR, "/inventory"),
+    "objects": (SPONSOR, "/usage?by=object"),
     "cluster": (MEMBER, CLUSTER),
     "extend": (SPONSOR, f"{CLUSTER}/extend"),
     "extend-refused": (MEMBER, f"{CLUSTER}/extend"),
@@ -54,9 +54,10 @@ VIEWS = {
     "own-start": (LOCAL_SPONSOR, "/?namespace=garden-trial"),
     "member-start": (MEMBER, "/?namespace=garden-blue"),
     "requests": (SPONSOR, "/requests"),
-    "report": (SPONSOR, "/report"),
-    "quota-report": (SPONSOR, f"{QUOTA}/report"),
-    "project-report": (MEMBER, f"{PROJECT}/report"),
+    "bill": (SPONSOR, "/bill"),
+    "quota-bill": (SPONSOR, "/bill?quota=garden-trial/share"),
+    "namespace-bill": (MEMBER, "/bill?namespace=garden-blue"),
+    "correction": (SPONSOR, "/bill/correction?namespace=garden-blue"),
     "new-for-account": (SPONSOR, "/quotas/new-for-account"),
     "new": (SPONSOR, "/quotas/new?namespace=platform"),
     "edit": (SPONSOR, f"{QUOTA}/edit"),
@@ -177,8 +178,8 @@ def test_members_are_offered_what_they_may_do_and_see_no_other_project(site) -> 
     viewer, member = (crawl(site, user, PROJECT) for user in (VIEWER, MEMBER))
 
     assert set(viewer) == {
-        *("/", "/namespace", "/projects", "/inventory", "/requests", "/search"),
-        *("/report", f"{PROJECT}/report", "/usage", "/usage?project=garden-blue"),
+        *("/", "/namespace", "/requests", "/search"),
+        *("/bill", "/bill?namespace=garden-blue", "/usage", "/usage?namespace=garden-blue"),
         *(PROJECT, REQUEST, GRANT, CLUSTER, "/clusters/garden-blue/demo"),
     }
     assert set(member) - set(viewer) == {

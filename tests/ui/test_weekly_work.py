@@ -154,27 +154,29 @@ def test_a_sponsor_without_the_role_of_an_approver_is_told_how_to_get_it(site) -
 
 
 @SPONSORS
-def test_two_clicks_show_who_uses_most_gpus_and_nothing_counts_twice(site, user) -> None:
+def test_one_click_shows_who_uses_most_gpus_and_nothing_counts_twice(site, user) -> None:
     page = start(site, user)
 
-    page.press("Projects")
-    page.press("GPUs")
+    page.press("Usage")
 
     first = page.rows()[0]
-    assert [first[it] for it in ("Project", "Clusters", "GPUs")] == ["vision", "1", "2"]
-    assert first["Next expiry"] == "in 14 days"
+    assert [first[title] for title in ("Namespace", "Clusters", "GPUs")] == ["vision", "1", "2"]
 
 
 @SPONSORS
 def test_the_export_has_each_object_once_with_plain_numbers(site, user) -> None:
     page = start(site, user)
-    page.open("/inventory?objects=vision&objects-sort=-cpu")
+    page.open("/usage?by=object&objects=vision&objects-sort=-pending:cpu")
 
     address = site.url + page.control("Export CSV of objects").attrib["href"]
     rows = list(csv.DictReader(fetch("GET", address, user, cookies=page.cookies).text.splitlines()))
 
     assert sorted(row["Name"] for row in rows) == ["data", "node-0", "trainer-0", "training"]
-    assert [rows[1][it] for it in ("Type", "In", "CPUs")] == ["pod", "training", "0.25"]
+    assert [rows[0][title] for title in ("Type", "In", "Pending CPUs")] == [
+        "pod",
+        "training",
+        "0.25",
+    ]
     assert {row["Owner"] for row in rows} == {SPONSOR}
 
 
@@ -198,7 +200,8 @@ def test_the_bindings_and_requests_of_a_quota_are_sorted_and_exported(site) -> N
 def test_a_cluster_shows_what_runs_beside_the_worst_case(site, user, namespace) -> None:
     page = start(site, user, namespace)
 
-    page.press("Inventory")
+    page.press("Usage")
+    page.press("By object")
     page.press("training")
 
     assert "Machines 1 running, 2 charged" in page.text()
@@ -253,18 +256,18 @@ def test_a_claim_for_a_cluster_elsewhere_has_no_link_to_a_missing_page(site, own
     stands_for = {"resource": "clusters", "name": "elsewhere"}
     site.have(a_claim(metrics={"cpu": "1"}, namespace=own, objectRef=stands_for))
 
-    page = Reader(site.url, SPONSOR, f"/inventory?project={own}")
+    page = Reader(site.url, SPONSOR, f"/usage?by=object&namespace={own}")
 
     assert "elsewhere" in page.text()
     assert not any("elsewhere" in link.attrib["href"] for link in page.page.iter("a"))
 
 
-def test_the_inventory_of_another_project_is_refused_and_not_shown_as_empty(site, own) -> None:
+def test_the_objects_of_another_namespace_are_refused_and_not_shown_as_empty(site, own) -> None:
     page = start(site, f"edit@{own}", own)
 
-    page.open(f"/inventory?project={own}")
+    page.open(f"/usage?by=object&namespace={own}")
     assert page.status == 200
-    page.open("/inventory?project=vision")
+    page.open("/usage?by=object&namespace=vision")
     assert page.status == 403
 
 
@@ -329,7 +332,7 @@ def test_tables_search_and_extend_work_by_keyboard_among_hostile_names(site, bro
             browser.run("return [...document.querySelectorAll('bdi')].map(e => e.textContent)")
         )
 
-    browser.open(f"{site.url}/inventory?project={own}&objects-sort=name", SPONSOR)
+    browser.open(f"{site.url}/usage?by=object&namespace={own}&objects-sort=name", SPONSOR)
     browser.press("CPUs", navigates=False)
     browser.sees("CPUs", "[aria-sort=descending]")
     first = shown()

@@ -11,7 +11,7 @@ Amounts are nanos, unless they are text. `metric_title` and `metric_noun` have p
 """
 
 from bisect import bisect_right
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
@@ -167,6 +167,19 @@ def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
         steps = [bisect_right(units, abs(value)) for value in values if value] or [0]
         step = max(min(steps), max(steps) - 1)
     return [_in_unit(value, NANOS * base**step, suffixes[step]) for value in values]
+
+
+def rounded_parts(amounts: Sequence[int], step: int) -> list[int]:
+    """Rounds signed amounts to multiples of `step`, so that they add up to their exact sum rounded half up.
+
+    All amounts are rounded down first. The missing steps then go to those that lost the most.
+    """
+    rounded = [amount - amount % step for amount in amounts]
+    missing = (sum(amounts) + step // 2) // step - sum(rounded) // step
+    by_loss = sorted(range(len(amounts)), key=lambda index: rounded[index] - amounts[index])
+    for index in by_loss[:missing]:
+        rounded[index] += step
+    return rounded
 
 
 def exact_text(amount: Quantity) -> str:

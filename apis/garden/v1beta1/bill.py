@@ -19,7 +19,7 @@ from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Format, Integer, ListOf, MapOf, QuantityText, String, Struct
 from apis.meta.storage.record import Header
-from apis.meta.types.names import label_key
+from apis.meta.types.names import label_key, label_value
 from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
 
@@ -64,6 +64,17 @@ def is_bill_grouping(text: str) -> bool:
     return text in (BY_NAMESPACE, BY_QUOTA)
 
 
+def is_label_filter(text: str) -> bool:
+    """Reports whether a text is a valid value of a bill's parameter `label`."""
+    key, equals, value = text.partition("=")
+    return bool(equals) and not label_key(key) and not label_value(value)
+
+
+WITHIN_DOC: Final = (
+    "Include only the objects of one group, which is given as a grouping and the group's name: "
+    f"`workload=shop/Deployment/web`, `creator=ada` or `{LABEL_PREFIX}KEY=VALUE`."
+)
+
 PARAMETERS: Final = {
     "from": (
         "string",
@@ -80,6 +91,11 @@ PARAMETERS: Final = {
         "Include only the spending of this namespace. You can name a namespace that has been "
         "deleted.",
     ),
+    "label": (
+        "string",
+        "Include only the days on which a namespace had this billing label, as `KEY=VALUE`. "
+        "`KEY=` selects the days without the label.",
+    ),
     "groupBy": (
         "string",
         f"How to group the rows: `{BY_NAMESPACE}` (the default), `{LABEL_PREFIX}KEY` or `{BY_QUOTA}`.",
@@ -95,6 +111,7 @@ PARAMETERS: Final = {
         "Also add up the objects that exist now in `inUse.groups`, by `workload`, `creator` or "
         f"`{LABEL_PREFIX}KEY`. For the objects under one quota, read its usage report instead.",
     ),
+    "within": ("string", f"Only for `objectsBy`. {WITHIN_DOC}"),
     "sortBy": (
         "string",
         "Sort the groups by their running amount of this metric, highest first. By default, they are sorted by name.",

@@ -204,6 +204,7 @@ _SELECTABLE = (
     "spec.objectRef.group",
     "spec.objectRef.resource",
     "spec.objectRef.name",
+    "spec.objectRef.workload",
     "spec.shootRef.name",
 )
 

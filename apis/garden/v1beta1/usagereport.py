@@ -14,6 +14,7 @@ from apis.garden.v1beta1.bill import (
     GROUP_SUMMARY,
     GROUPS,
     OBJECT_GROUP,
+    WITHIN_DOC,
 )
 from apis.garden.v1beta1.bill import PARAMETERS as BILL_PARAMETERS
 from apis.garden.v1beta1.common import quota_reference
@@ -68,6 +69,7 @@ OBJECT_FIELDS: Final = (
     "objectRef.cluster",
     "objectRef.name",
     "objectRef.resource",
+    "objectRef.workload",
     "shootRef.name",
 )
 """The fields of the items of `objects` that a field selector may name."""
@@ -89,6 +91,7 @@ PARAMETERS: Final = {
         f"With `include={BILL}`, group the bill instead: by `{BY_NAMESPACE}`, `{LABEL_PREFIX}KEY` or `{BY_QUOTA}`. "
         f"With `include={REFUSALS}`, add up the refusals by `{BY_NAMESPACE}` or `{BY_QUOTA}`.",
     ),
+    "within": ("string", WITHIN_DOC),
     "sortBy": (
         "string",
         "Sort the objects or groups by their running amount of this metric, highest first. `cpu` includes `requests.cpu`, "
@@ -111,7 +114,7 @@ PARAMETERS: Final = {
     **{
         name: (kind, f"Only for `include={BILL}`. {description}")
         for name, (kind, description) in BILL_PARAMETERS.items()
-        if name in ("interval", "metrics")
+        if name in ("label", "interval", "metrics")
     },
     "from": (
         "string",
@@ -269,6 +272,12 @@ def is_grouping(text: str) -> bool:
     """Reports whether a text is a value of the parameter `groupBy`."""
     key = text.removeprefix(LABEL_PREFIX)
     return text in (WORKLOAD, CREATOR) or (key != text and not label_key(key))
+
+
+def is_group(text: str) -> bool:
+    """Reports whether a text is a value of the parameter `within`."""
+    group_by, equals, _ = text.partition("=")
+    return bool(equals) and is_grouping(group_by)
 
 
 def revealed(obj: Object, *fields: str) -> Object:

@@ -22,7 +22,8 @@ async def find_home(visit: Visit) -> None:
         return
     chosen = visit.query.get("namespace", "") if visit.request.path == "/" else ""
     remembered = visit.request.cookies.get(_cookie(visit), "")
-    for name in (chosen, remembered, visit.visitor.namespace, visit.namespace):
+    shown = visit.namespace or visit.query.get("namespace", "")
+    for name in (chosen, remembered, visit.visitor.namespace, shown):
         if await has_rights(visit, name):
             visit.home = name
             return

@@ -1,46 +1,17 @@
 """Creates a Correction and shows its effect on the day's spending, for `kubectl quota correct`."""
 
-from collections.abc import Mapping
-from dataclasses import dataclass
-from datetime import date
-
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.correction import CORRECTION, amounts_of
 from apis.meta.values import Object
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import BillQuery, read_bill
-from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
+from quotaapi.console.calls import ConsoleError, if_allowed, path_of
+from quotaapi.console.corrections import CorrectionRequest
 from quotaapi.console.periods import DayRange
 from quotaapi.console.plugin.report import amount_text, metric_heading
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import Row, View, note
 from quotaapi.kube.errors import AlreadyExists, KubeError
-
-
-@dataclass(frozen=True, slots=True)
-class CorrectionRequest:
-    """The correction that the user has asked for. Without a `name`, the server generates one.
-
-    `metrics` has signed quantities, in the metric times hours.
-    """
-
-    namespace: str
-    day: date
-    metrics: Mapping[str, str]
-    reason: str
-    name: str = ""
-
-    def manifest(self) -> Object:
-        spec = {
-            "namespace": self.namespace,
-            "date": self.day.isoformat(),
-            "metrics": dict(self.metrics),
-            "reason": self.reason,
-        }
-        manifest = new_object(CORRECTION.kind, name=self.name, spec=spec)
-        if not self.name:
-            manifest["metadata"]["generateName"] = f"{self.namespace}-{self.day}-"
-        return manifest
 
 
 async def create(session: Session, request: CorrectionRequest, *, dry_run: bool) -> Object:

@@ -6,11 +6,17 @@ from contextlib import suppress
 from datetime import date, datetime
 from typing import Final
 
-from apis.garden.v1beta1.bill import BY_NAMESPACE, DAY, MAX_GROUPS, is_bill_grouping
+from apis.garden.v1beta1.bill import (
+    BY_NAMESPACE,
+    DAY,
+    MAX_GROUPS,
+    is_bill_grouping,
+    is_label_filter,
+)
 from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.meter_prices import PRICES, price_errors
 from apis.garden.v1beta1.metric_names import canonical_metric
-from apis.garden.v1beta1.usagereport import is_grouping
+from apis.garden.v1beta1.usagereport import is_group, is_grouping
 from apis.meta import errors
 from apis.meta.encoding import codec
 from apis.meta.errors import StatusError
@@ -35,11 +41,15 @@ _STANDARD_PARAMETERS: Final = frozenset({
 
 @valueclass
 class ObjectGrouping:
-    """A request for the first `limit` groups of objects. `sort_by` is a metric, or empty to sort by name."""
+    """A request for the first `limit` groups of objects. `sort_by` is a metric, or empty to sort by name.
+
+    Unless `within` is empty, only the objects of that group are added up.
+    """
 
     by: str
     sort_by: str
     limit: int
+    within: str = ""
 
 
 @valueclass
@@ -55,7 +65,8 @@ class BillQuery:
     """One page of a bill, as it was asked for. It covers the days from `first` to `last` inclusive.
 
     `namespace`, `quota`, `quota_uid` and `metrics` are filters, which are off when they are empty. `quota` has the form
-    `namespace/name`. If `quota_uid` is set, other quotas that had this name do not count.
+    `namespace/name`. If `quota_uid` is set, other quotas that had this name do not count. `label` is a further filter,
+    with the key and the value of a billing label.
     """
 
     now: datetime
@@ -66,6 +77,7 @@ class BillQuery:
     namespace: str = ""
     quota: str = ""
     quota_uid: str = ""
+    label: tuple[str, str] | None = None
     metrics: frozenset[str] = frozenset()
     objects: ObjectGrouping | None = None
     proposed: ProposedPrices | None = None
@@ -103,6 +115,7 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> BillQue
         by_day=interval == DAY,
         namespace=namespace_parameter(given, "namespace"),
         quota=quota_parameter(given),
+        label=_label(query.first(given, "label")),
         metrics=frozenset(metric_parameter("metrics", name) for name in metrics),
         objects=_object_grouping(given),
         proposed=_proposed_prices(given),
@@ -131,6 +144,14 @@ def metric_parameter(parameter: str, name: str) -> str:
     return metric
 
 
+def within_parameter(given: Query) -> str:
+    """Returns the group of objects that the parameter `within` names, or an empty string. Raises 400."""
+    group = query.first(given, "within")
+    if group and not is_group(group):
+        raise invalid("within", group, "a grouping and a group's name, such as label:owner=ada")
+    return group
+
+
 def invalid(parameter: str, value: str, expected: str) -> StatusError:
     """Returns the 400 for a parameter's value."""
     return errors.bad_request(f"invalid {parameter} {go_quote(value[:64])}: must be {expected}")
@@ -144,12 +165,13 @@ def _object_grouping(given: Query) -> ObjectGrouping | None:
     if query.first(given, "quota"):
         expected = "omitted if a quota is given. Use groupBy in the quota's usage report instead"
         raise invalid("objectsBy", by, expected)
+    if query.first(given, "label"):
+        raise invalid("objectsBy", by, "absent if a label is given")
     if (limit := query.integer(given, "maxGroups") or MAX_GROUPS) < 0:
         raise invalid("maxGroups", str(limit), "positive")
     sort_by = query.first(given, "sortBy")
-    return ObjectGrouping(
-        by, sort_by and metric_parameter("sortBy", sort_by), min(limit, MAX_GROUPS)
-    )
+    metric = sort_by and metric_parameter("sortBy", sort_by)
+    return ObjectGrouping(by, metric, min(limit, MAX_GROUPS), within_parameter(given))
 
 
 def _proposed_prices(given: Query) -> ProposedPrices | None:
@@ -161,6 +183,8 @@ def _proposed_prices(given: Query) -> ProposedPrices | None:
         raise invalid("meter", meter, "the name of the Meter that the prices are for, such as pods")
     if quota := query.first(given, "quota"):
         raise invalid("quota", quota, "absent if prices are given")
+    if label := query.first(given, "label"):
+        raise invalid("label", label, "absent if prices are given")
     try:
         spec = {"prices": codec.decode_json(text.encode()).value}
     except codec.DecodeError:
@@ -181,6 +205,13 @@ def quota_parameter(given: Query) -> str:
     if text and (dns1123_label(namespace) or dns1123_subdomain(name)):
         raise invalid("quota", text, "the namespace and name of a quota, such as platform/research")
     return text
+
+
+def _label(text: str) -> tuple[str, str] | None:
+    if text and not is_label_filter(text):
+        raise invalid("label", text, "the key and value of a label, such as team=vision")
+    key, _, value = text.partition("=")
+    return (key, value) if text else None
 
 
 def date_parameter(given: Query, parameter: str) -> date | None:

@@ -47,6 +47,8 @@ def shares(query: BillQuery, owners: Mapping[str, Owners]) -> Iterator[Share]:
                 counted = {quota.name for quota in visible_quotas(query, whole)}
                 quotas = [quota for quota in quotas if quota.name not in counted]
                 labels = whole.labels
+        if query.label and labels.get(query.label[0], "") != query.label[1]:
+            continue
         if quotas or not is_about_quotas(query):
             yield Share(account, _groups(query.group_by, namespace, labels, quotas), labels, quotas)
 

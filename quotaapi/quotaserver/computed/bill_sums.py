@@ -13,7 +13,7 @@ from typing import Final
 
 from admission.quota.books import Day, Owners
 from admission.quota.usage import Usage, pending_of, rate_of, without_adjustments
-from apis.garden.v1beta1.amounts import decimal_text
+from apis.garden.v1beta1.amounts import decimal_text, rounded_parts
 from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
@@ -178,16 +178,8 @@ class PresentUsage:
 
 
 def round_to_cents(amounts: Sequence[int]) -> list[int]:
-    """Rounds signed nanos to whole cents, such that they add up to the exact sum rounded half up.
-
-    All are rounded down first. The missing cents then go to those that lost the most.
-    """
-    rounded = [nanos - nanos % _CENT for nanos in amounts]
-    missing = (_nearest_cent(sum(amounts)) - sum(rounded)) // _CENT
-    by_loss = sorted(range(len(amounts)), key=lambda index: rounded[index] - amounts[index])
-    for index in by_loss[:missing]:
-        rounded[index] += _CENT
-    return rounded
+    """Rounds signed nanos to whole cents, such that they add up to the exact sum rounded half up."""
+    return rounded_parts(amounts, _CENT)
 
 
 def _nearest_cent(nanos: int) -> int:

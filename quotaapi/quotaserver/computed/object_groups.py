@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from admission.charged_items import group_of
 from admission.quota.usage import (
     Usage,
     add,
@@ -23,9 +24,7 @@ from admission.quota.usage import (
 from apis.garden.v1beta1.bill import GROUPS, GROUPS_REMAINDER, GROUPS_TOTAL
 from apis.garden.v1beta1.metric_names import measured
 from apis.garden.v1beta1.quotaclaim import PENDING, RUNNING
-from apis.garden.v1beta1.usagereport import CREATOR, LABEL_PREFIX, WORKLOAD
 from apis.meta.storage.record import Record
-from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.quotaserver.computed.usage_query import Position
@@ -111,7 +110,7 @@ async def ranked_groups(
                 state = item.get("state", RUNNING)
                 charge = decode(record.header.charge)
                 single = _Sum(1, int(state == RUNNING), int(state == PENDING), charge)
-                sums[_group_of(item, group_by)].add(single)
+                sums[group_of(item, group_by)].add(single)
     return RankedGroups(sums, sort_by)
 
 
@@ -124,16 +123,3 @@ def rank(charge: Usage, sort_by: str) -> Position:
         return ()
     amounts = (measured(rate_of(charge), sort_by), measured(pending_of(charge), sort_by))
     return tuple(str(10**_RANK_DIGITS - 1 - nanos).zfill(_RANK_DIGITS) for nanos in amounts)
-
-
-def _group_of(item: Object, group_by: str) -> str:
-    if group_by == CREATOR:
-        return text_at(item, "createdBy")
-    if group_by != WORKLOAD:
-        return text_at(item, "objectRef", "labels", group_by.removeprefix(LABEL_PREFIX))
-    if not (workload := text_at(item, "objectRef", "workload")):
-        return ""
-    charged_in = item["metadata"]["namespace"]
-    namespace = text_at(item, "objectRef", "namespace")
-    inside = text_at(item, "shootRef", "name"), "" if namespace == charged_in else namespace
-    return "/".join(filter(None, (charged_in, *inside, workload)))

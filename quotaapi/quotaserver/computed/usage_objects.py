@@ -10,7 +10,7 @@ from functools import partial
 from operator import itemgetter
 from typing import Final
 
-from admission.charged_items import charged_item
+from admission.charged_items import charged_item, is_within
 from admission.quota.usage import decode, without_adjustments
 from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.usagereport import OBJECT_FIELDS
@@ -61,12 +61,14 @@ async def groups(records: Sequence[Record], query: UsageQuery) -> RankedGroups:
 
 async def first_groups(records: Sequence[Record], grouping: ObjectGrouping) -> Object:
     """Adds up all the objects, and returns the fields of a bill's `inUse` that describe their groups."""
-    ranked = await ranked_groups(records, _item, grouping.by, grouping.sort_by)
+    wanted = partial(_item_within, group=grouping.within)
+    ranked = await ranked_groups(records, wanted, grouping.by, grouping.sort_by)
     return ranked.first(grouping.limit)
 
 
-def _item(record: Record) -> Object:
-    return charged_item(record.object(), without_adjustments(record.header.charge or {}))
+def _item_within(record: Record, group: str) -> Object | None:
+    item = charged_item(record.object(), without_adjustments(record.header.charge or {}))
+    return item if is_within(item, group) else None
 
 
 def _wanted_item(record: Record, query: UsageQuery) -> Object | None:
@@ -80,4 +82,4 @@ def _wanted_item(record: Record, query: UsageQuery) -> Object | None:
     item = charged_item(obj, without_adjustments(record.header.charge or {}))
     if before is not None and ("expires" not in item or parse_rfc3339(item["expires"]) >= before):
         return None
-    return item
+    return item if is_within(item, query.within) else None

@@ -19,7 +19,7 @@ A group has the parts of its name instead. In a sorted list, the rank of the ite
 class UsageQuery:
     """The parameters of a request. `expires_before` is None if it filters nothing, and `bill` if no bill is included.
 
-    `group_by` and `sort_by` are empty if they were not given.
+    `group_by`, `within` and `sort_by` are empty if they were not given.
     The page begins in the list `start`, after the position `after`. If `start` is the bill, the lists are complete.
     """
 
@@ -29,6 +29,7 @@ class UsageQuery:
     expires_before: datetime | None
     fields: FieldSelector
     group_by: str
+    within: str
     sort_by: str
     include: Collection[str]
     limit: int

@@ -39,6 +39,7 @@ from quotaapi.quotaserver.computed.bill_query import (
     metric_parameter,
     namespace_parameter,
     refuse_unknown,
+    within_parameter,
 )
 from quotaapi.quotaserver.computed.refusal_query import refusal_query
 from quotaapi.quotaserver.computed.usage_query import UsageQuery
@@ -114,6 +115,7 @@ def usage_query(given: Query, now: datetime) -> UsageQuery:
         expires_before=_time(given, "expiresBefore"),
         fields=_fields(query.first(given, "fieldSelector")),
         group_by=group_by,
+        within=within_parameter(given),
         sort_by=sort_by and metric_parameter("sortBy", sort_by),
         include=parts | {GROUPS} if group_by else parts - {GROUPS},
         limit=min(limit, MAX_LIMIT),

@@ -5,15 +5,16 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
-from apis.garden.v1beta1.amounts import PlainUnit, metric_title
+from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
 from apis.garden.v1beta1.metric_names import COST, canonical_metric, counts_as, measured
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.charged import CLUSTER, ChargedObject
 from quotaapi.console.object_reader import ChargedObjects
-from quotaapi.console.page.models.tables import Cell, TableColumn, amount_cell
+from quotaapi.console.page.models.tables import Cell, TableColumn, summed_column
 
 T = TypeVar("T")
 
+_PENDING: Final = "pending:"
 _MAX_SHOWN_AMOUNTS: Final = 4
 _MAX_EXPORTED_METRICS: Final = 64
 _COUNTS: Final = ("shoots", "quotaclaims", "pods", "services", "persistentvolumeclaims")
@@ -35,11 +36,11 @@ class _Measure:
 
 _GPUS: Final = _Measure("gpu", "GPUs")
 _MEASURES: Final = (
-    _Measure("cpu", "CPUs"),
+    _Measure(COST, "Cost"),
     _GPUS,
+    _Measure("cpu", "CPUs"),
     _Measure("memory", "Memory"),
     _Measure("requests.storage", "Storage"),
-    _Measure(COST, "Cost"),
 )
 _BINDING: Final = TableColumn[ChargedObject](
     "binding", "Binding", lambda row: Cell(row.binding), shown=False
@@ -50,8 +51,10 @@ def charged_columns(
     rows: Sequence[ChargedObject], currency: str = "", *, project: bool = True
 ) -> list[TableColumn[ChargedObject]]:
     """Returns the columns for these objects. A metered object's cluster is named only if there are several."""
-    amounts = amount_columns(rows, lambda row: row.amounts, currency)
-    shown = {column.key for column in amounts if column.shown}
+    running = amount_columns(rows, lambda row: row.running, currency)
+    pending = pending_columns(rows, lambda row: row.pending)
+    amounts = [*running, *pending]
+    shown = {column.key.removeprefix(_PENDING) for column in amounts if column.shown}
     typed = any(row.type != CLUSTER for row in rows)
     several = len({row.in_cluster for row in rows if not row.shoot} - {""}) > 1
 
@@ -59,7 +62,7 @@ def charged_columns(
         place = row.place if several or row.shoot else row.place.removeprefix(row.in_cluster)
         kind = f"{row.type} of {row.workload}" if row.workload else row.type
         about = [f"{kind} in {place.lstrip('/')}" if place else kind] if typed else []
-        about += [f"{row.not_running.lower()}, spends nothing"] if row.not_running else []
+        about += [row.not_running.lower()] if row.not_running else []
         about += ["being deleted"] if row.terminating else []
         if row.type != CLUSTER and not any(_is_shown(it, shown) for it in row.amounts):
             about += [_amount_text(it, row.amounts[it]) for it in _own_metrics(row.amounts)]
@@ -68,7 +71,7 @@ def charged_columns(
     return [
         TableColumn("name", "Name", name),
         TableColumn("type", "Type", lambda row: Cell(row.type), shown=False),
-        TableColumn("project", "Project", lambda row: project_cell(row.project), shown=project),
+        TableColumn("project", "Namespace", lambda row: project_cell(row.project), shown=project),
         TableColumn("owner", "Owner", lambda row: Cell(row.owner)),
         TableColumn("place", "In", lambda row: Cell(row.place), shown=False),
         *([_BINDING] if not rows or any(row.binding for row in rows) else ()),
@@ -82,7 +85,7 @@ def first_order(found: ChargedObjects) -> str:
     if all(row.type == CLUSTER or row.expires for row in found.objects):
         return "expires"
     # Of objects that were cut off, only the largest by `largest_by` are sure to be there.
-    return f"-{_GPUS.key if found.cut else main_measure(row.amounts for row in found.objects)}"
+    return f"-{_GPUS.key if found.cut else main_measure(row.running for row in found.objects)}"
 
 
 def main_measure(amounts: Iterable[Mapping[str, int]]) -> str:
@@ -100,10 +103,17 @@ def largest_by(query: Mapping[str, str], key: str) -> str:
 
 
 def amount_columns(
-    rows: Sequence[T], amounts: Callable[[T], Mapping[str, int]], currency: str
+    rows: Sequence[T],
+    amounts: Callable[[T], Mapping[str, int]],
+    currency: str,
+    total: Mapping[str, int] | None = None,
 ) -> list[TableColumn[T]]:
-    """Returns columns for the usual measures, and then for the most common other metrics. Only the first are shown."""
-    metrics = Counter(metric for row in rows for metric in _own_metrics(amounts(row)))
+    """Returns columns for the usual measures, and then for the most common other metrics. Only the first are shown.
+
+    With the server's `total`, the columns have a total to which their rows add up.
+    """
+    by_row = {id(row): amounts(row) for row in rows}
+    metrics = Counter(metric for nanos in by_row.values() for metric in _own_metrics(nanos))
     usual = [measure for measure in _MEASURES if any(map(measure.covers, metrics))]
     others = [
         _Measure(metric, metric_title(metric, metrics))
@@ -112,18 +122,37 @@ def amount_columns(
     ]
 
     def column(number: int, measure: _Measure) -> TableColumn[T]:
-        unit = _unit_of(measure.key, (measure.of(amounts(row)) for row in rows))
-        unit = replace(unit, currency=currency)
-
-        def cell(row: T) -> Cell:
-            return amount_cell(unit, measure.of(amounts(row)))
-
+        nanos = {key: measure.of(of_row) for key, of_row in by_row.items()}
+        unit = replace(_unit_of(measure.key, nanos.values()), currency=currency)
+        summed = None if total is None else measure.of(total)
+        found = summed_column(
+            measure.key, measure.title, unit, rows, lambda row: nanos[id(row)], summed
+        )
         is_among_first = number < max(_MAX_SHOWN_AMOUNTS, len(usual))
-        shown = is_among_first and not measure.key.startswith("limits.")
-        return TableColumn(measure.key, measure.title, cell, "number", unit.name, shown)
+        return replace(found, shown=is_among_first and not measure.key.startswith("limits."))
 
     others.sort(key=lambda measure: measure.key.startswith("limits."))
     return [column(number, measure) for number, measure in enumerate((*usual, *others))]
+
+
+def pending_columns(
+    rows: Sequence[T],
+    amounts: Callable[[T], Mapping[str, int]],
+    total: Mapping[str, int] | None = None,
+) -> list[TableColumn[T]]:
+    """Returns the columns for amounts that are reserved but not running. There is none for the cost, since those cost nothing."""
+    usual = {measure.key for measure in _MEASURES}
+    return [
+        replace(
+            column,
+            key=_PENDING + column.key,
+            title=f"Pending {metric_noun(column.key)}",
+            shown=column.key in usual,
+            style="pending",
+        )
+        for column in amount_columns(rows, amounts, "", total)
+        if column.key != COST
+    ]
 
 
 def _own_metrics(amounts: Iterable[str]) -> list[str]:

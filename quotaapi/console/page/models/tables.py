@@ -6,6 +6,10 @@ The state of a table is in the query, so everything works without scripts. For t
     projects-sort=-gpu   the key of the column to sort by; "-" for descending
     projects-page=2
     export=projects      all rows that match, as CSV, if the table is a variable of the view's Screen
+
+A table with a total adds up as it is displayed. The total is the server's, and covers rows that are on other pages, that
+the filter hides, or that were never read. So one more row, above the total, stands for all of those. The rows of a
+`summed_column` are rounded together, because rounding each by itself would lose or gain hundredths.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -13,7 +17,7 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from typing import Generic, Literal, TypeVar
 
-from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.amounts import PlainUnit, rounded_parts
 from quotaapi.console.display import visible
 from quotaapi.console.page.models.paging import Excerpt, excerpt, matching
 
@@ -25,6 +29,7 @@ class Cell:
     """A value in a table. If there is a `number`, it is sorted and exported instead of the text.
 
     `note` is shown below the text, and `level` (`ok`, `near`, `full` or `over`) makes the text a badge.
+    `share` is the percentage of the column's total, which is shown with a bar.
     """
 
     text: str = ""
@@ -32,6 +37,20 @@ class Cell:
     link: str = ""
     note: str = ""
     level: str = ""
+    share: float | None = None
+
+
+@dataclass(frozen=True)
+class ColumnSum(Generic[T]):
+    """The `total` of a column, and the `amount` that each row shows. Both are rounded nanos, which `text` formats."""
+
+    total: int
+    amount: Callable[[T], int]
+    text: Callable[[int], str]
+
+    def remainder(self, rows: Sequence[T]) -> int:
+        """Returns the part of the total that is not in these rows."""
+        return self.total - sum(map(self.amount, rows))
 
 
 @dataclass(frozen=True)
@@ -40,6 +59,7 @@ class TableColumn(Generic[T]):
 
     The cells of a `time` and of an `expiry` have RFC 3339 times in UTC.
     `unit` is shown below the title. A column that is not `shown` is only exported.
+    `style` is a CSS class for the column's cells.
     """
 
     key: str
@@ -48,6 +68,8 @@ class TableColumn(Generic[T]):
     kind: Literal["text", "prose", "number", "time", "expiry"] = "text"
     unit: str = ""
     shown: bool = True
+    sum: ColumnSum[T] | None = None
+    style: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +82,12 @@ class Table(Generic[T]):
     order: str
     cut_off: str = ""
     """A sentence that says which rows were not read, or "" if the table is complete."""
+    hidden: int = 0
+    """The number of rows that were read but are on other pages, or do not match the filter."""
+
+    @property
+    def has_total(self) -> bool:
+        return any(column.sum for column in self.columns)
 
     def direction(self, column: TableColumn[T]) -> str:
         """Returns the column's `aria-sort`, or "" if the table is not sorted by it."""
@@ -106,7 +134,7 @@ def table(
         found = _sorted(found, by_order[order], descending=order.startswith("-"))
     page = {f"{key}-page": query.get(f"{key}-page", "")}
     part = replace(excerpt(found, page, key, str), empty=not rows)
-    return Table(columns, found, part, order, cut_off)
+    return Table(columns, found, part, order, cut_off, len(rows) - len(part.rows))
 
 
 def matching_rows(columns: Sequence[TableColumn[T]], rows: Sequence[T], words: str) -> Sequence[T]:
@@ -129,3 +157,60 @@ def _sorted(rows: Sequence[T], column: TableColumn[T], *, descending: bool) -> l
 def amount_cell(unit: PlainUnit, nanos: int) -> Cell:
     """Returns the cell for an amount. That of 0 is empty."""
     return Cell(unit.text(nanos) if nanos else "", unit.number(nanos))
+
+
+def summed_column(
+    key: str,
+    title: str,
+    unit: PlainUnit,
+    rows: Sequence[T],
+    amount: Callable[[T], int],
+    total: int | None,
+    *,
+    over_time: bool = False,
+) -> TableColumn[T]:
+    """Returns a column of amounts in nanos that add up to `total`, which may also cover rows that were not read.
+
+    `total` is None if the rows overlap. `over_time` says that the amounts are spending, which always has two decimals.
+    """
+    exact = [amount(row) for row in rows]
+    if total is None:
+        rounded = [unit.rounded(nanos) for nanos in exact]
+    else:
+        rounded = rounded_parts([*exact, total - sum(exact)], unit.nanos // 100)
+    # Rows need not be hashable, and the column keeps them alive.
+    amounts = {id(row): (row, exact[index], rounded[index]) for index, row in enumerate(rows)}
+
+    def text(nanos: int) -> str:
+        return f"{unit.number(nanos):,.2f}" if over_time else unit.text(nanos)
+
+    def cell(row: T) -> Cell:
+        _, nanos, shown = amounts[id(row)]
+        if not nanos:
+            return Cell("", Decimal(0))
+        return Cell(text(shown) if shown or nanos < 0 else "<0.01", unit.number(nanos))
+
+    column = TableColumn(
+        key, title, cell, "number", unit.name_over_time if over_time else unit.name
+    )
+    if total is None:
+        return column
+    return replace(
+        column, sum=ColumnSum(unit.rounded(total), lambda row: amounts[id(row)][2], text)
+    )
+
+
+def share_column(column: TableColumn[T]) -> list[TableColumn[T]]:
+    """Returns a column with each row's share of another column's total, or no column if there is no total."""
+    summed = column.sum
+    if summed is None or summed.total <= 0:
+        return []
+
+    def cell(row: T) -> Cell:
+        percent = 100 * summed.amount(row) / summed.total
+        if percent <= 0:
+            return Cell()
+        text = f"{percent:.0f}%" if percent >= 1 else "<1%"
+        return Cell(text, round(Decimal(percent), 2), share=round(percent, 1))
+
+    return [TableColumn("share", "Share", cell, "number", style="share")]

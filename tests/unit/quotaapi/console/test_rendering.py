@@ -25,9 +25,9 @@ class AllowsEverything:
 
 async def test_a_template_that_fails_leaves_an_error_page_and_a_log_entry(caplog) -> None:
     async def without_variables(_visit: Visit) -> Screen:
-        return Screen("projects")
+        return Screen("in_use")
 
-    request = make_mocked_request("GET", "/projects", app=web.Application())
+    request = make_mocked_request("GET", "/usage", app=web.Application())
     visit = Visit(request, Visitor("token", cast("KubeClient", AllowsEverything())))
 
     page = await render(without_variables, visit, live=True)

@@ -1,0 +1,35 @@
+"""Builds the Corrections that the plugin and the web UI create."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import date
+
+from apis.garden.v1beta1.correction import CORRECTION
+from apis.meta.values import Object
+from quotaapi.console.calls import new_object
+
+
+@dataclass(frozen=True, slots=True)
+class CorrectionRequest:
+    """The correction that the user has asked for. Without a `name`, the server generates one.
+
+    `metrics` has signed quantities, in the metric times hours.
+    """
+
+    namespace: str
+    day: date
+    metrics: Mapping[str, str]
+    reason: str
+    name: str = ""
+
+    def manifest(self) -> Object:
+        spec = {
+            "namespace": self.namespace,
+            "date": self.day.isoformat(),
+            "metrics": dict(self.metrics),
+            "reason": self.reason,
+        }
+        manifest = new_object(CORRECTION.kind, name=self.name, spec=spec)
+        if not self.name:
+            manifest["metadata"]["generateName"] = f"{self.namespace}-{self.day}-"
+        return manifest

@@ -1,0 +1,140 @@
+"""The filters of the views Usage and Bill, and the links that lead from a row to its details.
+
+Both views break a total down into rows. A click on a row keeps the present filters, adds one for that row, and groups
+by something finer. So the total of the new table is the amount of the row that was clicked. All of it is in the query:
+
+    by=namespace              what each row stands for
+    quota=platform/research   only this quota
+    namespace=vision          only this namespace
+    label=team=vision         only the namespaces with this billing label
+    within=label:owner=ada    only the objects with this label, or with this creator (Usage)
+    workload=vision/Job/x     only the objects of this workload (Usage)
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Final
+from urllib.parse import urlencode
+
+from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX, is_label_filter
+from apis.garden.v1beta1.usagereport import is_group
+from apis.meta.types.names import dns1123_label, dns1123_subdomain
+from quotaapi.console.bill_values import Bill
+from quotaapi.console.bills import BillQuery
+from quotaapi.console.calls import ConsoleError
+
+PERIOD_PARAMETERS: Final = ("month", "quarter", "from", "to")
+
+_FILTERS: Final = ("quota", "label", "namespace", "within", "workload")
+"""The filters from the widest to the narrowest."""
+_KEPT: Final = (*PERIOD_PARAMETERS, "under", *_FILTERS)
+"""The parameters that stay when the grouping changes. The sort order, search and page of a table do not."""
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """A link that changes the grouping, or leads back to a wider table. `label` is its name for screen readers."""
+
+    text: str
+    link: str
+    label: str = ""
+    is_current: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Filters:
+    """The filters and the period in the address of the view at `path`."""
+
+    path: str
+    given: Mapping[str, str]
+
+    @classmethod
+    def parse(cls, path: str, query: Mapping[str, str]) -> "Filters":
+        """Returns the filters of a query. Raises ConsoleError if one is malformed."""
+        # The objects without a workload are a group too, so that filter can be empty.
+        names = [
+            name for name in _KEPT if query.get(name) or (name == "workload" and name in query)
+        ]
+        filters = cls(path, {name: query[name] for name in names})
+        if filters.namespace and dns1123_label(filters.namespace):
+            raise ConsoleError(f'There is no namespace "{filters.namespace}".', 404)
+        owner, _, name = filters.quota.partition("/")
+        if filters.quota and (dns1123_label(owner) or dns1123_subdomain(name)):
+            raise ConsoleError("Name the quota with its namespace, as in platform/research.", 404)
+        if filters.label and not is_label_filter(filters.label):
+            raise ConsoleError("Give the label with its value, as in label=team=vision.", 400)
+        if filters.within and not is_group(filters.within):
+            raise ConsoleError("Give a group of objects, as in within=label:owner=ada.", 400)
+        return filters
+
+    @property
+    def namespace(self) -> str:
+        return self.given.get("namespace", "")
+
+    @property
+    def quota(self) -> str:
+        return self.given.get("quota", "")
+
+    @property
+    def label(self) -> str:
+        return self.given.get("label", "")
+
+    @property
+    def within(self) -> str:
+        return self.given.get("within", "")
+
+    @property
+    def workload(self) -> str | None:
+        return self.given.get("workload")
+
+    @property
+    def bill_query(self) -> BillQuery:
+        """A query for the bill with those filters that select namespaces."""
+        owner, _, name = self.quota.partition("/")
+        quota = (owner, name) if name else None
+        return BillQuery(quota=quota, namespace=self.namespace, label=self.label)
+
+    def link(self, **changes: str | None) -> str:
+        """Returns the address with other parameters. None removes a parameter."""
+        changed = {**self.given, **changes}
+        query = {name: value for name, value in changed.items() if value is not None}
+        return f"{self.path}?{urlencode(query, safe='/:=')}".removesuffix("?")
+
+    def choice(self, text: str, grouping: str, current: str, label: str = "") -> Choice:
+        """Returns the link that groups the table in another way."""
+        link = self.link(by=grouping).removeprefix(self.path)
+        return Choice(text, link, label or f"By {text.lower()}", grouping == current)
+
+    def bill_groupings(self, bill: Bill, current: str) -> Iterator[Choice]:
+        """Yields the groupings that the server's bill offers. Within one namespace, only its quotas are of interest."""
+        if not bill.namespace:
+            yield self.choice("Namespace", BY_NAMESPACE, current)
+            for key in bill.billing_labels:
+                # There is one filter for labels, so a row of a second label could not lead to its details.
+                if not self.label:
+                    yield self.choice(label_title(key), LABEL_PREFIX + key, current)
+        yield self.choice("Quota", BY_QUOTA, current)
+
+    def trail(self) -> list[Choice]:
+        """Returns a link for each filter, which removes all narrower ones. The last is the present table."""
+        names = [name for name in _FILTERS if name in self.given]
+        links = [self.link(**dict.fromkeys(names[count:])) for count in range(len(names) + 1)]
+        texts = ["All", *(_filter_text(name, self.given[name]) for name in names)]
+        steps = zip(texts, links, strict=True)
+        return [Choice(text, link, is_current=link == links[-1]) for text, link in steps]
+
+
+def label_title(key: str) -> str:
+    """Returns the heading for a billing label: `Cost center` for `cost-center`. A qualified key stays as it is."""
+    return key if "/" in key or "." in key else key.replace("-", " ").capitalize()
+
+
+def _filter_text(name: str, value: str) -> str:
+    if name == "namespace":
+        return value
+    if name == "quota":
+        return f"Quota {value}"
+    if name == "workload":
+        return value.partition("/")[2] or "No workload"
+    key, _, value = value.removeprefix(LABEL_PREFIX).partition("=")
+    return f"{key}: {value}" if value else f"No {key}"
