@@ -12,15 +12,15 @@ from quotaapi import __version__
 from quotaapi.cli.parser import GC_THRESHOLDS, CommandParser
 
 _COMMANDS = {
-    "demo": "try it: a temporary server with made-up data, and its web page",
-    "observe": "try it: see what your cluster uses, without changing anything in it",
+    "demo": "try quotaapi on a temporary server with sample data and the web UI",
+    "observe": "see what your cluster uses, without changing anything in it",
     "serve": "run the API server",
-    "meter": "charge the pods and other objects of a cluster on quotas",
-    "ui": "serve the web page for sponsors and members",
-    "verify": "check that the balances are exact at every revision in etcd's history",
+    "meter": "count a cluster's pods and other objects against quotas",
+    "ui": "serve the web UI",
+    "verify": "check that the recorded usage is correct at every revision in etcd's history",
     "backup": "save a snapshot of etcd to a file",
     "restore": "create a data directory from a backup",
-    "register": "register this server in a cluster",
+    "register": "register this server with a cluster",
     "unregister": "remove the registration from the cluster",
     "version": "print the version",
 }
@@ -49,7 +49,10 @@ def main(argv: Sequence[str] | None = None) -> int:
     )
     commands = "\n".join(f"  {name:11} {text}" for name, text in _COMMANDS.items())
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
-    parser.epilog = f"commands:\n{commands}\n\n`quotaapi COMMAND --help` lists its options."
+    parser.epilog = (
+        f"commands:\n{commands}\n\nUse `quotaapi COMMAND --help` for more information about a "
+        "command."
+    )
     parser.add_argument("command", choices=tuple(_COMMANDS), metavar="COMMAND")
     parser.add_argument("arguments", nargs=argparse.REMAINDER, metavar="...")
     if not (sys.argv[1:] if argv is None else argv):

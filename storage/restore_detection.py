@@ -22,7 +22,7 @@ from cachetools import FIFOCache
 
 from storage.interface import Expired
 
-RESTORED: Final = "etcd has another history than before: it was restored"
+RESTORED: Final = "etcd's history has changed: it was restored"
 
 _MAX_KEYS: Final = 20_000
 """About 450 bytes each."""

@@ -209,7 +209,7 @@ def _too_late(value: str, end: datetime, quota: tuple[str, str], days: int) -> F
     lifetime = "1 day" if days == 1 else f"{days} days"
     detail = (
         f"must not be later than {format_rfc3339(end)}, the creation time plus {lifetime} "
-        f"(clusterLifetimeDays of quota {'/'.join(quota)}); only users who can update this quota "
+        f"(clusterLifetimeDays of quota {'/'.join(quota)}); only a quota owner "
         "may set a later time"
     )
     return invalid(path_of(EXPIRATION), value, detail)
@@ -218,7 +218,7 @@ def _too_late(value: str, end: datetime, quota: tuple[str, str], days: int) -> F
 def _budget_spent(value: str, deadline: datetime, quota: tuple[str, str]) -> FieldError:
     detail = (
         f"must not be later than {format_rfc3339(deadline)}, because the budget of quota "
-        f"{'/'.join(quota)} is spent; only users who can update this quota may set a later time, "
+        f"{'/'.join(quota)} is spent; only a quota owner may set a later time, "
         "but the cluster is kept if the budget renews or is raised in time"
     )
     return invalid(path_of(EXPIRATION), value, detail)

@@ -16,12 +16,13 @@ from storage.etcd import snapshot
 from storage.etcd.releases import EmbeddedEtcdError
 
 _ABOUT_BACKUP: Final = (
-    "Save all data of an etcd to a file, at one revision, in the format of `etcdctl snapshot save`. "
-    "Servers may be running."
+    "Save a snapshot of all data in etcd to a file, in the same format as `etcdctl snapshot "
+    "save`. You can do this while the servers are running."
 )
 _ABOUT_RESTORE: Final = (
-    "Create the data directory of a server with an embedded etcd from a backup. Then start the "
-    "server with this directory. Certificates are not part of a backup; the server creates new ones."
+    "Restore a backup into a new data directory, for a server with an embedded etcd. Afterwards, "
+    "start the server with that directory. Backups do not contain certificates, so the server "
+    "generates new ones."
 )
 
 _DATED_NAME: Final = "quotaapi-%Y%m%dT%H%M%SZ.db"
@@ -46,7 +47,8 @@ def _backup_options(arguments: Sequence[str]) -> argparse.Namespace:
     parser.add_argument("path", type=Path, metavar="PATH", help="the file to write or replace")
     parser.add_argument(
         "--keep", type=positive, metavar="N",
-        help="treat PATH as a directory: add a backup that is named after the time, then delete all but the newest N",
+        help="treat PATH as a directory: add a backup with a timestamp in its name, then delete "
+        "all but the newest N",
     )  # fmt: skip
     add_etcd_flags(parser)
     options = parser.parse_args(arguments)
@@ -79,7 +81,7 @@ def _delete_old(directory: Path, keep: int) -> None:
 
 def _restore_options(arguments: Sequence[str]) -> argparse.Namespace:
     parser = CommandParser("quotaapi restore", description=_ABOUT_RESTORE)
-    parser.add_argument("file", type=Path, metavar="FILE", help="the backup")
+    parser.add_argument("file", type=Path, metavar="FILE", help="the backup file to restore")
     parser.add_argument(
         "--data-dir", type=Path, metavar="DIR", default=Path("quotaapi.data"),
         help="the server's data directory (default quotaapi.data)",

@@ -18,15 +18,16 @@ from quotaapi.kube.kubeconfig import (
 )
 
 _FLAGS: Final = {
-    "kubeconfig": ("FILE", "default: $KUBECONFIG, then ~/.kube/config, then the pod's service account"),
-    "context": ("NAME", "default: the current one"),
-    "cluster": ("NAME", "another cluster of the kubeconfig"),
-    "user": ("NAME", "another user of the kubeconfig"),
+    "kubeconfig": ("FILE", "path to the kubeconfig file (default: $KUBECONFIG, then ~/.kube/config, then the pod's "
+        "service account)"),
+    "context": ("NAME", "the kubeconfig context to use (default: the current context)"),
+    "cluster": ("NAME", "the kubeconfig cluster to use"),
+    "user": ("NAME", "the kubeconfig user to use"),
     "server": ("URL", "the address of kube-apiserver"),
-    "certificate-authority": ("FILE", "the CAs of the server's certificate"),
-    "tls-server-name": ("NAME", "the name in the server's certificate"),
-    "client-certificate": ("FILE", "a certificate to authenticate with"),
-    "client-key": ("FILE", "its key"),
+    "certificate-authority": ("FILE", "CA certificates for verifying the server"),
+    "tls-server-name": ("NAME", "the name to expect in the server's certificate"),
+    "client-certificate": ("FILE", "a client certificate to authenticate with"),
+    "client-key": ("FILE", "the private key of the client certificate"),
     "token": ("TOKEN", "a bearer token to authenticate with"),
     "as": ("USER", "a user to impersonate"),
     "as-uid": ("UID", "a uid to impersonate"),
@@ -42,7 +43,7 @@ _UNSUPPORTED: Final = {
     ("--as-user-extra",): "set as-user-extra in the kubeconfig",
     ("--cache-dir",): "nothing is cached",
     ("--disable-compression", "--match-server-version", "--warnings-as-errors", "-v", "--v"): (
-        "it concerns only kubectl itself"
+        "it applies only to kubectl itself"
     ),
 }
 
@@ -67,7 +68,7 @@ def add_connection_flags(
 
     Set `again` for a subcommand whose parent has them too, so that they may precede or follow it.
     """
-    group = parser.add_argument_group("connection, as in kubectl")
+    group = parser.add_argument_group("connection options, as in kubectl")
     unset = argparse.SUPPRESS
 
     def add(*flags: str, about: str = "", **options: Any) -> None:
@@ -84,13 +85,14 @@ def add_connection_flags(
         dest="later-groups" if again else "groups",
         action="append",
         metavar="GROUP",
-        about="a group to impersonate; repeatable",
+        about="a group to impersonate; can be repeated",
     )
     about = (
-        f"how long to wait for each response, such as 30s; 0: a day; default: {TIMEOUT_SECONDS:g}s"
+        "how long to wait for each response, such as 30s; 0 means one day (default "
+        f"{TIMEOUT_SECONDS:g}s)"
     )
     add("--request-timeout", type=duration, metavar="DURATION", about=about)
-    about = "do not check the server's certificate"
+    about = "do not verify the server's certificate"
     add(f"--{_INSECURE}", dest=_INSECURE, action="store_true", about=about)
     for value, action in (("true", "store_true"), ("false", "store_false")):
         add(f"--{_INSECURE}={value}", dest=_INSECURE, action=action)

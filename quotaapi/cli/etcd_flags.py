@@ -46,15 +46,17 @@ def add_etcd_flags(parser: argparse.ArgumentParser) -> None:
         "(default quotaapi.data)",
     )  # fmt: skip
     add = parser.add_argument
-    add("--etcd-cafile", metavar="FILE", default="", help="CAs of the etcd servers, PEM")
-    add("--etcd-certfile", metavar="FILE", default="", help="client certificate for etcd, PEM")
-    add("--etcd-keyfile", metavar="FILE", default="", help="private key of --etcd-certfile, PEM")
+    add(
+        "--etcd-cafile", metavar="FILE", default="", help="CA certificates for verifying etcd (PEM)"
+    )
+    add("--etcd-certfile", metavar="FILE", default="", help="client certificate for etcd (PEM)")
+    add("--etcd-keyfile", metavar="FILE", default="", help="private key of --etcd-certfile (PEM)")
 
 
 def check_etcd_flags(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
     """Exits if the options do not fit together."""
     if bool(options.etcd_certfile) != bool(options.etcd_keyfile):
-        parser.error("--etcd-certfile and --etcd-keyfile belong together: set both or neither")
+        parser.error("--etcd-certfile and --etcd-keyfile must be set together")
 
 
 @asynccontextmanager
@@ -79,7 +81,9 @@ async def etcd_client(options: argparse.Namespace) -> AsyncIterator[Client]:
             at_exit.push_async_callback(etcd.stop)
             endpoints = [etcd.endpoint]
         else:
-            raise EmbeddedEtcdError(f"{options.data_dir} has no data of an embedded etcd")
+            raise EmbeddedEtcdError(
+                f"{options.data_dir} does not contain the data of an embedded etcd"
+            )
         client = Client(endpoints, tls=tls)
         at_exit.push_async_callback(client.close)
         yield client

@@ -31,7 +31,9 @@ async def serve(options: argparse.Namespace, listener: socket.socket) -> None:
         asyncio.get_running_loop().add_signal_handler(signum, stop.set)
     login = await _login(options, *listener.getsockname()[:2])
     async with serving_page(login, listener):
-        print(f"quotaapi ui shows {login.client.server}. Open\n  {login.address}", flush=True)
+        print(
+            f"The web UI for {login.client.server} is running. Open\n  {login.address}", flush=True
+        )
         await stop.wait()
 
 

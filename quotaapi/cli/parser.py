@@ -32,7 +32,7 @@ class CommandParser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         """Exits with code 2."""
-        self.exit(2, f"{self.prog}: {message}; `{self.prog} --help` lists the options\n")
+        self.exit(2, f"{self.prog}: {message}; see `{self.prog} --help` for usage\n")
 
 
 def non_negative(text: str) -> int:
@@ -64,7 +64,7 @@ def interval(text: str) -> float:
     """Parses a duration that is longer than 0."""
     seconds = duration(text)
     if seconds <= 0:
-        raise argparse.ArgumentTypeError("must be longer than 0; this cannot be turned off")
+        raise argparse.ArgumentTypeError("must be greater than 0; this cannot be turned off")
     return seconds
 
 
@@ -74,7 +74,9 @@ def address(text: str) -> tuple[str, int]:
         url = urlsplit(f"//{text}")
         return str(ip_address(url.hostname or "")), url.port or 0
     except ValueError:
-        raise argparse.ArgumentTypeError(f"{text!r} is not like 127.0.0.1:8080") from None
+        raise argparse.ArgumentTypeError(
+            f"{text!r} must be an address such as 127.0.0.1:8080"
+        ) from None
 
 
 def unreadable_files(files: Iterable[tuple[str, Path]]) -> list[str]:

@@ -37,7 +37,7 @@ _MAX_PORT: Final = 65535
 
 
 def add_port_flags(parser: CommandParser) -> None:
-    for flag, what in (("--port", "the page"), ("--secure-port", "the API")):
+    for flag, what in (("--port", "the web UI"), ("--secure-port", "the API")):
         text = f"the port of {what} (default: a free one)"
         parser.add_argument(flag, type=_port, default=0, metavar="PORT", help=text)
 
@@ -56,7 +56,7 @@ def run_command(name: str, main: Coroutine[object, object, None]) -> int:
     try:
         uvloop.run(main)
     except* (OSError, ClusterAccessError, EmbeddedEtcdError, KubeError) as errors:
-        reason = str(next(flatten(errors))) or "the server did not get ready in time"
+        reason = str(next(flatten(errors))) or "the server did not become ready in time"
         print(f"{name}: {reason}", file=sys.stderr)
         code = 1
     # The event loop's signal handlers ended with it. A second signal must not change the exit code.
@@ -111,10 +111,8 @@ async def showing_page(
     client = await KubeClient.connect(admin.kubeconfig, time.monotonic)
     login = LocalLogin(client, f"http://{HOST}:{listener.getsockname()[1]}", client.namespace)
     async with serving_page(login, listener, notice=notice):
-        yield f"""Open the page:
-  {login.address}
-
-Or use kubectl in another shell:
-  export KUBECONFIG={shlex.quote(str(admin.kubeconfig))}
-  export PATH="$PATH":{shlex.quote(str(Path(sys.executable).parent))}
-  {example}"""
+        yield (
+            f"Open the web UI:\n  {login.address}\n\nOr use kubectl in another shell:\n  export "
+            f"KUBECONFIG={shlex.quote(str(admin.kubeconfig))}\n  export "
+            f'PATH="$PATH":{shlex.quote(str(Path(sys.executable).parent))}\n  {example}'
+        )

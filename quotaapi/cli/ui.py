@@ -43,44 +43,46 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
         if not ip_address(options.listen[0]).is_loopback:
             parser.error("--listen must be a loopback address, unless --origin is given")
     elif not (options.origin and server and ca_file):
-        parser.error("--origin, --server and --certificate-authority go together")
+        parser.error("--origin, --server and --certificate-authority must be set together")
     elif not (options.trusted_proxy or _is_secure(options.origin)):
         parser.error(
-            "--origin must begin with https://, or be localhost, because it receives tokens"
+            "--origin must begin with https:// or be localhost, because users send their tokens to it"
         )
     elif "kubeconfig" in options or "request_timeout" in options or overrides != only_these:
         parser.error(
-            "with --origin, the page uses each person's token and no kubeconfig: of kubectl's flags, "
-            "only --server and --certificate-authority apply"
+            "with --origin, the web UI uses each user's token instead of a kubeconfig, so the "
+            "only kubectl flags that apply are --server and --certificate-authority"
         )
     elif not server.startswith("https://"):
-        parser.error("--server must begin with https://, because it receives tokens")
+        parser.error("--server must begin with https://, because users' tokens are sent to it")
     elif faults := unreadable_files([("--certificate-authority", Path(ca_file))]):
         parser.error(faults[0])
     return options
 
 
 def _parser() -> CommandParser:
-    parser = CommandParser("quotaapi ui", description="A web page for sponsors and members.")
+    parser = CommandParser(
+        "quotaapi ui", description="Serve the web UI, which shows quotas, usage and the bill."
+    )
     parser.add_argument(
         "--listen",
         type=address,
         default="127.0.0.1:0",
         metavar="IP:PORT",
-        help="default: a free port of 127.0.0.1",
+        help="the address to listen on (default: a free port on 127.0.0.1)",
     )
     add_connection_flags(parser)
     add = parser.add_argument_group(
-        "for several people, who each sign in with a token",
-        "also needs --server and --certificate-authority",
+        "multi-user mode, in which each user signs in with a token",
+        "also requires --server and --certificate-authority",
     ).add_argument
-    add("--origin", type=_origin, metavar="URL", help="the address that people open")
+    add("--origin", type=_origin, metavar="URL", help="the URL at which users open the web UI")
     add(
         "--trusted-proxy",
         type=ip_network,
         action="append",
         metavar="CIDR",
-        help="addresses of a proxy that signs people in instead, and sends their tokens",
+        help="addresses of an authenticating proxy that signs users in and forwards their tokens",
     )
     return parser
 
@@ -96,5 +98,7 @@ def _origin(text: str) -> str:
     url = urlsplit(text.lower())
     default_port = {"http": ":80", "https": ":443"}.get(url.scheme)
     if not default_port or not url.netloc or url.path.strip("/"):
-        raise argparse.ArgumentTypeError(f"{text!r} is not like https://quota.example.com")
+        raise argparse.ArgumentTypeError(
+            f"{text!r} must be a URL such as https://quota.example.com"
+        )
     return f"{url.scheme}://{url.netloc.removesuffix(default_port)}"

@@ -149,8 +149,8 @@ class ServerConnection(web.RequestHandler):
             raise ConnectionError("the response has begun, so no error can be sent")
         if status == HTTPStatus.BAD_REQUEST:
             return closing_response(errors.bad_request(message or "malformed HTTP request"))
-        _log.error("a fault outside of the filters", exc_info=exc)
-        return closing_response(errors.internal_error("unexpected fault of the server"))
+        _log.error("unexpected error outside of the request filters", exc_info=exc)
+        return closing_response(errors.internal_error("unexpected server error"))
 
     def _start_head_timer(self) -> None:
         if self._head_timer is None:

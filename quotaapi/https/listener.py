@@ -53,7 +53,7 @@ _SHOWN: Final = 100
 WebHandler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
 _HANDSHAKE_ERRORS = metrics.counter(
-    "apiserver_tls_handshake_errors_total", "TLS handshakes that failed."
+    "apiserver_tls_handshake_errors_total", "Number of failed TLS handshakes."
 )
 
 
@@ -241,23 +241,23 @@ def _refusal(request: Request) -> errors.StatusError | None:
         return errors.StatusError(
             HTTPStatus.HTTP_VERSION_NOT_SUPPORTED,
             "HTTPVersionNotSupported",
-            f"HTTP/{version.major}.{version.minor} is not served, HTTP/1.1 is",
+            f"HTTP/{version.major}.{version.minor} is not supported; use HTTP/1.1",
         )
     headers = request.headers
     coding = headers.get(hdrs.TRANSFER_ENCODING)
     if coding is not None and request.version == HttpVersion10:
-        return errors.bad_request("HTTP/1.0 has no Transfer-Encoding")
+        return errors.bad_request("HTTP/1.0 does not support Transfer-Encoding")
     if coding is not None and coding.strip().lower() != "chunked":
         return errors.StatusError(
             HTTPStatus.NOT_IMPLEMENTED,
             "NotImplemented",
-            f"the transfer coding {coding[:_SHOWN]!r} is not known, chunked is",
+            f"the transfer coding {coding[:_SHOWN]!r} is not supported; use chunked",
         )
     expected = headers.get(hdrs.EXPECT)
     if expected and not expects_continue(expected):
         return errors.StatusError(
             HTTPStatus.EXPECTATION_FAILED,
             "ExpectationFailed",
-            f"the expectation {expected[:_SHOWN]!r} is not known, 100-continue is",
+            f"the expectation {expected[:_SHOWN]!r} is not supported; use 100-continue",
         )
     return None

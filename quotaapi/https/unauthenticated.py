@@ -21,7 +21,8 @@ _COPIES: Final = 3
 
 _CLOSED = metrics.counter(
     "quotaapi_unauthenticated_connections_closed_total",
-    "Connections without an authenticated request that were closed because there were too many.",
+    "Number of connections without an authenticated request that were closed because there were "
+    "too many of them.",
 )
 
 

@@ -25,8 +25,9 @@ FIRST_RETRY_SECONDS: Final = 0.5
 
 _FAILURES: Final = metrics.counter(
     "quotaapi_controller_failures_total",
-    "Attempts of a controller that failed and will be repeated. `cause` is `expected` for an outage, a refusal or a "
-    "record that cannot be read, and `bug` for any other error. The meter serves this metric, too.",
+    "Number of failed reconciliations, which are retried. `cause` is `expected` for an outage, a "
+    "refusal or an unreadable record, and `bug` for any other error. The meter also serves this "
+    "metric.",
     ("controller", "cause"),
 )
 

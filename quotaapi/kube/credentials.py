@@ -71,7 +71,7 @@ async def _run(plugin: Object, cluster: Object) -> Object:
     try:
         output, _ = await asyncio.wait_for(process.communicate(), PLUGIN_SECONDS)
     except TimeoutError:
-        raise ClusterAccessError(f"{name} did not end within {PLUGIN_SECONDS:g} s") from None
+        raise ClusterAccessError(f"{name} did not finish within {PLUGIN_SECONDS:g} s") from None
     finally:
         if process.returncode is None:
             process.kill()

@@ -18,7 +18,7 @@ MAX_BATCH_ITEMS: Final = 100
 
 TIMEOUT_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 1
-UNAVAILABLE: Final = "kube-apiserver, which has to decide this, is unavailable"
+UNAVAILABLE: Final = "this request depends on kube-apiserver, which is unavailable"
 """Clients do not get the cause, which may contain host names. The log and /readyz have it."""
 
 

@@ -125,11 +125,11 @@ def _checked(context: Context) -> Context:
 
 def _faults(cluster: Object, user: Object) -> Iterator[str]:
     if "server" not in cluster:
-        yield "no server is chosen: use --context or --server"
+        yield "no server is selected: use --context or --server"
     elif not cluster["server"].startswith(("https://", "http://")):
         yield f'the server "{cluster["server"]}" must begin with https:// or http://'
     if "insecure-skip-tls-verify" in cluster and len(cluster.keys() & _TRUST) > 1:
-        yield "a certificate authority and insecure-skip-tls-verify exclude each other"
+        yield "a certificate authority and insecure-skip-tls-verify cannot be used together"
     if "as" not in user and impersonation_headers(user):
         yield "impersonating groups, a uid or extra fields also needs a user: use --as"
     if not all(value.isprintable() for _, value in impersonation_headers(user)):

@@ -24,29 +24,37 @@ CONCURRENT_RANGES = 4
 """etcd's answers are decoded as a whole, which takes about ten times the memory of their records."""
 
 _LABELS = ("group", "resource")
-_STORAGE_LISTS = metrics.counter("apiserver_storage_list_total", "Lists read from etcd.", _LABELS)
+_STORAGE_LISTS = metrics.counter(
+    "apiserver_storage_list_total", "Number of list requests served from etcd.", _LABELS
+)
 _STORAGE_LIST_FETCHED = metrics.counter(
-    "apiserver_storage_list_fetched_objects_total", "Objects read from etcd for lists.", _LABELS
+    "apiserver_storage_list_fetched_objects_total",
+    "Number of objects read from etcd for list requests.",
+    _LABELS,
 )
 _STORAGE_LIST_EVALUATED = metrics.counter(
     "apiserver_storage_list_evaluated_objects_total",
-    "Objects from etcd that a selector was applied to.",
+    "Number of objects from etcd that were tested against a selector.",
     _LABELS,
 )
 _STORAGE_LIST_RETURNED = metrics.counter(
-    "apiserver_storage_list_returned_objects_total", "Objects returned in lists from etcd.", _LABELS
+    "apiserver_storage_list_returned_objects_total",
+    "Number of objects returned by list requests served from etcd.",
+    _LABELS,
 )
 _CACHE_LISTS = metrics.counter(
-    "apiserver_cache_list_total", "Lists from the watch cache.", (*_LABELS, "index")
+    "apiserver_cache_list_total",
+    "Number of list requests served from the watch cache.",
+    (*_LABELS, "index"),
 )
 _CACHE_LIST_FETCHED = metrics.counter(
     "apiserver_cache_list_fetched_objects_total",
-    "Objects read from the watch cache for lists.",
+    "Number of objects read from the watch cache for list requests.",
     (*_LABELS, "index"),
 )
 _CACHE_LIST_RETURNED = metrics.counter(
     "apiserver_cache_list_returned_objects_total",
-    "Objects returned in lists from the watch cache.",
+    "Number of objects returned by list requests served from the watch cache.",
     _LABELS,
 )
 

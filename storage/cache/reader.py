@@ -162,7 +162,7 @@ class CacheReader:
 
     def _check_synced(self) -> None:
         if not self.synced:
-            raise Unavailable(self._reflector.fault or "the watch cache is not kept")
+            raise Unavailable(self._reflector.fault or "the watch cache is not being updated")
 
 
 def _is_exact(options: ListOptions) -> bool:

@@ -127,12 +127,12 @@ class Reflector:
                     if await self._session():
                         continue
                 except (Expired, TooLargeResourceVersion) as error:
-                    _log.warning("the watch cache is loaded again: %s", error)
+                    _log.warning("reloading the watch cache: %s", error)
                     self._invalidate()
                 except StorageError as error:
                     _log.log(
                         logging.DEBUG if self.fault else logging.ERROR,
-                        "the watch cache cannot be loaded or kept: %s",
+                        "cannot load or update the watch cache: %s",
                         error,
                     )
                     self._invalidate()
@@ -141,7 +141,7 @@ class Reflector:
                 except TransactionError as error:
                     _log.log(
                         logging.DEBUG if self._backoff.failures else logging.WARNING,
-                        "etcd's events cannot be followed: %s",
+                        "cannot watch etcd: %s",
                         error,
                     )
                 await asyncio.sleep(self._backoff.next())

@@ -120,7 +120,7 @@ class EmbeddedEtcd:
             self.log_path.write_bytes(b"")
             await self._launch()
             await self._wait_until_healthy()
-            remedy = "for data that matter, install 3.5.5 or a newer 3.5, or use --etcd-servers"
+            remedy = "for important data, install 3.5.5 or a newer 3.5, or use --etcd-servers"
             warn_if_it_loses_writes(binary.version, remedy)
         except BaseException:  # including cancellation: no process may be left behind
             await self.stop()
@@ -136,7 +136,7 @@ class EmbeddedEtcd:
                 return
             if time.monotonic() - started > _SETTLED_SECONDS:
                 backoff.reset()
-            _log.warning("etcd ended (%s), restarting: %s", code, self._log_tail())
+            _log.warning("etcd exited (%s), restarting: %s", code, self._log_tail())
             await asyncio.sleep(backoff.next())
             if self._is_stopping():
                 return
@@ -169,11 +169,11 @@ class EmbeddedEtcd:
         # The kernel may be ending it already.
         if await _is_released(pid_file, within_seconds=1.0):
             return
-        _log.warning("ending the etcd that a killed server left on %s", self._directory)
+        _log.warning("stopping the etcd that a killed server left running on %s", self._directory)
         with suppress(ValueError, OSError):  # it has ended meanwhile, or the error below applies
             os.killpg(int(pid_file.read_text()), SIGKILL)
         if not await _is_released(pid_file, within_seconds=_START_SECONDS):
-            raise EmbeddedEtcdError(f"the etcd whose process ID is in {pid_file} does not end")
+            raise EmbeddedEtcdError(f"the etcd whose process ID is in {pid_file} does not exit")
 
     def _acquire_lock(self) -> IO[str]:
         lock = (self._directory / "lock").open("a")
@@ -239,7 +239,7 @@ class EmbeddedEtcd:
             raise EmbeddedEtcdError(f"etcd does not answer: {self._log_tail()}") from error
         finally:
             await client.close()
-        raise EmbeddedEtcdError(f"etcd ended at start: {self._log_tail()}")
+        raise EmbeddedEtcdError(f"etcd exited during startup: {self._log_tail()}")
 
     async def _wait_for_end(self) -> int:
         """Returns the child's exit code. Meanwhile, truncates its log whenever that is too large."""

@@ -94,7 +94,9 @@ def response_error(status: int, data: bytes | bytearray) -> Exception:
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             # A proxy also answers this if it has passed the request on and lost etcd's answer.
             return Unanswered(f"a proxy in front of etcd answers {status}: {text}")
-        return Unavailable(f"not the gateway of etcd 3.4 or newer, it answers {status}: {text}")
+        return Unavailable(
+            f"not an etcd gateway of version 3.4 or newer; it responded with {status}: {text}"
+        )
     # The message may have a prefix such as "rpc error: code = OutOfRange desc = ".
     known = etcd3_errors.get_client_error(message.rpartition("desc = ")[2], code, status)
     meaning = _MEANINGS.get(type(known))

@@ -15,12 +15,13 @@ T = TypeVar("T")
 
 _REQUESTS = metrics.counter(
     "etcd_requests_total",
-    "Objects that requests to etcd read or wrote. A list counts once.",
+    "Number of objects read or written by requests to etcd. A list counts as one.",
     ("operation", "group", "resource"),
 )
 _DURATION = metrics.histogram(
     "etcd_request_duration_seconds",
-    "Seconds of a request to etcd, observed for each object that it reads or writes.",
+    "Duration of requests to etcd in seconds, recorded once for each object that a request reads "
+    "or writes.",
     ("operation", "group", "resource"),
     buckets=metrics.REQUEST_SECONDS,
 )

@@ -57,6 +57,6 @@ class LastKnownResolver(ThreadedResolver):
                 # DNS works, and says that the member is gone. Its address may be another's by now.
                 self._known.pop(name, None)
             elif name in self._known:
-                _log.warning("cannot resolve %s, so its last address is used: %s", name[0], error)
+                _log.warning("cannot resolve %s, using its last known address: %s", name[0], error)
             return error
         return None

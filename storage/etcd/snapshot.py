@@ -59,7 +59,7 @@ async def _receive(stream: Stream, file: IO[bytes]) -> None:
         file.write(blob)
         if remaining == 0:
             if blob != digest.digest():
-                raise SnapshotError("the snapshot was damaged on its way")
+                raise SnapshotError("the snapshot was corrupted in transit")
             return
         digest.update(blob)
         remaining = wire.number(message, "remaining_bytes")
@@ -74,7 +74,7 @@ def restore(snapshot: Path, directory: Path, environment: Mapping[str, str]) -> 
     data = data_directory(directory.absolute())
     if data.exists():
         raise SnapshotError(
-            f"{data} exists already; a backup is only restored into a new directory"
+            f"{data} already exists; a backup can only be restored into a new directory"
         )
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     partial = data.with_name(f"{data.name}.partial")
@@ -121,4 +121,4 @@ def _run(
             check=False,
         )
     except subprocess.TimeoutExpired as error:
-        raise SnapshotError(f"{command[0]} did not end within {_RESTORE_SECONDS:g} s") from error
+        raise SnapshotError(f"{command[0]} did not finish within {_RESTORE_SECONDS:g} s") from error

@@ -44,9 +44,10 @@ class SpaceAlarm:
         if not self.full or instant - self._warned_at >= WARN_SECONDS:
             self._warned_at = instant
             _log.error(
-                "etcd's database is full: it refuses every write, and reads go on. Make room: compact it "
-                "and defragment each member (etcdctl compact REVISION; etcdctl defrag --cluster), or give it a "
-                "larger --quota-backend-bytes; then disarm the alarm (etcdctl alarm disarm)"
+                "etcd's database is full: it refuses every write, but reads still work. To free "
+                "up space, compact it and defragment each member (etcdctl compact REVISION; "
+                "etcdctl defrag --cluster), or give it a larger --quota-backend-bytes; then "
+                "disarm the alarm (etcdctl alarm disarm)"
             )
         self.full = True
 
@@ -63,7 +64,7 @@ class SpaceAlarm:
             self.raised()
         elif self.full:
             self.full = False
-            _log.warning("etcd accepts writes again: its alarm for lack of space is disarmed")
+            _log.warning("etcd accepts writes again: its NOSPACE alarm has been disarmed")
 
     async def follow_limit(self) -> None:
         """Reads the limit from etcd's metrics once a minute, until cancelled. Before 3.6, its status lacks it."""

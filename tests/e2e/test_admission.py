@@ -95,7 +95,7 @@ def test_a_quota_is_a_param_without_further_rights(cluster, namespace) -> None:
 def test_params_of_another_kind_apply_once_the_server_may_read_them(cluster, namespace) -> None:
     policy = a_bound_policy(namespace, "v1", "LimitRange", "range", "params.metadata.name")
     with applied(cluster, a_core("LimitRange", "range", namespace), *policy):
-        wait_for_answer(cluster, namespace, "needs the right to list and watch limitranges")
+        wait_for_answer(cluster, namespace, "needs permission to list and watch limitranges")
         cluster.kubectl(
             "create", "clusterrole", "params", "--verb=list,watch", "--resource=limitranges"
         )

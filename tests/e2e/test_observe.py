@@ -230,7 +230,7 @@ async def test_what_may_not_be_read_is_left_out_or_refused(own_cluster: RealClus
     assert volumes.startswith("Not counted: volumes, since you may not list and watch")
     assert devices.startswith("Not counted: DRA claims, since you may not list and watch")
 
-    with pytest.raises(ClusterAccessError, match="It takes the ClusterRole view"):
+    with pytest.raises(ClusterAccessError, match="You need the ClusterRole view"):
         await look(cluster.kubeconfig("stranger", cluster.users.client("stranger")))
     expired = cluster.kubeconfig("expired", token="expired")
     with pytest.raises(ClusterAccessError, match="If they have expired, log in again"):

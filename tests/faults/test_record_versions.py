@@ -63,7 +63,7 @@ async def test_a_record_in_a_newer_format_is_neither_misread_nor_overwritten(
             ):
                 answer = await request
                 assert answer.status == 503, answer
-                assert "in a format that this release of the server does not know" in answer.message
+                assert "in a format that this version of the server cannot read" in answer.message
             await until(lambda: "is stepping down" in server.log())
             assert await stored(etcd.endpoint, QUOTA) == newer
             assert not server.is_ready()

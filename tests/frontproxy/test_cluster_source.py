@@ -142,7 +142,7 @@ async def test_params_without_a_namespace_are_for_every_namespace(cluster, sourc
     [
         (ParamKind("example.com/v2", "Limit"), "failed to find resource"),
         (ParamKind("example.com/v1", "Other"), "failed to find resource"),
-        (LIMIT, "the right to list and watch limits"),
+        (LIMIT, "permission to list and watch limits"),
     ],
 )
 async def test_unreadable_params_are_an_error_of_their_policy_only(

@@ -47,7 +47,7 @@ def running_ui(*arguments: str) -> Iterator[str]:
     with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
         try:
             assert process.stdout is not None
-            assert process.stdout.readline().startswith("quotaapi ui shows")
+            assert process.stdout.readline().startswith("The web UI for")
             yield process.stdout.readline().strip()
             process.terminate()
             assert process.wait(STOP_SECONDS) == 0

@@ -81,9 +81,9 @@ PROXIED = "--trusted-proxy=::1 --origin=https://q.example --certificate-authorit
     ("arguments", "message"),
     [
         ("--listen=0.0.0.0:8080", "must be a loopback address"),
-        ("--trusted-proxy=10.0.0.0/8", "go together"),
+        ("--trusted-proxy=10.0.0.0/8", "must be set together"),
         ("--origin=http://q.example --server=https://k --certificate-authority=ca", "or be local"),
-        (f"{PROXIED} --server=https://k --kubeconfig=admin", "no kubeconfig"),
+        (f"{PROXIED} --server=https://k --kubeconfig=admin", "instead of a kubeconfig"),
         (f"{PROXIED} --server=http://k", "must begin with https://"),
     ],
 )

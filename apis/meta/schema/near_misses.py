@@ -44,7 +44,7 @@ class NearMiss:
     holder: Object
 
     def message(self) -> str:
-        return f'unknown field "{self.path}" (it counts for nothing; did you mean "{self.meant}"?)'
+        return f'unknown field "{self.path}" (it is ignored; did you mean "{self.meant}"?)'
 
     def identity(self) -> tuple[str, object, bytes]:
         """Returns a value that does not depend on the position in lists, to find the same field in another version."""

@@ -168,7 +168,9 @@ def _check_boolean(value: Any, parent: str, step: str, errors: list[FieldError])
         errors.append(wrong_type(parent + step, value, "boolean"))
 
 
-_QUANTITY_ADVICE = "write an amount such as 1000, 2.49 or 64Gi, without a comma, a currency or h"
+_QUANTITY_ADVICE = (
+    "write an amount such as 1000, 2.49 or 64Gi, without commas, a currency or a unit of time"
+)
 
 
 def _check_quantity(node: QuantityText) -> Check:

@@ -71,8 +71,9 @@ class ClusterParams:
                 await asyncio.wait_for(informer.tried.wait(), SYNC_SECONDS)
         if not informer.synced.is_set():
             raise errors.service_unavailable(
-                f"paramKind {kind.kind} is not yet synced to use for admission: quotaapi needs the right "
-                f"to list and watch {resource['name']} of {kind.api_version}; its log has the cause"
+                f"paramKind {kind.kind} is not yet synced to use for admission: quotaapi needs "
+                f"permission to list and watch {resource['name']} of {kind.api_version}; see its "
+                "log for details"
             )
         return Params(informer.in_namespace(namespace), resource["namespaced"])
 

@@ -25,7 +25,7 @@ from quotaapi.kube.api_client import KubeClient
 
 _WATCH_UP = metrics.sampled(
     "quotaapi_admission_cluster_watch_up",
-    "1 while the cluster's admission configuration at this path can be read.",
+    "1 while the cluster's admission configuration at this API path can be read.",
     ("path",),
 )
 
@@ -67,7 +67,7 @@ class ClusterSource:
         """
         for informer in self._informers.values():
             if not informer.synced.is_set():
-                return f"{informer.fault} (`quotaapi register` grants the rights)"
+                return f"{informer.fault} (run `quotaapi register` to grant the permissions)"
         return ""
 
     def collect(self) -> Iterable[Metric]:

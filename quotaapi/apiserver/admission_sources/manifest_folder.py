@@ -43,7 +43,7 @@ SUFFIXES: Final = (".yaml", ".yml", ".json")
 
 _LOADED = metrics.sampled(
     "quotaapi_admission_manifests_loaded",
-    "1, with the hash of the content of `--admission-manifests-dir` that is in force.",
+    "Always 1. The label is the hash of the currently loaded content of `--admission-manifests-dir`.",
     ("hash",),
 )
 _VALID = metrics.sampled(

@@ -148,7 +148,7 @@ def _conflicts(obj: Object, manifests: Manifests, served: Sequence[Resource]) ->
     if bool(obj["metadata"].get("namespace")) != namespaced:
         yield f"metadata.namespace {'must' if namespaced else 'must not'} be set for this kind"
     if kind == _BINDING and obj["spec"]["policyName"] not in policies:
-        yield f'spec.policyName: there is no policy "{obj["spec"]["policyName"]}" in the folder'
+        yield f'spec.policyName: there is no policy "{obj["spec"]["policyName"]}" in the directory'
     if kind in stored_kinds(served):
         yield "params of this kind are read from the server: create the object there"
     elif kind not in _BUILT_IN and kind not in map(_param_kind, policies.values()):
@@ -168,7 +168,7 @@ def _warnings(obj: Object, manifests: Manifests, served: Sequence[Resource]) -> 
     if _kind(obj) == _POLICY:
         bound = (each["spec"]["policyName"] for each in manifests.named(_BINDING).values())
         if obj["metadata"]["name"] not in bound:
-            yield "has no effect, because no binding names it"
+            yield "has no effect, because no binding refers to it"
         kind = _param_kind(obj)
         if kind is not None and not manifests.knows(kind) and kind not in stored_kinds(served):
-            yield "spec.paramKind: there is no object of this kind in the folder"
+            yield "spec.paramKind: there is no object of this kind in the directory"

@@ -163,4 +163,4 @@ class ClusterAuthenticationWatcher:
             _log.warning("ConfigMap %s/%s is malformed: %s", NAMESPACE, NAME, faults)
             return
         self._unready = ""
-        _log.info("ConfigMap %s/%s: its authorities are in effect", NAMESPACE, NAME)
+        _log.info("ConfigMap %s/%s: loaded its CA certificates", NAMESPACE, NAME)

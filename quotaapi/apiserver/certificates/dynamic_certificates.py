@@ -48,7 +48,7 @@ class FileReloader:
             self._load(contents)
         except OSError as error:
             if str(error) != self._failure:
-                _log.warning("the earlier %s stays in use: %s", self._name, error)
+                _log.warning("still using the previous %s: %s", self._name, error)
             self._failure = str(error)
             return False
         self._contents = contents
@@ -123,7 +123,7 @@ class DynamicClientCA:
         except ValueError as error:
             raise OSError(f"{path}: {error}") from error
         if not bundle.der:
-            raise OSError(f"{path} holds no certificate")
+            raise OSError(f"{path} contains no certificate")
         self._bundles[path] = pem
 
 

@@ -14,25 +14,30 @@ from quotaapi.apiserver.composition.storage_backend import Storage
 from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
 
 _BUILD_INFO = metrics.sampled(
-    "quotaapi_build_info", "1, with the release of the server.", ("version",), stability="BETA"
+    "quotaapi_build_info",
+    "Always 1. The label is the server's version.",
+    ("version",),
+    stability="BETA",
 )
 _READY = metrics.sampled("quotaapi_ready", "1 if /readyz succeeds.", stability="BETA")
 _WRITES_RUNNING = metrics.sampled(
-    "quotaapi_writes_running", "Writes in progress, including those whose client has disconnected."
+    "quotaapi_writes_running",
+    "Number of mutating requests in progress, including those whose client has disconnected.",
 )
 _CERTIFICATE_EXPIRES = metrics.sampled(
     "quotaapi_serving_certificate_expiration_timestamp_seconds",
-    "When the serving certificate expires.",
+    "Time at which the serving certificate expires.",
     stability="BETA",
 )
 _ETCD_CERTIFICATE_EXPIRES = metrics.sampled(
     "quotaapi_etcd_client_certificate_expiration_timestamp_seconds",
-    "When the client certificate for etcd (`--etcd-certfile`) expires.",
+    "Time at which the client certificate for etcd (`--etcd-certfile`) expires.",
     stability="BETA",
 )
 _CA_EXPIRES = metrics.sampled(
     "quotaapi_ca_expiration_timestamp_seconds",
-    "When the first CA of a bundle expires: `client` (client certificates) or `etcd` (`--etcd-cafile`).",
+    "Time at which the first CA in a bundle expires. The bundle is `client` (for client "
+    "certificates) or `etcd` (`--etcd-cafile`).",
     ("bundle",),
 )
 _ETCD_FULL = metrics.sampled(
@@ -40,7 +45,7 @@ _ETCD_FULL = metrics.sampled(
 )
 _STORAGE_SIZE = metrics.sampled(
     "apiserver_storage_size_bytes",
-    "Size of etcd's database file, at the member that answered last.",
+    "Size of etcd's database file, as reported by the etcd member that responded last.",
     ("storage_cluster_id",),
     stability="STABLE",
 )
@@ -49,43 +54,55 @@ _ETCD_SIZE_LIMIT = metrics.sampled(
     "etcd's `--quota-backend-bytes`, if it is known.",
     stability="BETA",
 )
-_TXNS = metrics.sampled("quotaapi_etcd_txns_total", "Transactions sent to etcd.")
-_OPERATIONS = metrics.sampled("quotaapi_etcd_operations_total", "Puts and deletes sent to etcd.")
+_TXNS = metrics.sampled("quotaapi_etcd_txns_total", "Number of transactions sent to etcd.")
+_OPERATIONS = metrics.sampled(
+    "quotaapi_etcd_operations_total", "Number of put and delete operations sent to etcd."
+)
 _COMMITTED = metrics.sampled(
     "quotaapi_etcd_committed_total",
-    "Writes and batches applied. Several of them share one etcd transaction.",
+    "Number of changes and batches committed. Several of them can share one etcd transaction.",
 )
 _TXN_CONFLICTS = metrics.sampled(
-    "quotaapi_etcd_conflicts_total", "Writes and batches refused because a guard had changed."
+    "quotaapi_etcd_conflicts_total",
+    "Number of changes and batches that were not committed because a key that they depend on "
+    "had changed.",
 )
 _FAILED_COMPARES = metrics.sampled(
     "quotaapi_etcd_failed_compares_total",
-    "Transactions that etcd did not apply because a guard had changed.",
+    "Number of transactions that etcd did not apply because a compare failed.",
 )
 _LOST_ANSWERS = metrics.sampled(
-    "quotaapi_etcd_lost_answers_total", "Transactions whose response was lost."
+    "quotaapi_etcd_lost_answers_total", "Number of transactions whose response was lost."
 )
 _TXNS_WAITING = metrics.sampled(
-    "quotaapi_etcd_waiting", "Writes and batches that wait for the next transaction."
+    "quotaapi_etcd_waiting", "Number of changes and batches waiting for the next transaction."
 )
 _ETCD_FAILURES = metrics.sampled(
-    "quotaapi_etcd_call_failures_total", "Requests that an etcd member did not answer."
+    "quotaapi_etcd_call_failures_total",
+    "Number of requests that an etcd member did not respond to.",
 )
 _ENDPOINTS_ASIDE = metrics.sampled(
-    "quotaapi_etcd_endpoints_aside", "etcd endpoints that are avoided after a failure."
+    "quotaapi_etcd_endpoints_aside",
+    "Number of etcd endpoints that are being avoided after a failure.",
 )
-_CACHE_SYNCED = metrics.sampled("quotaapi_cache_synced", "1 if the watch cache is filled.")
-_CACHE_REVISION = metrics.sampled("quotaapi_cache_revision", "etcd's revision in the watch cache.")
-_CACHE_LOADS = metrics.sampled("quotaapi_cache_loads_total", "Full loads of the watch cache.")
+_CACHE_SYNCED = metrics.sampled("quotaapi_cache_synced", "1 if the watch cache has synced.")
+_CACHE_REVISION = metrics.sampled(
+    "quotaapi_cache_revision", "The etcd revision that the watch cache has reached."
+)
+_CACHE_LOADS = metrics.sampled(
+    "quotaapi_cache_loads_total", "Number of times that the watch cache was fully loaded."
+)
 _CACHE_EVENTS = metrics.sampled(
-    "quotaapi_cache_events", "Events kept for watches that resume.", ("resource",)
+    "quotaapi_cache_events",
+    "Number of events kept in memory so that watches can resume.",
+    ("resource",),
 )
 _RESOURCE_OBJECTS = metrics.sampled(
-    "apiserver_resource_objects", "Stored objects.", ("group", "resource")
+    "apiserver_resource_objects", "Number of stored objects.", ("group", "resource")
 )
 _STORAGE_OBJECTS = metrics.sampled(
     "apiserver_storage_objects",
-    "Stored objects. Deprecated in Kubernetes 1.34 in favour of apiserver_resource_objects.",
+    "Number of stored objects. Deprecated in Kubernetes 1.34 in favour of apiserver_resource_objects.",
     ("resource",),
     stability="STABLE",
 )

@@ -59,7 +59,7 @@ def health_checks(
     def watch_cache() -> str:
         if stack.reader.synced:
             return ""
-        return stack.reflector.fault or "the watch cache is not filled yet"
+        return stack.reflector.fault or "the watch cache has not synced yet"
 
     def etcd_space() -> str:
         return "etcd's database is full and accepts no writes" if space.full else ""

@@ -136,4 +136,6 @@ async def _finish_requests(server: Server, listener: Listener, grace_seconds: fl
     server.watches.end()
     await listener.stop(grace_seconds)
     if not await server.mutations.wait_idle(grace_seconds):
-        _log.warning("%d writes are still running and are cancelled", server.mutations.running)
+        _log.warning(
+            "cancelling %d mutating requests that are still running", server.mutations.running
+        )

@@ -135,8 +135,9 @@ def _cluster_pair(config: Config, clock: Callable[[], datetime]) -> tuple[Path, 
     if (given := _given_pair(config)) is not None:
         return given
     _log.warning(
-        "without --tls-cert-file this server uses a certificate of its own: replicas have different ones, "
-        "and kube-apiserver trusts only a certificate that `quotaapi register` has created"
+        "without --tls-cert-file, this server uses a self-generated certificate: each replica has "
+        "a different one, and kube-apiserver trusts only the certificate created by `quotaapi "
+        "register`"
     )
     material = ensure_certificates(config.data_dir, config.bind_address, clock)
     return material.server_cert, material.server_key

@@ -29,7 +29,7 @@ _NOBODY: Final = UserInfo("")
 _CLOSED_EARLY: Final[Object] = {"status": "Success", "message": "Connection closed early"}
 
 _LEVELS = metrics.counter(
-    "apiserver_audit_level_total", "Requests by their audit level.", ("level",)
+    "apiserver_audit_level_total", "Number of API requests, by audit level.", ("level",)
 )
 
 

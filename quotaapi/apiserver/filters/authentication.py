@@ -11,12 +11,13 @@ from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 
 _ATTEMPTS = metrics.counter(
     "authentication_attempts",
-    "Requests with valid credentials (success), none (failure) or invalid ones (error).",
+    "Number of API requests with valid credentials (success), no credentials (failure) or invalid "
+    "credentials (error).",
     ("result",),
 )
 _DURATION = metrics.histogram(
     "authentication_duration_seconds",
-    "Seconds that authentication took.",
+    "Time spent on authentication, in seconds.",
     ("result",),
     buckets=[0.001 * 2**n for n in range(15)],
 )

@@ -26,12 +26,12 @@ _IMPERSONATION: Final = "\nimpersonate-"
 
 _ATTEMPTS = metrics.counter(
     "authorization_attempts_total",
-    "Authorization decisions: allowed, denied, or error.",
+    "Number of authorization decisions, by result: allowed, denied or error.",
     ("result",),
 )
 _DURATION = metrics.histogram(
     "authorization_duration_seconds",
-    "Seconds that authorization took.",
+    "Time spent on authorization, in seconds.",
     ("result",),
     buckets=[0.001 * 2**n for n in range(15)],
 )

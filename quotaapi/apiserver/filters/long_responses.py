@@ -30,7 +30,7 @@ def with_long_responses(inner: Handler, max_unsent_bytes: int = MAX_UNSENT_BYTES
         if is_written_later or not isinstance(body, bytes) or len(body) <= streaming.PIECE_BYTES:
             return response
         if not exchange.info.mutating and unsent and unsent + len(body) > max_unsent_bytes:
-            raise errors.too_many_requests("Too many large answers, please try again later.")
+            raise errors.too_many_requests("Too many large responses, please try again later.")
         unsent += len(body)
         try:
             await response.prepare(exchange.request)

@@ -38,50 +38,53 @@ _INFLIGHT_SECONDS: Final = 1.0
 _TARGET: Final = ("group", "version", "resource", "subresource", "scope")
 _REQUESTS = metrics.counter(
     "apiserver_request_total",
-    "Answered requests, including those that were refused before a handler ran (401, 403, 429).",
+    "Number of API requests, including those that were refused before reaching a handler (401, "
+    "403, 429).",
     ("verb", "dry_run", *_TARGET, "component", "code"),
     stability="STABLE",
 )
 _DURATION = metrics.histogram(
     "apiserver_request_duration_seconds",
-    "Seconds from the head of a request to the end of its response. A watch counts when it ends.",
+    "Time from receiving a request's headers to the end of its response, in seconds. A watch is "
+    "counted when it ends.",
     ("verb", "dry_run", *_TARGET, "component"),
     buckets=metrics.REQUEST_SECONDS,
     stability="STABLE",
 )
 _SLI_DURATION = metrics.histogram(
     "apiserver_request_sli_duration_seconds",
-    "The request duration without dry runs. Unlike in kube-apiserver, it includes webhooks.",
+    "Request duration in seconds, excluding dry runs. Unlike in kube-apiserver, it includes webhooks.",
     ("verb", *_TARGET, "component"),
     buckets=metrics.REQUEST_SECONDS[2:],
 )
 _RESPONSE_SIZES = metrics.histogram(
     "apiserver_response_sizes",
-    "Bytes of the responses to reads, as sent.",
+    "Size of the responses to read requests, in bytes as sent.",
     ("verb", *_TARGET, "component"),
     buckets=[10**n for n in range(3, 10)],
     stability="STABLE",
 )
 _INFLIGHT = metrics.sampled(
     "apiserver_current_inflight_requests",
-    "The most concurrent requests in the last one or two seconds, without watches.",
+    "Maximum number of concurrent requests in the last one or two seconds, excluding watches.",
     ("request_kind",),
     stability="STABLE",
 )
 _LONGRUNNING = metrics.gauge(
     "apiserver_longrunning_requests",
-    "Open watches.",
+    "Number of open watches.",
     ("verb", *_TARGET, "component"),
     stability="STABLE",
 )
 _TERMINATIONS = metrics.counter(
     "apiserver_request_terminations_total",
-    "Requests that the server ended because there were too many (429) or they took too long (504).",
+    "Number of requests that the server terminated because there were too many (429) or they took "
+    "too long (504).",
     ("verb", *_TARGET, "component", "code"),
 )
 _ABORTS = metrics.counter(
     "apiserver_request_aborts_total",
-    "Requests whose connection ended before the response was complete.",
+    "Number of requests whose connection ended before the response was complete.",
     ("verb", *_TARGET),
 )
 

@@ -22,9 +22,9 @@ _WINDOW_SECONDS: Final = 60.0
 
 _LOOP_LAG = metrics.sampled(
     "quotaapi_event_loop_lag_seconds_max",
-    "The longest wait for the event loop in the last one or two minutes.",
+    "Longest event loop delay in the last one or two minutes, in seconds.",
 )
-_TASKS = metrics.sampled("quotaapi_tasks", "asyncio tasks.")
+_TASKS = metrics.sampled("quotaapi_tasks", "Number of asyncio tasks.")
 
 
 class RecentMaximum:

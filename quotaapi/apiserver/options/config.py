@@ -108,12 +108,12 @@ def _validate_pairs(config: Config) -> None:
     )
     if (config.audit_policy_file is None) != (not config.audit_log_path):
         raise ConfigError(
-            "--audit-policy-file and --audit-log-path belong together: the policy says which requests are "
-            "recorded, the path says where"
+            "--audit-policy-file and --audit-log-path must be set together: the policy defines "
+            "which requests are recorded, and the path where they are written"
         )
     for one, other, first, second in pairs:
         if (first is None) != (second is None):
-            raise ConfigError(f"--{one} and --{other} belong together: set both or neither")
+            raise ConfigError(f"--{one} and --{other} must be set together")
 
 
 def _validate_address(config: Config) -> None:
@@ -123,10 +123,10 @@ def _validate_address(config: Config) -> None:
         raise ConfigError(f"--bind-address {config.bind_address!r} is not an IP address") from None
     if not (address.is_loopback or config.delegated or _is_exposed_on_purpose(config)):
         raise ConfigError(
-            f"--bind-address {address} is refused: without a kubeconfig the server stands alone. "
-            "Every authenticated user may then do everything, so it serves loopback addresses only. "
-            "To expose it anyway, set --stand-alone, --tls-cert-file, --tls-private-key-file, and "
-            "--token-auth-file or --client-ca-file"
+            f"--bind-address {address} is not allowed: without a kubeconfig, the server runs "
+            "stand-alone and gives every authenticated user full access, so it listens only on "
+            "loopback addresses. To expose it anyway, set --stand-alone, --tls-cert-file, "
+            "--tls-private-key-file, and either --token-auth-file or --client-ca-file"
         )
 
 

@@ -22,9 +22,7 @@ from storage.interface import (
 RETRY_SECONDS = 1
 """The Retry-After while etcd is unavailable. Its leader elections take about as long."""
 
-UNREADABLE = (
-    "what is stored is in a format that this release of the server does not know; nothing was done"
-)
+UNREADABLE = "the stored data is in a format that this version of the server cannot read; nothing was changed"
 
 LowerError = TransactionError | StorageError
 LOWER_ERRORS = (TransactionError, StorageError)
@@ -66,8 +64,8 @@ def write_error(error: LowerError, resource: Resource, verb: str, name: str) -> 
             return read_error(error)
         case NoSpace():
             return errors.insufficient_storage(
-                "etcd's database is full and takes no writes (reads go on): its operator has to compact and "
-                "defragment it, or to raise its --quota-backend-bytes, and to disarm the alarm; "
+                "etcd's database is full, so it accepts only reads: an administrator must compact "
+                "and defragment it or raise its --quota-backend-bytes, and then disarm the alarm; "
                 f"the {verb} of {subject} was not {_done(verb)}"
             )
         case Unavailable():
@@ -76,7 +74,7 @@ def write_error(error: LowerError, resource: Resource, verb: str, name: str) -> 
                 RETRY_SECONDS,
             )
         case TooLarge():
-            return errors.entity_too_large(f"{subject} exceeds what can be stored in one piece")
+            return errors.entity_too_large(f"{subject} is too large to be stored")
         case TransactionConflict():
             return errors.conflict(resource, name)
         case _:

@@ -29,24 +29,25 @@ _log = logging.getLogger(__name__)
 
 _DURATION = metrics.histogram(
     "apiserver_admission_webhook_admission_duration_seconds",
-    "Seconds of one call of a mutating (admit) or validating webhook.",
+    "Duration of one call to a mutating (admit) or validating webhook, in seconds.",
     ("name", "type", "operation", "rejected"),
     buckets=(*ADMISSION_SECONDS, 10, 25),
     stability="STABLE",
 )
 _REQUESTS = metrics.counter(
     "apiserver_admission_webhook_request_total",
-    "Calls of webhooks.",
+    "Number of calls to admission webhooks.",
     ("name", "type", "operation", "code", "rejected"),
 )
 _REJECTIONS = metrics.counter(
     "apiserver_admission_webhook_rejection_count",
-    "Requests that a webhook denied (no_error), or that were refused because its call failed.",
+    "Number of API requests that a webhook denied (no_error), or that were refused because the "
+    "call to the webhook failed.",
     ("name", "type", "operation", "error_type", "rejection_code"),
 )
 _FAIL_OPEN = metrics.counter(
     "apiserver_admission_webhook_fail_open_count",
-    "Failed calls of webhooks with failurePolicy Ignore.",
+    "Number of failed calls to webhooks with failurePolicy Ignore.",
     ("name", "type"),
 )
 
@@ -127,7 +128,7 @@ class WebhookCaller:
             raise errors.bad_request(f"{who} does not support dry run")
         if self._unanswered[key] >= self._max_calls:
             raise errors.too_many_requests(
-                f"Too many requests wait for {who}, please try again later."
+                f"Too many requests are waiting for {who}, please try again later."
             )
         review = admission_review(attributes, new_uid(), webhook.review_versions)
         request = codec.encode(review)

@@ -90,8 +90,8 @@ async def _serve(
 
     def unready() -> str:
         if not (options.observe or reconciler.has_credentials):
-            return "the certificate has not been loaded; the log says why"
-        return "" if service.synced else "the Meters have not been read; the log says why"
+            return "the certificate has not been loaded; see the log for details"
+        return "" if service.synced else "the Meters have not been read; see the log for details"
 
     async with asyncio.TaskGroup() as tasks, AsyncExitStack() as stack:
         stack.callback(tasks.create_task(service.run()).cancel)
@@ -122,7 +122,9 @@ async def _is_uninstalled(cluster: KubeClient, installation: Installation) -> bo
     try:
         return await owner_references(cluster, installation.owner) is None
     except KubeError as error:
-        _log.warning("the claims are kept, since --owner cannot be read: %s", error)
+        _log.warning(
+            "keeping the claims, because the ClusterRole named by --owner cannot be read: %s", error
+        )
         return False
 
 
@@ -131,18 +133,21 @@ def _announce(
 ) -> None:
     shoot = f" as Shoot {'/'.join(options.shoot)}" if options.shoot else ""
     _log.info(
-        "metering cluster %s at %s%s, with the quotas and Meters at %s",
+        "metering cluster %s at %s%s, using the quotas and Meters at %s",
         *(installation.cluster, cluster.server, shoot, server.server),
     )
     if options.observe:
-        _log.info("only observing: nothing is refused, and nothing is written in the cluster")
+        _log.info(
+            "observe-only mode: quotas are not enforced, and nothing is written to the cluster"
+        )
     else:
         _log.info(
-            "kube-apiserver will call %s, except for the namespaces %s. While no meter runs, it refuses "
-            "what Meters with the action Deny guard, until `quotaapi meter --uninstall`",
+            "kube-apiserver will call %s for all namespaces except %s. While no meter is running, "
+            "it refuses the API requests covered by Meters with the action Deny; to remove the "
+            "webhook, run `quotaapi meter --uninstall`",
             installation.url or f"the Service {installation.namespace}/{installation.service}",
             ", ".join(sorted(installation.exempt)),
         )
     _log.info(
-        "`kubectl get meters` shows what is metered; hack/meter-catalog has Meters to begin with"
+        "run `kubectl get meters` to see what is metered; for example Meters, see hack/meter-catalog"
     )

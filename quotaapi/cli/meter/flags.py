@@ -20,8 +20,10 @@ from quotaapi.cli.parser import (
 from quotaapi.meter.settings import HOLD_SECONDS
 
 _ABOUT = (
-    "Charge the objects of a cluster on quotas, as the Meters at the server say. The meter installs a webhook that "
-    "refuses what does not fit. To only look, run `quotaapi observe`. docs/meter.md explains the rest."
+    "Count a cluster's pods and other objects against quotas. Meter objects in the quota server "
+    "define what is counted. The meter installs an admission webhook that refuses objects that "
+    "would exceed a quota. To see a cluster's usage without changing anything, run `quotaapi "
+    "observe` instead. For details, see docs/meter.md."
 )
 
 
@@ -35,9 +37,11 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     if faults := unreadable_files((flag, path) for flag, path in files.items() if path):
         parser.error(faults[0])
     if options.shoot and not options.quota_kubeconfig:
-        parser.error("--shoot needs --quota-kubeconfig: the Shoot is stored outside its cluster")
+        parser.error(
+            "--shoot needs --quota-kubeconfig, because a Shoot is stored outside its own cluster"
+        )
     if options.try_files and len(options.try_files) < 2:
-        parser.error("--try needs a file with Meters, and at least one with objects")
+        parser.error("--try needs a file with Meters, followed by at least one file with objects")
     needs_address = not (options.observe or options.uninstall or options.try_files)
     if needs_address and (fault := _complete_address(options)):
         parser.error(fault)
@@ -52,14 +56,17 @@ def _complete_address(options: argparse.Namespace) -> str:
     if not options.listen:
         in_pod = "--service NAME, " if has_service_account(os.environ) else ""
         return (
-            f"kube-apiserver has to call the meter: give {in_pod}--listen IP:PORT and the --url at which it reaches "
-            "that port, or --observe to count without a webhook"
+            f"kube-apiserver must be able to call the meter: pass {in_pod}--listen IP:PORT and "
+            "the --url at which it reaches that port, or --observe to count without a webhook"
         )
     host, port = options.listen
     if not port:
         return "--listen needs a port"
     if not options.url and ip_address(host).is_unspecified:
-        return f"--listen {host} needs --url or --service, at which kube-apiserver reaches the port"
+        return (
+            f"--listen {host} needs --url or --service, which tells kube-apiserver how to reach "
+            "the port"
+        )
     options.url = options.url or f"https://{f'[{host}]' if ':' in host else host}:{port}"
     return ""
 
@@ -68,11 +75,13 @@ def _add_what(parser: CommandParser) -> None:
     add = parser.add_argument
     add(
         "--kubeconfig", type=Path, metavar="FILE",
-        help="the cluster to meter (default: $KUBECONFIG, then ~/.kube/config, then the pod's service account)",
+        help="kubeconfig of the cluster to meter (default: $KUBECONFIG, then ~/.kube/config, then "
+        "the pod's service account)",
     )  # fmt: skip
     add(
         "--quota-kubeconfig", type=Path, metavar="FILE",
-        help="the server that has the quotas and Meters (default: the same cluster)",
+        help="kubeconfig of the quota server, which stores the quotas and Meters (default: the "
+        "same cluster)",
     )  # fmt: skip
     add(
         "--cluster", type=_cluster, default="", metavar="NAME",
@@ -80,79 +89,85 @@ def _add_what(parser: CommandParser) -> None:
     )  # fmt: skip
     add(
         "--shoot", type=_shoot, metavar="NAMESPACE/NAME",
-        help="the Shoot that this cluster is; all objects are charged in its project, on its binding",
+        help="the Gardener Shoot that represents this cluster; all objects count against the "
+        "quotas of that Shoot's namespace and binding",
     )  # fmt: skip
     add(
         "--exclude-namespace", type=_label, action="append", default=[], metavar="NAME",
-        help="never meter this namespace, such as that of the server's etcd; repeatable. kube-system and the "
-        "namespaces of meter and server are always excluded",
+        help="never meter this namespace, for example the one that runs the server's etcd; can be "
+        "repeated. kube-system and the namespaces of the meter and the server are always excluded",
     )  # fmt: skip
     mode = parser.add_mutually_exclusive_group().add_argument
     mode(
         "--observe", action="store_true",
-        help="only count: refuse nothing and write nothing in the cluster, where list and watch suffice",
+        help="only count usage, without enforcing quotas or writing to the cluster; needs only "
+        "list and watch permissions there",
     )  # fmt: skip
     mode(
         "--uninstall", action="store_true",
-        help="after all replicas have stopped: remove the webhook, release the cluster's claims, and exit. "
-        "If the cluster is gone, name it with --cluster",
+        help="remove the webhook, release the cluster's claims, and exit. Stop all replicas "
+        "first. If the cluster no longer exists, name it with --cluster",
     )  # fmt: skip
     mode(
         "--try", type=Path, nargs="+", metavar=("METER.yaml", "OBJECT.yaml"), dest="try_files",
-        help="print what the Meters in the first file charge for the objects in the others, and exit. "
-        "It needs no cluster and no server",
+        help="print how much quota the objects in the other files would use under the Meters in "
+        "the first file, and exit. Works without a cluster or a server",
     )  # fmt: skip
 
 
 def _add_webhook(parser: CommandParser) -> None:
-    group = parser.add_argument_group("the webhook")
+    group = parser.add_argument_group("webhook options")
     add = group.add_argument
     reached = group.add_mutually_exclusive_group().add_argument
     add(
         "--listen", type=address, metavar="IP:PORT",
-        help="the HTTPS port for the webhook, /livez, /readyz and /metrics (default with --service: 0.0.0.0:8443)",
+        help="the HTTPS address for the webhook, /livez, /readyz and /metrics (default with "
+        "--service: 0.0.0.0:8443)",
     )  # fmt: skip
     reached(
         "--url", type=_url, metavar="URL",
-        help="where kube-apiserver reaches that port of any replica, without a proxy that ends TLS "
-        "(default: the address of --listen)",
+        help="the URL at which kube-apiserver reaches that port on any replica; it must not go "
+        "through a proxy that terminates TLS (default: the address of --listen)",
     )  # fmt: skip
     reached(
         "--service", type=_service, metavar="NAME[:PORT]",
-        help="instead of --url: the Service in --namespace that leads to the replicas (default port: 443)",
+        help="the Service in --namespace that routes to the replicas, as an alternative to --url "
+        "(default port: 443)",
     )  # fmt: skip
     add(
         "--namespace", type=_label, metavar="NAME",
-        help="the meter's namespace in the cluster, where it keeps its certificate in a Secret "
-        "(default: that of its pod, or outside the cluster, kube-system)",
+        help="the meter's namespace, where it stores its certificate in a Secret (default: the "
+        "namespace of its pod, or kube-system if it runs outside the cluster)",
     )  # fmt: skip
     add(
         "--hold", type=interval, default=HOLD_SECONDS, metavar="DURATION",
-        help=f"how long room is held for an admitted write that has not appeared (default {HOLD_SECONDS:g}s). With "
-        "less, a slow write can take a quota over its limit",
+        help="how long to reserve quota for an admitted object that has not appeared in the "
+        f"cluster yet (default {HOLD_SECONDS:g}s). With a shorter time, a slow API request can "
+        "exceed a quota",
     )  # fmt: skip
     add(
         "--owner", default="", metavar="CLUSTERROLE",
-        help="a ClusterRole that is installed with the meter. The webhook is deleted with it, and a meter that is "
-        "stopped after that releases the cluster's claims",
+        help="a ClusterRole that is installed together with the meter. Deleting it also deletes "
+        "the webhook, and a meter that is stopped afterwards releases the cluster's claims",
     )  # fmt: skip
 
 
 def _add_process(parser: CommandParser) -> None:
-    add = parser.add_argument_group("the process").add_argument
+    add = parser.add_argument_group("process options").add_argument
     add(
         "--shutdown-delay", type=duration, default=0.0, metavar="DURATION",
-        help="after SIGTERM, serve this long while /readyz fails, so that a Service or balancer can react (default 0s)",
+        help="how long to keep serving after SIGTERM while /readyz fails, so that a Service or "
+        "load balancer can stop sending traffic (default 0s)",
     )  # fmt: skip
     add(
         "--logging-format", choices=("text", "json"), default="text",
-        help="the format of the log: text or json, one object per line (default text)",
+        help="log format: text, or json with one object per line (default text)",
     )  # fmt: skip
 
 
 def _label(text: str) -> str:
     if names.dns1123_label(text):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a name like team-blue")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a valid name, such as team-blue")
     return text
 
 
@@ -165,7 +180,9 @@ def _cluster(text: str) -> str:
 def _shoot(text: str) -> tuple[str, str]:
     namespace, _, name = text.partition("/")
     if names.dns1123_label(namespace) or names.dns1123_subdomain(name):
-        raise argparse.ArgumentTypeError(f"{text!r} is not like garden-blue/dev")
+        raise argparse.ArgumentTypeError(
+            f"{text!r} must have the form NAMESPACE/NAME, such as garden-blue/dev"
+        )
     return namespace, name
 
 
@@ -184,4 +201,6 @@ def _url(text: str) -> str:
             return f"https://{url.netloc}"
     except ValueError:
         pass
-    raise argparse.ArgumentTypeError(f"{text!r} is not like https://meter.example.com:8443")
+    raise argparse.ArgumentTypeError(
+        f"{text!r} must be a URL such as https://meter.example.com:8443"
+    )

@@ -59,8 +59,8 @@ async def default_name(cluster: KubeClient) -> str:
     system = await find_by_list(cluster, "/api/v1/namespaces", SYSTEM)
     if system is None:
         raise InstallationError(
-            f"{cluster.server} has no namespace {SYSTEM}: --kubeconfig must name the cluster to meter, "
-            "and --quota-kubeconfig a stand-alone server"
+            f"{cluster.server} has no namespace {SYSTEM}: --kubeconfig must point to the cluster "
+            "to meter; use --quota-kubeconfig for a stand-alone server"
         )
     return str(system["metadata"]["uid"])
 
@@ -107,9 +107,9 @@ async def _server_namespace(cluster: KubeClient, *, observes: bool) -> str:
     try:
         registered = await find_by_list(cluster, api_services, f"{VERSION}.{GROUP}")
     except Refused as error:
-        _log.info("the namespace %s is exempt, in case the server runs there", USUAL_NAMESPACE)
+        _log.info("the namespace %s is excluded, in case the server runs there", USUAL_NAMESPACE)
         if not observes:  # An observer is not expected to have this right.
-            _log.warning("cannot find out in which namespace the server runs: %s", error)
+            _log.warning("cannot determine which namespace the server runs in: %s", error)
         return USUAL_NAMESPACE
     return str(((registered or {}).get("spec", {}).get("service") or {}).get("namespace", ""))
 
@@ -118,8 +118,9 @@ async def _warn_of_webhook(cluster: KubeClient, name: str) -> None:
     with suppress(KubeError):  # An observer needs no right to see it.
         if await find_by_list(cluster, configuration.CONFIGURATIONS, name):
             _log.warning(
-                "the cluster has the webhook %s, which this meter does not answer. Unless another "
-                "one does, writes are refused until `quotaapi meter --uninstall`",
+                "the cluster has the webhook %s, which this meter does not serve. Unless another "
+                "meter serves it, API requests are refused until you run `quotaapi meter "
+                "--uninstall`",
                 name,
             )
 
@@ -132,12 +133,12 @@ async def _check_server(server: KubeClient, *, is_registered: bool) -> None:
         raise InstallationError(f"{server.server} does not accept the credentials") from error
     except Forbidden as error:
         raise InstallationError(
-            f"{error}; the meter needs the ClusterRole quotaapi:meter, and if that is bound "
-            "in one project, a ClusterRoleBinding of quotaapi:meter-reporter"
+            f"{error}; the meter needs the ClusterRole quotaapi:meter; if that is bound in only "
+            "one namespace, it also needs a ClusterRoleBinding for quotaapi:meter-reporter"
         ) from error
     except KubeError as error:
         if isinstance(error, NotFound) and not is_registered:
             raise InstallationError(
-                f"{server.server} does not serve Meters: install quotaapi there (docs/install.md), "
-                "or name the server that has the quotas with --quota-kubeconfig"
+                f"{server.server} does not serve Meters: install quotaapi there "
+                "(docs/install.md), or point --quota-kubeconfig to the quota server"
             ) from error

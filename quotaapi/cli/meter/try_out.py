@@ -38,7 +38,7 @@ def try_out(meter_file: Path, object_files: Sequence[Path]) -> int:
     ]
     if not metered:
         names = " or ".join(meter["metadata"]["name"] for meter in meters)
-        raise InvalidFile(f"none of the objects is of the resource {names}")
+        raise InvalidFile(f"none of the objects belongs to the resource {names}")
     code = 0
     for meter, obj in metered:
         print(f"{obj['kind']} {text_at(obj, 'metadata', 'name')}".strip())
@@ -68,7 +68,7 @@ def _price(meter: Object, obj: Object, objects: Sequence[Object]) -> Price:
     obj = {"metadata": {}, **obj}
     version = text_at(obj, "apiVersion").rpartition("/")[2]
     if version != meter["spec"]["version"]:
-        raise Unpriceable(f"write it in the Meter's version, {meter['spec']['version']}")
+        raise Unpriceable(f"the object must use the Meter's version, {meter['spec']['version']}")
     try:
         if meter["metadata"]["name"] == PODS:
             obj["spec"] = with_default_requests(obj.get("spec") or {})
@@ -91,7 +91,7 @@ def _read_meters(file: Path) -> list[Object]:
     """Returns the Meters of a file with their defaults, and prints the warnings that the server would give."""
     meters = [each for each in _read(file) if each.get("kind") == METER.kind]
     if not meters:
-        raise InvalidFile(f"{file} has no Meter; it must be the first file")
+        raise InvalidFile(f"{file} contains no Meter; the first file must contain the Meters")
     warnings = []
     for meter in meters:
         # A misspelt field is often why the Meter is invalid, so this cannot wait.

@@ -36,7 +36,7 @@ async def uninstall(options: argparse.Namespace) -> None:
         except (InstallationError, Refused) as error:
             if not options.shoot:
                 raise
-            print(f"the Meters list it until the Shoot is deleted: {error}")
+            print(f"the Meters will list this cluster until its Shoot is deleted: {error}")
 
 
 async def _clear(options: argparse.Namespace, cluster: KubeClient) -> str:
@@ -45,11 +45,14 @@ async def _clear(options: argparse.Namespace, cluster: KubeClient) -> str:
         return await _remove_objects(options, cluster)
     except KubeUnavailable as error:
         if not (options.cluster and options.quota_kubeconfig):
-            hint = "if the cluster is gone, give --cluster NAME and --quota-kubeconfig"
+            hint = "if the cluster no longer exists, pass --cluster NAME and --quota-kubeconfig"
             raise InstallationError(
                 f"{cluster.server} does not respond ({error}); {hint}"
             ) from error
-        print(f"{cluster.server} does not respond; if it still exists, it keeps its webhook")
+        print(
+            f"{cluster.server} does not respond; if it still exists, its webhook has not been "
+            "removed"
+        )
         return str(options.cluster)
 
 

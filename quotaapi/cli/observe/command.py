@@ -34,14 +34,15 @@ from quotaapi.meter.settings import MeterSettings
 from quotaapi.quotaserver.server import QuotaServer, serve
 
 _ABOUT: Final = (
-    "See what the namespaces and workloads of a cluster request, and what that costs at example prices. "
-    "This runs a temporary server and its web page on your machine. It changes nothing in the cluster, "
-    "where the ClusterRole view is enough."
+    "See what the namespaces and workloads of a cluster request, and what that costs at example "
+    "prices. This runs a temporary server and its web UI on your machine. It changes nothing in "
+    "the cluster, and needs only the ClusterRole view."
 )
 _HEADING: Final = "The largest namespaces: what they request, and the cost of what runs now."
-_FAREWELL: Final = """
-The temporary data are deleted, and the cluster is as it was.
-To keep a history, set your own prices and enforce quotas, install quotaapi with Helm: docs/install.md"""
+_FAREWELL: Final = (
+    "\nThe temporary data has been deleted. Nothing was changed in the cluster.\nTo keep a "
+    "history, set your own prices and enforce quotas, install quotaapi with Helm: docs/install.md"
+)
 
 _NEW_DEVICES_SECONDS: Final = 5.0
 
@@ -63,7 +64,7 @@ async def _observe(options: argparse.Namespace) -> None:
         stack.push_async_callback(cluster.close)
         versions, left_out = await preflight.readable(cluster)
         directory, stop, listener = stack.enter_context(temporary.workspace(options.port))
-        start = f"Counting what is in {cluster.server}. Nothing is changed there."
+        start = f"Counting the workloads in {cluster.server}. Nothing is changed there."
         print(start, *left_out, sep="\n", flush=True)
         config = temporary.configure(directory, options.secure_port, ())
 
@@ -119,7 +120,7 @@ async def _show(
         notice = " ".join((notice, "The prices are examples.", *left_out, *uncounted))
         page = temporary.showing_page(listener, admin, notice, "kubectl quota top -A")
         directions = await stack.enter_async_context(page)
-        print(f"{counting.PRICES_TEXT}\n\n{directions}\n\nCtrl-C stops it.", flush=True)
+        print(f"{counting.PRICES_TEXT}\n\n{directions}\n\nPress Ctrl-C to stop.", flush=True)
         while True:
             await asyncio.sleep(_NEW_DEVICES_SECONDS)
             await counting.price_new_devices(server, service)

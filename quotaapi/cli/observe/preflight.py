@@ -33,9 +33,9 @@ async def readable(cluster: KubeClient) -> tuple[dict[str, str], list[str]]:
             case str():
                 versions[name] = result
             case _LeftOut() if name not in ("namespaces", PODS):
-                left_out.append(f"Not counted: {NOUNS[name]}, since {result}.")
+                left_out.append(f"Not counted: {NOUNS[name]}, because {result}.")
             case _LeftOut():
-                need = "It takes the ClusterRole view, bound by a ClusterRoleBinding"
+                need = "You need the ClusterRole view, granted by a ClusterRoleBinding"
                 raise ClusterAccessError(f"{cluster.server}: {result}. {need}")
             case Unauthorized():
                 why = "does not accept your credentials. If they have expired, log in again"

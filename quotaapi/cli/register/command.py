@@ -47,11 +47,11 @@ from quotaapi.kube.objects import find, remove
 _AGGREGATION: Final = "/apis/apiregistration.k8s.io/v1"
 
 _ABOUT: Final = {
-    "register": f"Register this server in a cluster, which then serves {GROUP}. Creates or updates a "
-    "Namespace, a ServiceAccount, RBAC roles, a Service, the serving certificate, the APIService, "
-    "and a certificate for the Helm chart's etcd. "
-    "Requires the rights of a cluster-admin. Can be repeated, and changes only what differs: a "
-    "certificate is renewed if it is missing, about to expire or lacks a name.",
+    "register": f"Register this server with a cluster, so that the cluster serves {GROUP}. This creates "
+    "or updates a Namespace, a ServiceAccount, RBAC roles, a Service, the serving "
+    "certificate, the APIService, and a certificate for the Helm chart's etcd. It requires "
+    "cluster-admin permissions. It is safe to run again: it changes only what differs, and "
+    "renews a certificate if it is missing, about to expire or lacks a required name.",
     "unregister": "Delete the objects that `quotaapi register` created, except the Namespace. The data "
     "in etcd is kept.",
 }
@@ -116,14 +116,15 @@ def _add_register_flags(parser: argparse.ArgumentParser) -> None:
         "--ca-file",
         type=Path,
         metavar="FILE",
-        help="CAs of your own serving certificate, PEM. The certificate must be valid for "
-        f"{NAME}.NAMESPACE.svc (default: generate a certificate in Secret {SERVING_SECRET})",
+        help="CA certificates (PEM) that signed your own serving certificate. The certificate "
+        f"must be valid for {NAME}.NAMESPACE.svc (default: generate a certificate in Secret "
+        f"{SERVING_SECRET})",
     )
     add(
         "--renew",
         action="store_true",
-        help="only renew the generated certificates, if they expire soon. Needs rights only on their Secrets "
-        "and the APIService (the Helm chart runs this every day)",
+        help="only renew the generated certificates, if they expire soon. This needs access only "
+        "to their Secrets and the APIService (the Helm chart runs this every day)",
     )
 
 
@@ -171,13 +172,13 @@ async def _with_client(
         )
     except ClusterAccessError as error:
         raise RegistrationFailed(
-            f"{error}; --kubeconfig or $KUBECONFIG chooses the cluster's kubeconfig"
+            f"{error}; use --kubeconfig or $KUBECONFIG to choose the cluster"
         ) from error
     try:
         await _require_kube_apiserver(client, source)
         await work(client)
     except Forbidden as error:
-        raise RegistrationFailed(f"{error}; this requires the rights of a cluster-admin") from error
+        raise RegistrationFailed(f"{error}; this requires cluster-admin permissions") from error
     except KubeError as error:
         raise RegistrationFailed(f"{client.server}, which {source} names: {error}") from error
     finally:
@@ -189,7 +190,7 @@ async def _require_kube_apiserver(client: KubeClient, source: object) -> None:
     try:
         if at((await client.request("GET", _AGGREGATION)).body, "resources") is not None:
             return
-        answer = "something else than its resources"
+        answer = "something other than a list of resources"
     except Forbidden:
         return  # The first object that is applied will report the missing permission.
     except Refused as error:

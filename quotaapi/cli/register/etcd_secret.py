@@ -28,8 +28,8 @@ def current_or_new_etcd_secret(
         files = etcd_files(found, location.namespace, now)
     except (KeyError, TypeError, ValueError) as error:
         raise RegistrationFailed(
-            f"Secret {location.namespace}/{ETCD} has no usable ca.crt and ca.key: delete it, "
-            "run `quotaapi register`, and restart all members of etcd"
+            f"Secret {location.namespace}/{ETCD} has no usable ca.crt and ca.key: delete it, run "
+            "`quotaapi register`, and restart all etcd members"
         ) from error
     return etcd_secret(location, {name: b64encode(pem).decode() for name, pem in files.items()})
 

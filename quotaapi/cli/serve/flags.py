@@ -85,43 +85,43 @@ def add_serve_flags(parser: argparse.ArgumentParser) -> None:
 
 
 def _add_serving_flags(add: _Add) -> None:
-    add("--bind-address", metavar="IP", help="listen on this address (default 127.0.0.1)")
+    add("--bind-address", metavar="IP", help="the IP address to listen on (default 127.0.0.1)")
     add(
         "--secure-port", type=int, metavar="PORT",
         help="HTTPS port (default 8443); 0 picks a free port",
     )  # fmt: skip
     add(
         "--data-dir", type=Path, metavar="DIR",
-        help="directory of generated certificates and of the embedded etcd (default quotaapi.data)",
+        help="directory for generated certificates and the embedded etcd's data (default quotaapi.data)",
     )  # fmt: skip
     add(
         "--tls-cert-file", type=Path, metavar="FILE",
-        help="serving certificate with its chain, PEM (default: generated in --data-dir)",
+        help="serving certificate with its chain (PEM; default: generated in --data-dir)",
     )  # fmt: skip
     add(
         "--tls-private-key-file", type=Path, metavar="FILE",
-        help="private key of --tls-cert-file, PEM",
+        help="private key of --tls-cert-file (PEM)",
     )  # fmt: skip
 
 
 def _add_cluster_flags(add: _Add) -> None:
     add(
         "--kubeconfig", type=Path, metavar="FILE",
-        help="how to reach the kube-apiserver that authenticates and authorizes requests (default: "
-        "the pod's service account; outside a pod the server stands alone)",
+        help="kubeconfig of the kube-apiserver that authenticates and authorizes requests "
+        "(default: the pod's service account; outside a pod, the server runs stand-alone)",
     )  # fmt: skip
     add(
         "--stand-alone", action="store_true",
-        help="do not use a kube-apiserver, not even in a pod. Every authenticated user may do "
-        "everything",
+        help="run without a kube-apiserver, even in a pod. Every authenticated user then has full access",
     )  # fmt: skip
     add(
         "--client-ca-file", type=Path, metavar="FILE",
-        help="accept client certificates signed by these CAs, too (PEM)",
+        help="also accept client certificates signed by these CAs (PEM)",
     )  # fmt: skip
     add(
         "--token-auth-file", type=Path, metavar="FILE",
-        help='accept the bearer tokens of this CSV file; a line is token,user,uid,"group1,group2"',
+        help="accept the bearer tokens in this CSV file; each line has the form "
+        'token,user,uid,"group1,group2"',
     )  # fmt: skip
 
 
@@ -131,42 +131,45 @@ def _add_etcd_flags(add: _Add) -> None:
         help="comma-separated URLs of etcd (default: the server runs an embedded etcd)",
     )  # fmt: skip
     add("--etcd-prefix", metavar="PREFIX", help="prefix of all keys in etcd (default /registry)")
-    add("--etcd-cafile", type=Path, metavar="FILE", help="CAs of the etcd servers, PEM")
-    add("--etcd-certfile", type=Path, metavar="FILE", help="client certificate for etcd, PEM")
-    add("--etcd-keyfile", type=Path, metavar="FILE", help="private key of --etcd-certfile, PEM")
+    add("--etcd-cafile", type=Path, metavar="FILE", help="CA certificates for verifying etcd (PEM)")
+    add("--etcd-certfile", type=Path, metavar="FILE", help="client certificate for etcd (PEM)")
+    add("--etcd-keyfile", type=Path, metavar="FILE", help="private key of --etcd-certfile (PEM)")
     add(
         "--etcd-max-txn-ops", type=positive, metavar="N",
-        help="operations in one transaction, at most etcd's own --max-txn-ops (default 128)",
+        help="maximum number of operations in one transaction; must not exceed etcd's "
+        "--max-txn-ops (default 128)",
     )  # fmt: skip
     add(
         "--etcd-max-request-bytes", type=positive, metavar="N",
-        help="size of one request, at most etcd's own --max-request-bytes (default 1572864)",
+        help="maximum size of one etcd request; must not exceed etcd's --max-request-bytes "
+        "(default 1572864)",
     )  # fmt: skip
     add(
         "--etcd-compaction-interval", type=interval, metavar="DURATION",
         dest="etcd_compaction_interval_seconds",
-        help="compact etcd's history this often (default 5m)",
+        help="how often to compact etcd's history (default 5m)",
     )  # fmt: skip
 
 
 def _add_quota_flags(add: _Add) -> None:
     add(
         "--currency", type=_currency, metavar="CODE",
-        help="the currency of all prices and of cost, such as EUR. Clients show it; nothing is converted",
+        help="the currency of all prices and costs, such as EUR. It is only displayed; amounts "
+        "are never converted",
     )  # fmt: skip
     add(
         "--billing-labels", type=_billing_labels, metavar="KEY,...",
-        help="the namespace labels by which the bill can be grouped. Each day records their values "
-        f"(default team,department,cost-center; at most {_MAX_BILLING_LABELS})",
+        help="the namespace labels by which the bill can be grouped. Their values are recorded "
+        f"every day (default team,department,cost-center; at most {_MAX_BILLING_LABELS})",
     )  # fmt: skip
     add(
         "--metrics-per-project", type=non_negative, metavar="N",
-        help="/metrics shows the usage of each project for this many quotas of scope project "
-        "(default 100)",
+        help="maximum number of quotas of scope project for which /metrics reports the usage of "
+        "each namespace (default 100)",
     )  # fmt: skip
     add(
         "--quota-workers", type=positive, metavar="N",
-        help="batches of requests that quota admission evaluates in parallel (default 5)",
+        help="number of batches that quota admission evaluates in parallel (default 5)",
     )  # fmt: skip
     add(
         "--quota-cache-size", type=positive, metavar="N",
@@ -178,23 +181,24 @@ def _add_quota_flags(add: _Add) -> None:
     )  # fmt: skip
     add(
         "--resync-interval", type=interval, metavar="DURATION", dest="resync_interval_seconds",
-        help="recompute and repair all ledgers this often (default 5m)",
+        help="how often to recompute all usage totals and repair wrong ones (default 5m)",
     )  # fmt: skip
     add(
         "--lifetime-grace", type=duration, metavar="DURATION", dest="lifetime_grace_seconds",
-        help="how long existing Shoots stay at least when a quota's clusterLifetimeDays is set or "
-        "shortened, or a budget with whenSpent: Expire is spent (default 24h)",
+        help="the minimum time for which existing Shoots are kept after a quota's "
+        "clusterLifetimeDays is set or shortened, or after a budget with whenSpent: Expire is "
+        "spent (default 24h)",
     )  # fmt: skip
 
 
 def _add_admission_flags(add: _Add) -> None:
     add(
         "--enable-admission-plugins", type=_names, action="extend", metavar="NAMES",
-        help="comma-separated plugins that must be on. All are on unless they are disabled",
+        help="comma-separated admission plugins that must be enabled. All plugins are enabled by default",
     )  # fmt: skip
     add(
         "--disable-admission-plugins", type=_names, action="extend", metavar="NAMES",
-        help=f"comma-separated plugins to turn off, of: {', '.join(OPTIONAL_PLUGINS)}",
+        help=f"comma-separated admission plugins to disable; choose from: {', '.join(OPTIONAL_PLUGINS)}",
     )  # fmt: skip
     add(
         "--require-deletion-confirmation", action="store_true",
@@ -203,38 +207,41 @@ def _add_admission_flags(add: _Add) -> None:
     )  # fmt: skip
     add(
         "--max-objects-per-namespace", type=non_negative, metavar="N",
-        help="project members cannot create an object in a namespace that has this many of its kind; "
-        "0: no limit (default 500)",
+        help="the maximum number of objects of each kind that non-administrators can store in a "
+        "namespace; 0 means no limit (default 500)",
     )  # fmt: skip
     add(
         "--max-claims-per-namespace", type=non_negative, metavar="N",
-        help="the maximum number of QuotaClaims in a namespace, and so of its metered objects, unless a top-level "
-        "quota limits quotaclaims there; 0: no limit (default 5000)",
+        help="the maximum number of QuotaClaims, and therefore of metered objects, in a "
+        "namespace. A limit on quotaclaims in a top-level quota overrides it; 0 means no limit "
+        "(default 5000)",
     )  # fmt: skip
     add(
         "--protected-finalizers", type=_names, metavar="NAMES",
-        help="comma-separated finalizers that only users with the verb update on RESOURCE/finalizers may "
-        "remove (default gardener)",
+        help="comma-separated finalizers that only users with the update verb on "
+        "RESOURCE/finalizers may remove (default gardener)",
     )  # fmt: skip
     add(
         "--admission-manifests-dir", type=Path, metavar="DIR",
-        help="a stand-alone server reads webhook configurations, admission policies, their bindings and "
-        "params, and Namespaces from the YAML and JSON files in this folder, and follows changes",
+        help="directory of YAML and JSON files from which a stand-alone server reads webhook "
+        "configurations, admission policies with their bindings and params, and Namespaces. "
+        "Changes are reloaded automatically",
     )  # fmt: skip
 
 
 def _add_request_flags(add: _Add) -> None:
     add(
         "--max-requests-inflight", type=positive, metavar="N",
-        help="read requests served at the same time (default 400)",
+        help="maximum number of read requests in flight (default 400)",
     )  # fmt: skip
     add(
         "--max-mutating-requests-inflight", type=positive, metavar="N",
-        help="write requests served at the same time (default 200)",
+        help="maximum number of mutating requests in flight (default 200)",
     )  # fmt: skip
     add(
         "--request-timeout", type=duration, metavar="DURATION", dest="request_timeout_seconds",
-        help="a request that takes longer fails with 504; watches are exempt (default 60s)",
+        help="how long a request may take before it fails with 504; does not apply to watches "
+        "(default 60s)",
     )  # fmt: skip
     add(
         "--min-request-timeout", type=duration, metavar="DURATION",
@@ -247,8 +254,9 @@ def _add_request_flags(add: _Add) -> None:
     )  # fmt: skip
     add(
         "--watch-cache-size", type=positive, metavar="N",
-        help="recent events of each resource kept in memory, in N x 8 KiB for all resources (at least "
-        "1 MiB). Watches that resume further back read etcd's history (default 10000)",
+        help="number of recent events to keep in memory for each resource. All resources together "
+        "use at most N x 8 KiB, or 1 MiB if that is more. Watches that resume from an older event "
+        "read from etcd (default 10000)",
     )  # fmt: skip
 
 
@@ -259,45 +267,46 @@ def _add_log_flags(add: _Add) -> None:
     )  # fmt: skip
     add(
         "--v", "-v", type=int, metavar="N",
-        help=f"verbosity as in kube-apiserver; from {_LOG_REQUESTS} on every request is logged, from "
-        f"{_LOG_DEBUG} on debug messages, too",
+        help=f"log verbosity, as in kube-apiserver: {_LOG_REQUESTS} or higher logs every request, "
+        f"and {_LOG_DEBUG} or higher also logs debug messages",
     )  # fmt: skip
     add(
         "--logging-format", choices=("text", "json"),
-        help="the format of the log: text or json, one object per line (default text)",
+        help="log format: text, or json with one object per line (default text)",
     )  # fmt: skip
 
 
 def _add_audit_flags(add: _Add) -> None:
     add(
         "--audit-policy-file", type=Path, metavar="FILE",
-        help="record requests as this audit.k8s.io/v1 Policy says; requires --audit-log-path",
+        help="file with an audit.k8s.io/v1 Policy that defines which requests are recorded; "
+        "requires --audit-log-path",
     )  # fmt: skip
-    add("--audit-log-path", metavar="FILE", help="the audit log; - is standard output")
+    add("--audit-log-path", metavar="FILE", help="path of the audit log; - means standard output")
     add(
         "--audit-log-maxsize", type=positive, metavar="MIB",
-        help="replace the audit log when it has this size (default 100)",
+        help="rotate the audit log when it reaches this size (default 100)",
     )  # fmt: skip
     add(
         "--audit-log-maxbackup", type=non_negative, metavar="N",
-        help="keep this many replaced audit logs; 0: all (default 100)",
+        help="number of rotated audit logs to keep; 0 keeps all (default 100)",
     )  # fmt: skip
     add(
         "--audit-log-maxage", type=non_negative, metavar="DAYS",
-        help="keep replaced audit logs for this many days; 0: forever (default 366)",
+        help="number of days to keep rotated audit logs; 0 keeps them forever (default 366)",
     )  # fmt: skip
-    add("--audit-log-compress", action="store_true", help="compress replaced audit logs with gzip")
+    add("--audit-log-compress", action="store_true", help="compress rotated audit logs with gzip")
     add(
         "--tracing-config-file", type=Path, metavar="FILE",
-        help="send traces to the OpenTelemetry collector that this TracingConfiguration names; needs "
-        "the extra `tracing`",
+        help="file with a TracingConfiguration for sending traces to an OpenTelemetry collector; "
+        "requires quotaapi[tracing]",
     )  # fmt: skip
 
 
 def _currency(text: str) -> str:
     if not re.fullmatch("[A-Za-z]{1,16}", text):
         raise argparse.ArgumentTypeError(
-            f"{text!r} is not a code or a word, such as EUR or credits"
+            f"{text!r} must be a currency code or a single word, such as EUR or credits"
         )
     return text
 

@@ -20,11 +20,14 @@ def announce(config: Config, port: int) -> None:
     text = f"quotaapi {__version__} serves {server_url(config, port)} over {_etcd(config)}"
     if config.delegated:
         credentials = config.kubeconfig or "the pod's service account"
-        _log.info("delegated: kube-apiserver knows users, rights and namespaces (%s)", credentials)
+        _log.info(
+            "delegating authentication, authorization and namespaces to kube-apiserver (%s)",
+            credentials,
+        )
         text += ", behind kube-apiserver"
     else:
         _log.warning("stand-alone: namespaces and secrets do not have to exist")
-        _log.warning("stand-alone: every authenticated user may do everything")
+        _log.warning("stand-alone: every authenticated user has full access")
         text = "\n  ".join([text, *_commands(AdminAccess.of(config, port))])
     if config.logging_format == "json":
         _log.info("%s", text)

@@ -22,7 +22,7 @@ from quotaapi.cli.verify.stored_books import Day, StoredBooks, read_books, read_
 from quotaapi.cli.verify.stored_objects import StoredQuota
 from quotaapi.cli.verify.stored_spending import date_of, end_of
 
-TO_STAY = f"to stay for {KEPT_DAYS} days"
+TO_STAY = f"to be kept for {KEPT_DAYS} days"
 
 
 def wanted_history(step: Step) -> Iterator[str]:
@@ -56,9 +56,9 @@ def check_books(step: Step, quotas: Mapping[str, StoredQuota], findings: Finding
                 recorded[account][day] = record
                 _check_members(step, record, findings)
             elif day >= step.oldest_day:
-                findings.add(key, "history", TO_STAY, "its removal")
+                findings.add(key, "history", TO_STAY, "that it was deleted")
         elif key.startswith(MEMBERS) and record is None and key >= members_prefix(step.oldest_day):
-            findings.add(key, "history", TO_STAY, "its removal")
+            findings.add(key, "history", TO_STAY, "that it was deleted")
     for account in sorted({*filter(None, map(account_of, step.changes)), *recorded}):
         _check_account(step, account, recorded[account], quotas, findings)
 
@@ -96,7 +96,7 @@ def _check_account(
         before = replace(before, today=Counter())
     after = news[0] if news else StoredBooks(_time_of_removal(before, recorded), before.owners)
     if after.at < before.at:
-        findings.add(key, "time of the books", f"at least {before.at}", after.at)
+        findings.add(key, "ledger timestamp", f"at least {before.at}", after.at)
         return
     expected = before.carried_to(after.at)
     findings.compare_spent(

@@ -260,4 +260,6 @@ def _check_grown(subject: str, hard: Sums, grown: _Grown, findings: Findings) ->
         if after > limit and after > before:
             form = format_of(metric)
             change = f"{text_of(before, form)} to {text_of(after, form)}"
-            findings.add(subject, f"growth of {metric}", f"at most {text_of(limit, form)}", change)
+            findings.add(
+                subject, f"increase of {metric}", f"at most {text_of(limit, form)}", change
+            )

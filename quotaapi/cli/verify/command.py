@@ -24,11 +24,12 @@ from storage.interface import StorageError
 
 SHOWN_VIOLATIONS = 20
 DESCRIPTION = (
-    "Check at every revision in etcd's history that all quotas and ledgers equal the sum of the charges "
-    "of the stored shoots and claims, and that budgets and the bill equal those sums over time, with their "
-    "corrections. The verification can run while servers are running, and only reads, except for the key "
-    "that --continue needs. Exit codes: "
-    "0, all balances are exact; 1, violations were found; 2, the history is empty or cannot be read."
+    "Check that the recorded usage is correct at every revision in etcd's history. The usage of "
+    "each quota and namespace must equal the sum of the stored QuotaClaims and Shoots, and "
+    "budgets and the bill must equal those sums over time, plus any corrections. You can run this "
+    "while the servers are running. It only reads, except for one key that --continue writes. The "
+    "exit code is 0 if everything is correct, 1 if violations were found, and 2 if the history is "
+    "empty or cannot be read."
 )
 
 
@@ -53,7 +54,7 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
     )  # fmt: skip
     start.add_argument(
         "--continue", action="store_true", dest="continued",
-        help="start where the last verification with --continue ended; etcd keeps this revision",
+        help="start where the last run with --continue ended; that revision is stored in etcd",
     )  # fmt: skip
     add(
         "--to-revision", type=non_negative, metavar="N", default=0,
@@ -61,13 +62,13 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
     )  # fmt: skip
     add(
         "--growth", action="store_true",
-        help="also report revisions that raised a usage above its limit, except by repricing, "
-        "by what a claim has observed, or by a namespace that joins a quota",
+        help="also report revisions in which usage rose above a limit, unless the cause was a "
+        "price change, a claim's observed amounts, or a namespace joining a quota",
     )  # fmt: skip
     add(
         "--history", action="store_true",
-        help="also read all recorded days of the bill, and check their index and their corrections; "
-        "without it, a day is checked only in the revision that records it",
+        help="also check the index and the corrections of every recorded day of the bill; by "
+        "default, a day is checked only at the revision that records it",
     )  # fmt: skip
     add("--json", action="store_true", help="print the result as one JSON object")
     options = parser.parse_args(arguments)

@@ -43,13 +43,13 @@ def check_corrections(step: Step, findings: Findings) -> None:
         if key.startswith(CORRECTIONS) and (old := step.before(key)):
             stored = read_correction(old)
             if record is None and stored.date >= step.oldest_day:
-                findings.add(key, "history", TO_STAY, "its removal")
+                findings.add(key, "history", TO_STAY, "that it was deleted")
             elif record is not None and read_correction(record) != stored:
                 findings.add(key, "spec", stored, read_correction(record))
         elif key.startswith(CORRECTED) and record is not None:
             added.setdefault(key, Counter())
         elif key.startswith(CORRECTED) and split_dated_key(key)[0] >= step.oldest_day:
-            findings.add(key, "history", TO_STAY, "its removal")
+            findings.add(key, "history", TO_STAY, "that it was deleted")
     for key, amounts in added.items():
         findings.checks += 1
         expected = corrected_sum(step.before(key))

@@ -60,7 +60,7 @@ async def verify(
     except Expired:
         oldest = await _oldest(backend, newest)
         raise Unreadable(
-            f"revision {first} is compacted: the oldest that etcd has is {oldest}"
+            f"revision {first} has been compacted: the oldest available revision is {oldest}"
         ) from None
     for violation in verifier.load(first):
         report(violation)

@@ -78,4 +78,4 @@ def test_a_restore_never_replaces_data_and_refuses_what_is_no_backup(tmp_path: P
 
     assert (damaged.returncode, existing.returncode) == (1, 1)
     assert "cannot be restored" in damaged.stderr
-    assert "only restored into a new directory" in existing.stderr
+    assert "only be restored into a new directory" in existing.stderr

@@ -135,7 +135,7 @@ def test_a_history_that_was_compacted_is_read_from_where_it_begins(filled: str) 
 
     assert (statistics["firstRevision"], statistics["lastRevision"]) == (newest - 2, newest)
     code, text = verify(filled, "--from-revision", "1")
-    assert (code, f"the oldest that etcd has is {newest - 2}" in text) == (2, True), text
+    assert (code, f"the oldest available revision is {newest - 2}" in text) == (2, True), text
     code, text = verify(filled, "--to-revision", str(newest + 1))
     assert (code, f"the newest is {newest}" in text) == (2, True), text
 
@@ -160,7 +160,7 @@ def test_files_that_cannot_be_used_are_no_verdict(filled: str, options: Sequence
     code, text = verify(filled, *options)
 
     assert (code, len(text.splitlines())) == (2, 1), text
-    assert options[1] in text or "belong together" in text
+    assert options[1] in text or "must be set together" in text
 
 
 def test_what_others_keep_in_the_same_etcd_is_passed_over(filled: str) -> None:
@@ -196,7 +196,7 @@ def test_the_data_of_an_embedded_etcd_is_verified_while_its_server_runs_and_afte
 def test_a_directory_without_data_is_no_verdict(tmp_path: Path) -> None:
     code, text = verify_data(tmp_path)
 
-    assert (code, "has no data of an embedded etcd" in text) == (2, True)
+    assert (code, "does not contain the data of an embedded etcd" in text) == (2, True)
     assert list(tmp_path.iterdir()) == []
 
 
@@ -205,7 +205,7 @@ def test_nor_is_a_directory_whose_etcd_never_began(tmp_path: Path) -> None:
 
     code, text = verify_data(tmp_path)
 
-    assert (code, "has no data of an embedded etcd" in text) == (2, True)
+    assert (code, "does not contain the data of an embedded etcd" in text) == (2, True)
     assert list((tmp_path / "etcd").iterdir()) == []
 
 

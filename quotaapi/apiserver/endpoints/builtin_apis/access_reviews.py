@@ -115,7 +115,7 @@ def _handler(group: str, kind: str, answer: Answer) -> Handler:
         query.create_options(exchange.info.query, "")  # raises for invalid parameters
         review = await _review(exchange, kind)
         if (review.get("apiVersion"), review.get("kind")) != (api_version, kind):
-            raise errors.bad_request(f"the object provided is no {kind} of {api_version}")
+            raise errors.bad_request(f"the object provided is not a {kind} of {api_version}")
         spec = review.get("spec") or {}
         if not isinstance(spec, dict):
             wrong = field_errors.type_invalid("spec", type(spec).__name__, "must be an object")

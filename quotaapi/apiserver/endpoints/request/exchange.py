@@ -83,7 +83,9 @@ async def read_body(exchange: Exchange) -> bytes:
     except TimeoutError:
         if not limit.expired():
             raise
-        raise errors.request_timeout(f"the body did not come within {BODY_SECONDS:g}s") from None
+        raise errors.request_timeout(
+            f"the request body was not received within {BODY_SECONDS:g}s"
+        ) from None
 
 
 async def _read(exchange: Exchange) -> bytes:

@@ -105,7 +105,7 @@ def failure(exchange: Exchange, error: StatusError) -> web.Response:
 
 def unexpected(exchange: Exchange) -> StatusError:
     """Returns the error for an unexpected exception. The log has the details under the same audit ID."""
-    return errors.internal_error(f"unexpected fault of the server, request {exchange.audit_id}")
+    return errors.internal_error(f"unexpected server error, request {exchange.audit_id}")
 
 
 def wants_pretty_safely(exchange: Exchange) -> bool:

@@ -16,18 +16,19 @@ _JITTER: Final = 0.25
 
 _EVENTS = metrics.counter(
     "apiserver_watch_events_total",
-    "Events sent to watches, counted for each watch.",
+    "Number of events sent to watches, counted separately for each watch.",
     ("group", "version", "resource"),
 )
 _SIZES = metrics.histogram(
     "apiserver_watch_events_sizes",
-    "Mean bytes of the events in one write to a watch. kube-apiserver observes every event.",
+    "Average size in bytes of the events that were sent to a watch together. kube-apiserver "
+    "records each event separately.",
     ("group", "version", "resource"),
     buckets=[1024 * 2**n for n in range(8)],
 )
 _INIT_EVENTS = metrics.counter(
     "apiserver_init_events_total",
-    "Objects sent to watches as their initial state.",
+    "Number of objects sent to watches as their initial state.",
     ("group", "resource"),
 )
 

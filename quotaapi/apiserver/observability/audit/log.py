@@ -32,10 +32,11 @@ MAX_WRITE_BYTES: Final = 1024 * 1024
 _REPORT_SECONDS: Final = 60.0
 """The minimum interval between two messages about lost events."""
 
-_EVENTS = metrics.sampled("apiserver_audit_event_total", "Audit events.")
+_EVENTS = metrics.sampled("apiserver_audit_event_total", "Number of audit events.")
 _ERRORS = metrics.sampled(
     "apiserver_audit_error_total",
-    "Lost audit events. `buffered`: the log was too slow; `log`: it could not be written.",
+    "Number of lost audit events. `buffered` means that the log was too slow, and `log` that it "
+    "could not be written.",
     ("plugin",),
 )
 
@@ -113,7 +114,7 @@ class AuditLog:
             # A fault of one event must not end the log.
             except Exception:  # noqa: BLE001 -- see above
                 self.failed += 1
-                _log.exception("an audit event is lost")
+                _log.exception("an audit event was lost")
         try:
             self._output.write(b"".join(lines))
         except OSError as error:
@@ -121,7 +122,7 @@ class AuditLog:
             self._report(str(error))
         self._removed_bytes += size
         if self.dropped > self._reported:
-            self._report("it takes events more slowly than they occur")
+            self._report("events are arriving faster than they can be written")
 
     def _report(self, why: str) -> None:
         instant = self._monotonic()
@@ -129,4 +130,4 @@ class AuditLog:
             self._next_report = instant + _REPORT_SECONDS
             self._reported = self.dropped
             lost = self.dropped + self.failed
-            _log.error("the audit log cannot be written, %d events are lost so far: %s", lost, why)
+            _log.error("cannot write the audit log, %d events lost so far: %s", lost, why)

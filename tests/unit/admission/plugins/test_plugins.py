@@ -186,8 +186,8 @@ async def test_an_expiration_beyond_the_lifetime_is_a_422_at_the_annotation(
         'Shoot.garden.sapcloud.io "demo" is invalid: '
         "metadata.annotations[shoot.garden.sapcloud.io/expirationTimestamp]: Invalid value: "
         '"2019-05-01T00:00:00Z": must not be later than 2019-04-15T12:00:00Z, the creation time '
-        "plus 14 days (clusterLifetimeDays of quota garden-trial/a); only users who can update "
-        "this quota may set a later time"
+        "plus 14 days (clusterLifetimeDays of quota garden-trial/a); only a quota owner may set a "
+        "later time"
     )
 
 

@@ -78,8 +78,8 @@ def test_a_refusal_names_the_quota_and_its_end() -> None:
     assert item.refusal.field == PATH
     assert item.refusal.message == (
         f'Invalid value: "{BEYOND}": must not be later than 2019-04-15T12:00:00Z, the creation '
-        "time plus 14 days (clusterLifetimeDays of quota garden-trial/fortnight); only users who "
-        "can update this quota may set a later time"
+        "time plus 14 days (clusterLifetimeDays of quota garden-trial/fortnight); only a quota "
+        "owner may set a later time"
     )
 
 

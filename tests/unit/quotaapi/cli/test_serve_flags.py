@@ -55,7 +55,7 @@ def test_an_external_etcd_gets_128_operations_unless_configured() -> None:
 
 @pytest.mark.parametrize("address", ["0.0.0.0", "::", "10.0.0.1"])
 def test_a_stand_alone_server_refuses_to_listen_beyond_loopback(address) -> None:
-    with pytest.raises(ConfigError, match="loopback addresses only"):
+    with pytest.raises(ConfigError, match="only on loopback addresses"):
         parse(["--bind-address", address])
 
 
@@ -79,7 +79,7 @@ def test_a_stand_alone_server_can_be_exposed_with_a_certificate_and_a_list_of_us
 
     assert parse([*address, *chain(*named)]).bind_address == "0.0.0.0"
     for two in combinations(named, 2):
-        with pytest.raises(ConfigError, match="loopback addresses only"):
+        with pytest.raises(ConfigError, match="only on loopback addresses"):
             parse([*address, *chain(*two)])
 
 

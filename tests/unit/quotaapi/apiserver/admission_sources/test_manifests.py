@@ -145,7 +145,7 @@ def test_a_forgotten_document_separator_is_refused() -> None:
 @pytest.mark.parametrize(
     ("objects", "message"),
     [
-        ([a_policy()], "no binding names it"),
+        ([a_policy()], "no binding refers to it"),
         ([a_policy(paramKind=LIMIT), a_policy_binding()], "no object of this kind"),
         ([a_webhook_configuration(rules=[])], "has no rules"),
         ([a_webhook_configuration(rules=[a_rule(resources=["quotas", "shot"])])], '"shot"'),

@@ -79,7 +79,7 @@ async def test_the_earlier_certificate_stays_in_use_until_the_key_matches(
         etcd.certificate.reload()
 
     assert await etcd.sees() == "first"
-    assert caplog.text.count("the earlier client certificate for etcd stays in use") == 1
+    assert caplog.text.count("still using the previous client certificate for etcd") == 1
 
     etcd.replace("third")
     etcd.certificate.reload()

@@ -127,5 +127,5 @@ def test_an_unreadable_record_is_reported_without_its_name() -> None:
 
     for status in (read_error(error), write_error(error, QUOTA, "create", "a")):
         assert (status.code, status.retry_after_seconds) == (503, 1)
-        assert "in a format that this release of the server does not know" in status.message
+        assert "in a format that this version of the server cannot read" in status.message
         assert "secret" not in status.message

@@ -12,7 +12,7 @@ from tests.builders import a_profile, a_shoot, a_worker
 from tests.fakes.registry_rig import NAMESPACE, Rig, merging
 
 PATH = "spec.aws.constraints.machineTypes[0].gpus"
-TOLD = f'unknown field "{PATH}" (it counts for nothing; did you mean "gpu"?)'
+TOLD = f'unknown field "{PATH}" (it is ignored; did you mean "gpu"?)'
 REFUSED = (
     'CloudProfile in version "v1beta1" cannot be handled as a CloudProfile: '
     f"strict decoding error: {TOLD}"
@@ -135,9 +135,7 @@ async def test_workers_of_shoots(change: dict[str, Any], path: str, meant: str) 
 
     written = await Rig(SHOOT).create(shoot)
 
-    assert written.warnings == (
-        f'unknown field "{path}" (it counts for nothing; did you mean "{meant}"?)',
-    )
+    assert written.warnings == (f'unknown field "{path}" (it is ignored; did you mean "{meant}"?)',)
 
 
 async def test_other_fields_of_a_shoot_are_not_near_misses() -> None:

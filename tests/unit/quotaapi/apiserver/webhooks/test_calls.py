@@ -129,7 +129,7 @@ async def test_a_flood_does_not_get_past_a_webhook_that_fails_open(admit, hooks)
         )
         await asyncio.to_thread(hooks.wait_for_calls, 1)
 
-        with pytest.raises(StatusError, match="Too many requests wait"):
+        with pytest.raises(StatusError, match="Too many requests are waiting"):
             await admit()
         first.cancel()
 

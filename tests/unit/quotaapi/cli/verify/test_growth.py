@@ -90,7 +90,7 @@ def test_growth_beyond_the_limit_is_reported() -> None:
     found = verdict(at(1, limit=4, used=2), at(2, limit=4, used=6))
 
     assert [(v.revision, v.what, v.expected, v.found) for v in found] == [
-        (2, "growth of cpu", "at most 4", "2 to 6")
+        (2, "increase of cpu", "at most 4", "2 to 6")
     ]
 
 
@@ -121,7 +121,7 @@ def test_growth_beside_a_higher_price_must_fit_without_the_repricing() -> None:
 
     assert verdict(before, at(2, limit=4, used=3, machines=2, more=2)) == []
     [found] = verdict(before, at(2, limit=4, used=3, machines=2, more=3))
-    assert (found.what, found.found) == ("growth of cpu", "2 to 5")
+    assert (found.what, found.found) == ("increase of cpu", "2 to 5")
 
 
 def test_growth_beside_a_lower_price_must_fit_after_the_repricing() -> None:
@@ -129,7 +129,7 @@ def test_growth_beside_a_lower_price_must_fit_after_the_repricing() -> None:
 
     assert verdict(before, at(2, limit=4, used=2, machines=4, more=2)) == []
     [found] = verdict(before, at(2, limit=4, used=2, machines=4, more=3))
-    assert (found.what, found.found) == ("growth of cpu", "2 to 5")
+    assert (found.what, found.found) == ("increase of cpu", "2 to 5")
 
 
 def test_a_condition_that_does_not_fit_the_usage_is_reported() -> None:

@@ -72,7 +72,7 @@ def test_a_log_that_blocks_costs_a_bounded_queue(caplog) -> None:
 
     assert output.written == LINE * 10
     assert (log.events, log.dropped, log.failed) == (25, 15, 0)
-    assert "15 events are lost" in caplog.text
+    assert "15 events lost" in caplog.text
 
 
 @pytest.mark.parametrize("field", ["items", "rows"])
