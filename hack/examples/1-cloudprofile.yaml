@@ -1,4 +1,4 @@
-# The available machine and disk types, and what each counts against a quota.
+# The available machine and disk types, and how much quota each one uses.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: CloudProfile
 metadata:

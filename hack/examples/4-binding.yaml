@@ -1,4 +1,4 @@
-# Lets a project use the trial account, within both quotas.
+# Lets a project use the trial cloud account. Both quotas apply to it.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: CrossSecretBinding
 metadata:

@@ -1,4 +1,4 @@
-# Up to 4 small machines: charged 8 cpu, 32Gi of memory, 80Gi of standard disk.
+# Up to 4 small machines, which count as 8 cpu, 32Gi of memory, 80Gi of standard disk.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Shoot
 metadata:

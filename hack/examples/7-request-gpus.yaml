@@ -1,4 +1,4 @@
-# An exception for one project: GPUs, of which the quota allows none.
+# One project asks for GPUs, which the quota does not allow.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: QuotaRequest
 metadata:

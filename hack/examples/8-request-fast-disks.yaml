@@ -1,4 +1,4 @@
-# An exception for another project: dearer disks.
+# Another project asks for faster, more expensive disks.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: CrossSecretBinding
 metadata:

@@ -1,4 +1,4 @@
-# An exception for a third project: its clusters may live 30 days longer.
+# A third project asks to keep its clusters for 30 more days.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: CrossSecretBinding
 metadata:

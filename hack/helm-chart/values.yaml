@@ -1,15 +1,15 @@
 # `python -m hack.chart_values` copies these comments to docs/install.md.
 
 image:
-  # The image's name, with your registry and without a tag.
+  # The image name, including your registry but without a tag.
   repository: quotaapi
-  # The image's tag. Empty: the chart's appVersion.
+  # The image tag. Defaults to the chart's appVersion.
   tag: ""
 
-# Number of servers. All of them serve; one of them also runs the controllers.
+# Number of server replicas. All of them serve requests, and the leader also runs the controllers.
 replicas: 2
 
-# Requests and limits of each server. The defaults suffice for [40,000 pods](operations.md#sizing).
+# Resource requests and limits of each server. The defaults are enough for [40,000 pods](operations.md#sizing).
 resources:
   requests:
     cpu: 250m
@@ -18,104 +18,104 @@ resources:
     memory: 512Mi
 
 etcd:
-  # Install [an etcd](operations.md#the-charts-etcd) with this number of members: 3, or 1 for a trial. Cannot be changed later.
+  # Install [an etcd](operations.md#the-charts-etcd) with this many members: 3 for production, or 1 to try quotaapi out. Cannot be changed later.
   members: 0
-  # StorageClass of its volumes, which should be SSDs. Empty: the cluster's default. Cannot be changed later.
+  # StorageClass for etcd's volumes, which should be SSDs. Defaults to the cluster's default class. Cannot be changed later.
   storageClass: ""
-  # Size in GiB at which its database is [full](operations.md#etcd-is-full). A member's memory is limited to the same size. The default suffices for 80,000 pods, or for 40,000 pods in 2,000 namespaces. For [5,000 namespaces](operations.md#many-namespaces), set 4.
+  # Size in GiB at which etcd's database is [full](operations.md#etcd-is-full). This is also the memory limit of each etcd member. The default is enough for 80,000 pods, or for 40,000 pods in 2,000 namespaces. For [5,000 namespaces](operations.md#many-namespaces), set it to 4.
   quotaGiB: 2
-  # Size of each volume in GiB: at least four times `quotaGiB`, so that a restore fits. Cannot be changed later.
+  # Size of each volume in GiB. It must be at least four times `quotaGiB`, so that a restore fits. Cannot be changed later.
   volumeGiB: 8
-  # URLs of [your own etcd](#your-own-etcd), with ports. Either this or `etcd.members` is required.
+  # URLs of [your own etcd](#your-own-etcd), including ports. Either this or `etcd.members` is required.
   servers: []
-  # Secret with `ca.crt`, `tls.crt` and `tls.key`, the client certificate for your own etcd.
+  # Name of a Secret with the client certificate for your own etcd, in the keys `ca.crt`, `tls.crt` and `tls.key`.
   tlsSecret: ""
-  # Prefix of all keys in etcd. Empty: `/registry`.
+  # Prefix of all keys in etcd. Defaults to `/registry`.
   prefix: ""
-  # Confirms an upgrade to another etcd or prefix, which is refused otherwise. The refusal says what to put here.
+  # Confirms an upgrade that switches to another etcd or prefix. Without it, such an upgrade fails with an error that gives the value to set.
   moveTo: ""
 
 backup:
-  # Name of your PersistentVolumeClaim for snapshots of etcd. Empty: no backups are made.
+  # Name of an existing PersistentVolumeClaim in which to store etcd snapshots. If empty, no backups are made.
   claim: ""
-  # When to take a snapshot, as a CronJob's schedule.
+  # When to take a snapshot, in cron format.
   schedule: "17 */6 * * *"
   # Number of snapshots to keep.
   keep: 28
 
-# The currency of all prices and budgets, such as `EUR`. Clients show it; nothing is converted.
+# The currency of all prices and budgets, such as `EUR`. It is only displayed; amounts are never converted.
 currency: ""
-# The namespace labels by which the bill can be grouped. Each day records their values, so a new label applies from then on.
+# The namespace labels by which the bill can be grouped. Their values are recorded every day, so a new label applies only from the day you add it.
 billingLabels: [team, department, cost-center]
 
-# More arguments of `quotaapi serve`, except `--etcd-servers` and `--etcd-prefix`.
+# Additional arguments for `quotaapi serve`, other than `--etcd-servers` and `--etcd-prefix`.
 extraArgs: []
 
-# More volumes of the servers, for example a ConfigMap with an audit policy.
+# Additional volumes for the servers, for example a ConfigMap with an audit policy.
 volumes: []
 
 # Where the servers mount these volumes.
 volumeMounts: []
 
-# Fields of every pod: `affinity`, `imagePullSecrets`, `nodeSelector`, `tolerations`.
+# Settings for all of the chart's pods: `affinity`, `imagePullSecrets`, `nodeSelector` and `tolerations`.
 pod: {}
 
-# Priority of servers, meter and etcd. A tenant's pod of a higher priority can evict them.
+# PriorityClass of the servers, the meter and etcd. A tenant's pod with a higher priority can preempt them.
 priorityClassName: system-cluster-critical
 
-# Restrict the connections of the servers, the meter, etcd and the web page.
+# Create NetworkPolicies that restrict traffic to and from the servers, the meter, etcd and the web UI.
 networkPolicy: true
 
-# Ports at which the NetworkPolicies let pods reach kube-apiserver. Helm adds the one that `kubectl get endpointslice kubernetes` shows; `helm template` cannot.
+# Ports on which the NetworkPolicies allow pods to reach kube-apiserver. Helm also adds the port shown by `kubectl get endpointslice kubernetes`, except with `helm template`, which cannot look it up.
 apiServerPorts: [443, 6443]
 
-# Ports at which the NetworkPolicy lets the servers reach the pods of admission webhooks. Gatekeeper uses 8443, Kyverno 9443.
+# Ports on which the NetworkPolicy allows the servers to reach the pods of admission webhooks. Gatekeeper uses 8443, Kyverno 9443.
 webhookPorts: [443, 8443, 9443]
 
-# Check all balances every four minutes with `quotaapi verify`.
+# Run `quotaapi verify` every four minutes to check that the recorded usage is correct.
 verify: true
 
 meter:
-  # Run [the meter](#the-meter), which charges the objects of this cluster as the Meters say.
+  # Run [the meter](#the-meter), which counts this cluster's pods and other objects against quotas.
   enabled: false
-  # Number of replicas. While none runs, Meters with the action `Deny` refuse the writes that they guard, unless their `failurePolicy` is `Ignore`.
+  # Number of replicas. While none is running, the API requests covered by a Meter with the action `Deny` are refused, unless its `failurePolicy` is `Ignore`.
   replicas: 2
-  # Requests and limits of each replica. The defaults suffice for [100,000 pods](operations.md#sizing).
+  # Resource requests and limits of each replica. The defaults are enough for [100,000 pods](operations.md#sizing).
   resources:
     requests:
       cpu: 100m
       memory: 256Mi
     limits:
       memory: 512Mi
-  # More arguments of `quotaapi meter`, such as `--cluster=east` or `--exclude-namespace=etcd`.
+  # Additional arguments for `quotaapi meter`, such as `--cluster=east` or `--exclude-namespace=etcd`.
   extraArgs: []
-  # Who may connect to the meter, as peers of a NetworkPolicy: the addresses of kube-apiserver, and Prometheus. Empty: everybody may connect.
+  # NetworkPolicy peers that may connect to the meter. List the addresses of kube-apiserver, and Prometheus. If empty, anyone can connect.
   clients: []
   # Install [the deletion policy](security.md#the-deletion-policy), which keeps tenants from removing pods and claims that are still in use. Recommended for production.
   deletionPolicy: false
 
 ui:
-  # Run [the web page](ui.md#in-a-cluster), at which people sign in with a token.
+  # Run [the web UI](ui.md#in-a-cluster). Users sign in with a token.
   enabled: false
-  # The address that people open, such as `https://quota.example.com`: HTTPS, and no path. The default suits `kubectl port-forward`.
+  # The URL at which users open the web UI, such as `https://quota.example.com`. It must use HTTPS and have no path. The default is for `kubectl port-forward`.
   url: http://localhost:8080
   ingress:
-    # Create an Ingress of this class, with the certificate in Secret `quotaapi-ui-tls`. Empty: route to Service `quotaapi-ui` yourself.
+    # Create an Ingress of this class, with the certificate in Secret `quotaapi-ui-tls`. If empty, route traffic to the Service `quotaapi-ui` yourself.
     className: ""
     # Annotations of the Ingress, for example for cert-manager.
     annotations: {}
   oauth2Proxy:
-    # Let [oauth2-proxy](ui.md#with-oauth2-proxy) sign people in at this OIDC issuer, whose ID tokens kube-apiserver accepts.
+    # Use [oauth2-proxy](ui.md#with-oauth2-proxy) to sign users in with this OIDC issuer. kube-apiserver must accept the issuer's ID tokens.
     issuer: ""
-    # The image of oauth2-proxy, with your registry and a tag.
+    # The oauth2-proxy image, including your registry and a tag.
     image: ""
 
 monitoring:
-  # ServiceMonitors, PrometheusRule and dashboards. Requires the Prometheus operator.
+  # Create ServiceMonitors, a PrometheusRule and Grafana dashboards. Requires the Prometheus operator.
   enabled: false
   # Labels by which your Prometheus selects the ServiceMonitors and the PrometheusRule.
   labels: {}
 
-# Let a Job with the rights of a cluster-admin run `quotaapi register` before each installation and upgrade, and
-# `quotaapi unregister` after the release is deleted. Otherwise, run both yourself. Leave it off if you bring your own certificate.
+# Run `quotaapi register` before each installation and upgrade, and `quotaapi unregister` after uninstalling, in a Job with
+# cluster-admin permissions. If false, run both commands yourself. Leave it false if you bring your own certificate.
 register: false

@@ -1,6 +1,6 @@
-# The clusters of CloudNativePG. See docs/writing-meters.md.
+# Meters CloudNativePG clusters. See docs/writing-meters.md.
 #
-# The metrics have names of their own, so that the Meters of pods and volume claims count nothing twice.
+# The metrics have their own names, so that nothing is counted twice if you also meter pods and PersistentVolumeClaims.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
 metadata:

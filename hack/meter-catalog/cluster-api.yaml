@@ -1,4 +1,4 @@
-# The machines of Cluster API. See docs/writing-meters.md.
+# Meters Cluster API machines. See docs/writing-meters.md.
 #
 # Add your providers to `resources` and to the role, and your machine types to `sizes` and `listed`, in each Meter.
 # Before Cluster API 1.11, set `version: v1beta1`; the expressions read both versions.
@@ -55,7 +55,7 @@ spec:
   - name: type
     expression: >-
       variables.machine.?instanceType.or(variables.machine.?vmSize).or(variables.machine.?flavor).orValue('')
-  # All that is known about the size. The largest amount counts, since tenants may be able to write the status.
+  # All known sources for the machine's size. The largest amount is used, because tenants may be able to edit the status.
   - name: known
     expression: >-
       [
@@ -131,7 +131,7 @@ spec:
   - name: type
     expression: >-
       variables.machine.?instanceType.or(variables.machine.?vmSize).or(variables.machine.?flavor).orValue('')
-  # All that is known about the size. The largest amount counts, since tenants may be able to write the status.
+  # All known sources for the machine's size. The largest amount is used, because tenants may be able to edit the status.
   - name: known
     expression: >-
       [
@@ -205,7 +205,7 @@ spec:
     expression: >-
       references.template.?spec.instanceType.or(variables.machine.?instanceType)
         .or(variables.machine.?vmSize).or(variables.machine.?sku).orValue('')
-  # All that is known about the size. The largest amount counts, since tenants may be able to write the status.
+  # All known sources for the machine's size. The largest amount is used, because tenants may be able to edit the status.
   - name: known
     expression: >-
       [
@@ -227,8 +227,8 @@ spec:
       : fail('the size of the machine type "' + variables.type + '" is unknown: wait until its template has a '
         + 'status.capacity, or ask for the type to be added to the Meter')
 ---
-# Tenants can change the machine type in a provider's pool. With an unlisted type, the MachinePool would lose its price
-# and keep its old charge. So the next four Meters refuse such a type. They charge nothing but their count.
+# Tenants can change the machine type in a provider's pool. With an unlisted type, the MachinePool could not be priced
+# and would keep its old usage, so the next four Meters refuse unlisted types. They count only the number of objects.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
 metadata:

@@ -1,5 +1,5 @@
-# The devices that ResourceClaims ask for, such as GPUs, counted as a ResourceQuota counts them. It needs Kubernetes 1.34.
-# See docs/writing-meters.md.
+# Meters the devices that ResourceClaims request, such as GPUs, in the same way as a ResourceQuota.
+# Requires Kubernetes 1.34. See docs/writing-meters.md.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
 metadata:

@@ -1,4 +1,4 @@
-# The Shoots of today's Gardener, at their largest size. See docs/writing-meters.md.
+# Meters the Shoots of current Gardener releases, at their maximum size. See docs/writing-meters.md.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
 metadata:
@@ -24,8 +24,8 @@ spec:
   variables:
   - name: workers
     expression: object.spec.provider.?workers.orValue([])
-  # Project members write their own profile. So the parent comes first in these lists: it decides the class of a
-  # volume, and an entry of the project can only raise an amount.
+  # Project members can edit their own profile, so the parent profile comes first in these lists. It determines a
+  # volume's class, and the project's own entries can only increase an amount.
   - name: profiles
     expression: >-
       [references.profile.spec, ?references.own.?spec, ?references.own.?status.?cloudProfileSpec]
@@ -76,7 +76,7 @@ spec:
         'gpu': variables.entries[item.machine.type].map(t, quantity(t.?gpu.orValue(0))).max(),
         'memory': variables.entries[item.machine.type].map(t, quantity(t.memory)).max()
       }
-  # A type that only the project lists costs what the project says. A quota rules that out with a limit of 0.
+  # If only the project's profile lists a type, the project chooses its size. To forbid such types, set a limit of 0.
   - forEach: >-
       variables.workers.filter(w, !(w.machine.type in variables.parentMachineTypes)
         || ([?w.?volume] + w.?dataVolumes.orValue([])).exists(v,
@@ -95,7 +95,7 @@ spec:
         item.worker.?volume.?size.or(item.builtIn.size).orValue(fail(
           'worker group ' + item.worker.name + ' needs a volume.size'))
       }
-  # Data volumes. One without a type has the class of the root volume.
+  # Data volumes. A volume without a type has the class of the root volume.
   - forEach: >-
       variables.groups.map(g, g.worker.?dataVolumes.orValue([]).map(v, {'group': g, 'volume': v})).flatten()
     times: item.group.worker.maximum

@@ -1,4 +1,4 @@
-# Pods, volume claims and services, counted as a ResourceQuota counts them. See docs/writing-meters.md.
+# Meters pods, PersistentVolumeClaims and Services, in the same way as a ResourceQuota. See docs/writing-meters.md.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
 metadata:
@@ -39,7 +39,7 @@ rules:
 - apiGroups: [""]
   resources: [pods, persistentvolumeclaims, services]
   verbs: [get, list, watch]
-# To tell whether a deleted pod's node is lost, and for prices with nodeLabels.
+# Needed to tell whether a deleted pod's node is lost, and for prices with nodeLabels.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]

@@ -1,9 +1,10 @@
-# The virtual machines of KubeVirt. See docs/writing-meters.md.
+# Meters KubeVirt virtual machines. See docs/writing-meters.md.
 #
-# A machine counts whether or not it runs, since a start may be a write of its status, which no meter can refuse.
+# A VirtualMachine counts even while it is stopped, because it can be started by a status update, which the meter
+# cannot refuse.
 #
-# A VirtualMachineInstancetype is not read: tenants can enlarge theirs, which no meter can refuse either. The instance
-# pays for that size when it is created.
+# VirtualMachineInstancetypes are not read, because tenants can enlarge their own, and the meter cannot refuse that
+# either. Instead, that size is counted when the VirtualMachineInstance is created.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
 metadata:
@@ -17,7 +18,7 @@ spec:
   - name: instancetype
     resources:
     - {apiVersion: instancetype.kubevirt.io/v1beta1, resource: virtualmachineclusterinstancetypes}
-    # KubeVirt takes the kind in any case, and also its plural.
+    # KubeVirt treats the kind as case-insensitive, and also accepts its plural.
     objectName: >-
       object.spec.?instancetype.?kind.orValue('').lowerAscii().startsWith('virtualmachineinstancetype')
       ? null : object.spec.?instancetype.optMap(matcher, matcher.name)
@@ -54,8 +55,8 @@ spec:
     metrics: >-
       {'kubevirt.io/storage': item.spec.?pvc.or(item.spec.?storage).?resources.?requests.?storage}
 ---
-# An instance costs what the VirtualMachine of the same name does not pay for. It is not free just because it has an
-# owner: tenants can forge owners, and a running instance keeps its size if its machine or instancetype shrinks.
+# An instance counts only the amounts that exceed those of the VirtualMachine with the same name. Having an owner does
+# not make it free: tenants can forge owners, and a running instance keeps its size if its machine or instancetype shrinks.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
 metadata:

@@ -1,4 +1,4 @@
-# Refuses Shoots with a worker pool of more machines than a ConfigMap allows.
+# Refuses Shoots with a worker pool that has more machines than a ConfigMap allows.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -12,7 +12,7 @@ spec:
       resources: [shoots]
       operations: [CREATE, UPDATE]
   matchConditions:
-  # A Shoot that is older than the policy can still lose its finalizers.
+  # Finalizers can still be removed from a Shoot that was created before the policy.
   - name: spec-changes
     expression: oldObject == null || object.spec != oldObject.spec
   variables:

@@ -1,4 +1,4 @@
-# What machines and disks cost. All prices of an installation are in one currency, here euros.
+# What machines and disks cost. All prices in an installation use the same currency; these are in euros.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: CloudProfile
 metadata:

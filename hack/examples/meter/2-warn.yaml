@@ -1,4 +1,4 @@
-# Counts the pods of labelled namespaces, and warns of those that do not fit.
+# Counts the pods of labelled namespaces, and warns about pods that exceed a quota.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
 metadata: {name: pods}

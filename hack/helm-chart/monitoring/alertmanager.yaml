@@ -1,5 +1,5 @@
-# A configuration for Alertmanager that tells each quota's contact about its own quota. Replace example.com, and merge it
-# into yours; docs/operations.md, "Notifications", has the details.
+# An Alertmanager configuration that sends each quota's alerts to its contact. Replace example.com, and merge this file
+# into your own configuration. For details, see docs/operations.md, "Notifications".
 global:
   smtp_smarthost: smtp.example.com:587
   smtp_from: quotas@example.com
@@ -8,13 +8,13 @@ global:
 route:
   receiver: operators
   routes:
-  # Mostly only an operator can mend these, so they go to both.
+  # These usually need an administrator, so they go to the default receiver as well as to the contact.
   - receiver: operators
     matchers:
     - alertname =~ "QuotaNotEnforced|QuotaNotReady"
     continue: true
-  # A contact is free text, written by whoever may edit a quota. These patterns match the whole text, and are all that
-  # keeps that person from sending messages to strangers. Keep them narrow.
+  # Anyone who can edit a quota can set its contact to any text. These patterns match the whole text, and are the only
+  # thing that stops that person from sending messages to strangers, so keep them narrow.
   - receiver: quota-mail
     matchers:
     - alertname =~ "Quota[A-Z].*"
@@ -29,14 +29,14 @@ route:
     repeat_interval: 24h
 
 receivers:
-# Stands for your own default receiver. It gets the alerts of quotas with any other contact, or with none.
+# Replace this with your own default receiver. It gets the alerts of quotas whose contact is missing or doesn't match.
 - name: operators
 - name: quota-mail
   email_configs:
   - to: '{{ .GroupLabels.contact }}'
     headers:
       Subject: &title 'Quota {{ .GroupLabels.quota_namespace }}/{{ .GroupLabels.quota }} needs your attention'
-    # The default HTML links to Alertmanager, where the alerts of all teams are.
+    # The default HTML links to Alertmanager, which shows the alerts of all teams.
     html: ''
     text: &summaries |
       {{ range .Alerts.Firing }}{{ .Annotations.summary }}

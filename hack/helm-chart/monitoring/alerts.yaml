@@ -1,13 +1,13 @@
-# A rule file for Prometheus. docs/operations.md, "Monitoring", says what to do about each alert, and how to load it.
+# Alerting rules for Prometheus. See docs/operations.md, "Monitoring", for how to load them and respond to each alert.
 groups:
 - name: quotaapi-quotas
   rules:
   - record: quota:quotaapi_quota_info:max
-    # Gives alerts the label `contact`, by which alertmanager.yaml routes them. While replicas report different contacts,
-    # `topk` keeps one: two would make the rules fail for all quotas.
+    # Adds the label `contact` to alerts, which alertmanager.yaml uses for routing. If replicas report different contacts,
+    # `topk` keeps only one, because duplicates would make the rules fail for all quotas.
     expr: topk by (quota_namespace, quota) (1, max by (quota_namespace, quota, contact) (quotaapi_quota_info))
   - alert: QuotaNearLimit
-    # From the quota's warnAtPercent on, like its condition NearLimit.
+    # Fires at the quota's warnAtPercent, like its NearLimit condition.
     expr: |
       (
         max by (quota_namespace, quota, project, metric) (quotaapi_quota_used / quotaapi_quota_hard)
@@ -19,8 +19,8 @@ groups:
       severity: info
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, project {{ . }}{{ end }}:
-        {{ $value | humanizePercentage }} of {{ $labels.metric }} are used.
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, namespace {{ . }}{{ end }}:
+        {{ $value | humanizePercentage }} of the limit for {{ $labels.metric }} is in use.
   - alert: QuotaExhausted
     expr: |
       (
@@ -31,8 +31,8 @@ groups:
       severity: warning
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, project {{ . }}{{ end }}:
-        {{ $labels.metric }} is used up. Requests for more are refused, unless the quota only warns.
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, namespace {{ . }}{{ end }}:
+        the limit for {{ $labels.metric }} has been reached. New usage is refused, unless the quota has the action Warn.
   - alert: QuotaBudgetNearlySpent
     expr: |
       (
@@ -45,7 +45,7 @@ groups:
       severity: info
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, project {{ . }}{{ end }}:
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, namespace {{ . }}{{ end }}:
         {{ $value | humanizePercentage }} of the budget for {{ $labels.metric }} is spent.
   - alert: QuotaBudgetRunsOutSoon
     # At the current rate, before the budget renews, and within three days or a tenth of its period, whichever is shorter.
@@ -62,7 +62,7 @@ groups:
       severity: warning
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, project {{ . }}{{ end }}:
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, namespace {{ . }}{{ end }}:
         the budget for {{ $labels.metric }} runs out in {{ $value | humanizeDuration }}.
   - alert: QuotaBudgetSpent
     expr: |
@@ -74,8 +74,8 @@ groups:
       severity: warning
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, project {{ . }}{{ end }}:
-        {{ $value | humanizePercentage }} of the budget for {{ $labels.metric }} is spent. Requests for more are refused, unless the quota only warns.
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, namespace {{ . }}{{ end }}:
+        {{ $value | humanizePercentage }} of the budget for {{ $labels.metric }} is spent. New usage is refused, unless the quota has the action Warn.
   - alert: QuotaRequestWaiting
     expr: |
       max by (quota_namespace, quota, project) (quotaapi_quota_pending_requests)
@@ -85,8 +85,8 @@ groups:
       severity: info
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}, project {{ $labels.project }}:
-        requests waiting for a decision: {{ $value }}. `kubectl quota requests -n {{ $labels.quota_namespace }}` lists them.
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}, namespace {{ $labels.project }}:
+        quota requests waiting for approval: {{ $value }}. To list them, run `kubectl quota requests -n {{ $labels.quota_namespace }}`.
   - alert: QuotaOmittedByBinding
     expr: max by (quota_namespace, quota) (quotaapi_quota_omitting_bindings) > 0
     for: 10m
@@ -94,7 +94,7 @@ groups:
       severity: warning
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }} does not count everything in its account.
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }} does not count everything in its cloud account.
         Bindings of its secret that omit it: {{ $value }}.
   - alert: QuotaNotReady
     expr: |
@@ -106,7 +106,7 @@ groups:
     annotations:
       summary: >-
         Quota {{ $labels.quota_namespace }}/{{ $labels.quota }} does not count all namespaces that it selects.
-        Its condition Ready says why.
+        See its Ready condition for the reason.
   - alert: QuotaNotEnforced
     expr: |
       (
@@ -118,7 +118,7 @@ groups:
       severity: warning
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }} can be exceeded. Its condition Enforced says why, and what to do.
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }} is not being enforced. See its Enforced condition for the reason and the fix.
 
 - name: quotaapi-server
   rules:
@@ -128,14 +128,14 @@ groups:
     labels:
       severity: critical
     annotations:
-      summary: No replica of quotaapi is ready. All requests fail.
+      summary: No replica of quotaapi is ready. All API requests to it fail.
   - alert: QuotaapiNoLeader
     expr: sum by (job) (quotaapi_leader) == 0
     for: 2m
     labels:
       severity: warning
     annotations:
-      summary: No replica of quotaapi leads. Nothing expires, quotas do not follow labels, and balances are not checked.
+      summary: No replica of quotaapi is the leader. Nothing expires, changes to namespace labels are not applied, and usage totals are not checked.
   - alert: QuotaapiSlow
     expr: |
       histogram_quantile(0.99, sum by (job, verb, le) (
@@ -145,7 +145,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: One of a hundred {{ $labels.verb }} requests for a single object takes {{ $value | humanizeDuration }} or longer.
+      summary: 1% of {{ $labels.verb }} requests for a single object take {{ $value | humanizeDuration }} or longer.
   - alert: QuotaapiCertificateExpires
     expr: min by (job) (quotaapi_serving_certificate_expiration_timestamp_seconds) - time() < 14 * 86400
     for: 1h
@@ -161,7 +161,7 @@ groups:
       severity: warning
       certificate: etcd-client
     annotations:
-      summary: The certificate of quotaapi for etcd expires in {{ $value | humanizeDuration }}. Then all requests fail.
+      summary: The client certificate that quotaapi uses for etcd expires in {{ $value | humanizeDuration }}. After that, all API requests will fail.
   - alert: QuotaapiCertificateExpires
     # Earlier than the others, because all certificates that the CA has signed have to be replaced.
     expr: min by (job, bundle) (quotaapi_ca_expiration_timestamp_seconds) - time() < 60 * 86400
@@ -177,7 +177,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: quotaapi cannot write its audit log, and events are lost.
+      summary: quotaapi cannot write its audit log, so audit events are being lost.
 
 - name: quotaapi-balances
   rules:
@@ -186,13 +186,13 @@ groups:
     labels:
       severity: critical
     annotations:
-      summary: Balances of quotas were wrong. Something else than quotaapi writes to its etcd.
+      summary: The recorded usage of some quotas was wrong. Something other than quotaapi is writing to its etcd.
   - alert: QuotaapiClockWrong
     expr: sum by (job) (increase(quotaapi_ledger_clock_behind_total[30m])) > 0
     labels:
       severity: warning
     annotations:
-      summary: The clock of a replica of quotaapi is or was wrong. Budgets and the history of spending may stand still.
+      summary: The clock of a replica of quotaapi is or was wrong. Budgets and the bill may not be advancing.
   - alert: QuotaapiVerificationFailed
     # kube-state-metrics has this metric, of the CronJob that runs `quotaapi verify`.
     expr: max by (namespace, job_name) (kube_job_status_failed{job_name=~"quotaapi-verify.*"}) > 0
@@ -200,15 +200,15 @@ groups:
       severity: critical
     annotations:
       summary: >-
-        Job {{ $labels.namespace }}/{{ $labels.job_name }} has failed. `quotaapi verify` found wrong balances, or could not
-        read etcd's history; the log of the Job says which.
+        Job {{ $labels.namespace }}/{{ $labels.job_name }} has failed. `quotaapi verify` found incorrect usage, or could not
+        read etcd's history; see the Job's log for details.
   - alert: QuotaapiOrphanedObjects
     expr: max by (job) (quotaapi_orphaned_objects) > 0
     for: 15m
     labels:
       severity: warning
     annotations:
-      summary: '{{ $value }} objects are in namespaces that no longer exist. Shoots and claims among them stay charged.'
+      summary: '{{ $value }} objects are in namespaces that no longer exist. Any Shoots and claims among them still count against quotas.'
 
 - name: quotaapi-etcd
   rules:
@@ -223,7 +223,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: The last run of CronJob {{ $labels.namespace }}/{{ $labels.cronjob }} has saved no snapshot of etcd.
+      summary: The last run of CronJob {{ $labels.namespace }}/{{ $labels.cronjob }} did not save a snapshot of etcd.
   - alert: QuotaapiEtcdNearlyFull
     expr: |
       max by (job) (apiserver_storage_size_bytes and on (job, instance) quotaapi_build_info)
@@ -239,7 +239,7 @@ groups:
     labels:
       severity: critical
     annotations:
-      summary: etcd's database is full. Every write fails.
+      summary: etcd's database is full. No changes can be stored.
 
 - name: quotaapi-admission
   rules:
@@ -249,7 +249,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: A webhook or policy keeps refusing the writes of {{ $labels.user }}.
+      summary: A webhook or policy keeps refusing API requests from {{ $labels.user }}.
   - alert: QuotaapiControllerBug
     expr: sum by (job, controller) (increase(quotaapi_controller_failures_total{cause="bug"}[10m])) > 0
     for: 15m
@@ -264,7 +264,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: quotaapi cannot read changes of webhooks, policies or ResourceQuotas.
+      summary: quotaapi cannot read changes to webhooks, policies or ResourceQuotas.
 
 - name: quotaapi-meter
   rules:
@@ -277,7 +277,7 @@ groups:
     labels:
       severity: critical
     annotations:
-      summary: No replica of the meter is ready. Writes that Meters with the action Deny guard are refused.
+      summary: No replica of the meter is ready. API requests covered by Meters with the action Deny are being refused.
   - alert: QuotaapiEmergencySwitchOn
     expr: max by (job) (quotaapi_meter_emergency_switch) == 1
     labels:
@@ -290,11 +290,11 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: The Meter {{ $labels.meter }} is not ready. Its condition Ready says why.
+      summary: The Meter {{ $labels.meter }} is not ready. See its Ready condition for the reason.
   - alert: QuotaapiMeterUnpricedObjects
     expr: max by (job, meter) (quotaapi_meter_objects{state="unpriced"}) > 0
     for: 10m
     labels:
       severity: warning
     annotations:
-      summary: 'Objects that the Meter {{ $labels.meter }} cannot price: {{ $value }}. Its status names them.'
+      summary: 'Objects that the Meter {{ $labels.meter }} cannot price: {{ $value }}. They are listed in its status.'

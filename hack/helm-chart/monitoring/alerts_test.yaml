@@ -28,7 +28,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: info, quota_namespace: trial, quota: each, project: blue, metric: cpu}
       exp_annotations:
-        summary: 'Quota trial/each, project blue: 80% of cpu are used.'
+        summary: 'Quota trial/each, namespace blue: 80% of the limit for cpu is in use.'
   - eval_time: 55m
     alertname: QuotaNearLimit
     exp_alerts: []
@@ -37,7 +37,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, quota_namespace: trial, quota: each, project: blue, metric: cpu}
       exp_annotations:
-        summary: 'Quota trial/each, project blue: cpu is used up. Requests for more are refused, unless the quota only warns.'
+        summary: 'Quota trial/each, namespace blue: the limit for cpu has been reached. New usage is refused, unless the quota has the action Warn.'
 
 - name: a budget is spent, overdrawn and renewed
   interval: 1m
@@ -64,13 +64,13 @@ tests:
     exp_alerts:
     - exp_labels: {severity: info, quota_namespace: trial, quota: each, project: blue, metric: gpu}
       exp_annotations:
-        summary: 'Quota trial/each, project blue: 80% of the budget for gpu is spent.'
+        summary: 'Quota trial/each, namespace blue: 80% of the budget for gpu is spent.'
   - eval_time: 32m
     alertname: QuotaBudgetRunsOutSoon
     exp_alerts:
     - exp_labels: {severity: warning, quota_namespace: trial, quota: each, project: blue, metric: gpu}
       exp_annotations:
-        summary: 'Quota trial/each, project blue: the budget for gpu runs out in 2h 0m 0s.'
+        summary: 'Quota trial/each, namespace blue: the budget for gpu runs out in 2h 0m 0s.'
   - eval_time: 32m
     alertname: QuotaBudgetSpent
     exp_alerts: []
@@ -85,7 +85,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, quota_namespace: trial, quota: each, project: blue, metric: gpu}
       exp_annotations:
-        summary: 'Quota trial/each, project blue: 102% of the budget for gpu is spent. Requests for more are refused, unless the quota only warns.'
+        summary: 'Quota trial/each, namespace blue: 102% of the budget for gpu is spent. New usage is refused, unless the quota has the action Warn.'
   - eval_time: 65m
     alertname: QuotaBudgetSpent
     exp_alerts: []
@@ -125,7 +125,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, quota_namespace: platform, quota: blue, metric: example.com/licenses}
       exp_annotations:
-        summary: 'Quota platform/blue: example.com/licenses is used up. Requests for more are refused, unless the quota only warns.'
+        summary: 'Quota platform/blue: the limit for example.com/licenses has been reached. New usage is refused, unless the quota has the action Warn.'
 
 - name: a request waits, and for a moment two replicas report different contacts
   interval: 1m
@@ -142,7 +142,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: info, quota_namespace: platform, quota: blue, project: ci, contact: ada@example.com}
       exp_annotations:
-        summary: 'Quota platform/blue, project ci: requests waiting for a decision: 2. `kubectl quota requests -n platform` lists them.'
+        summary: 'Quota platform/blue, namespace ci: quota requests waiting for approval: 2. To list them, run `kubectl quota requests -n platform`.'
   - eval_time: 35m
     alertname: QuotaRequestWaiting
     exp_alerts: []
@@ -164,7 +164,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, contact: ada@example.com, quota_namespace: platform, quota: stuck}
       exp_annotations:
-        summary: Quota platform/stuck does not count all namespaces that it selects. Its condition Ready says why.
+        summary: Quota platform/stuck does not count all namespaces that it selects. See its Ready condition for the reason.
 
 - name: a quota lacks its Meter, and another has the alert that it is not ready
   interval: 1m
@@ -185,7 +185,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, contact: ada@example.com, quota_namespace: platform, quota: blue}
       exp_annotations:
-        summary: Quota platform/blue can be exceeded. Its condition Enforced says why, and what to do.
+        summary: Quota platform/blue is not being enforced. See its Enforced condition for the reason and the fix.
 
 - name: a binding omits the quota of its account, and is corrected
   interval: 1m
@@ -198,7 +198,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, quota_namespace: trial, quota: total}
       exp_annotations:
-        summary: 'Quota trial/total does not count everything in its account. Bindings of its secret that omit it: 1.'
+        summary: 'Quota trial/total does not count everything in its cloud account. Bindings of its secret that omit it: 1.'
   - eval_time: 25m
     alertname: QuotaOmittedByBinding
     exp_alerts: []
@@ -223,7 +223,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, job: quotaapi}
       exp_annotations:
-        summary: No replica of quotaapi leads. Nothing expires, quotas do not follow labels, and balances are not checked.
+        summary: No replica of quotaapi is the leader. Nothing expires, changes to namespace labels are not applied, and usage totals are not checked.
   - eval_time: 14m
     alertname: QuotaapiNoReadyReplica
     exp_alerts: []
@@ -232,7 +232,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
-        summary: No replica of quotaapi is ready. All requests fail.
+        summary: No replica of quotaapi is ready. All API requests to it fail.
 
 - name: creates become slow, lists may be
   interval: 1m
@@ -253,7 +253,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, job: quotaapi, verb: POST}
       exp_annotations:
-        summary: One of a hundred POST requests for a single object takes 1.98s or longer.
+        summary: 1% of POST requests for a single object take 1.98s or longer.
 
 - name: a certificate that nobody renews
   interval: 1m
@@ -276,7 +276,7 @@ tests:
         summary: The serving certificate of quotaapi expires in 13d 22h 0m 0s.
     - exp_labels: {severity: warning, job: third, certificate: etcd-client}
       exp_annotations:
-        summary: The certificate of quotaapi for etcd expires in 13d 22h 0m 0s. Then all requests fail.
+        summary: The client certificate that quotaapi uses for etcd expires in 13d 22h 0m 0s. After that, all API requests will fail.
     - exp_labels: {severity: warning, job: third, bundle: etcd, certificate: ca}
       exp_annotations:
         summary: A CA in the etcd bundle of quotaapi expires in 59d 22h 0m 0s.
@@ -299,7 +299,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, job: quotaapi}
       exp_annotations:
-        summary: Balances of quotas were wrong. Something else than quotaapi writes to its etcd.
+        summary: The recorded usage of some quotas was wrong. Something other than quotaapi is writing to its etcd.
   - eval_time: 60m
     alertname: QuotaapiLedgerDrift
     exp_alerts: []
@@ -309,8 +309,8 @@ tests:
     - exp_labels: {severity: critical, namespace: quotaapi, job_name: quotaapi-verify-29500000}
       exp_annotations:
         summary: >-
-          Job quotaapi/quotaapi-verify-29500000 has failed. `quotaapi verify` found wrong balances, or could not read etcd's
-          history; the log of the Job says which.
+          Job quotaapi/quotaapi-verify-29500000 has failed. `quotaapi verify` found incorrect usage, or could not read etcd's
+          history; see the Job's log for details.
 
 - name: a ledger is ahead of the clock of a replica
   interval: 1m
@@ -326,7 +326,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, job: quotaapi}
       exp_annotations:
-        summary: The clock of a replica of quotaapi is or was wrong. Budgets and the history of spending may stand still.
+        summary: The clock of a replica of quotaapi is or was wrong. Budgets and the bill may not be advancing.
 
 - name: etcd fills up, and no limit is assumed if it is not known
   interval: 1m
@@ -361,7 +361,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, job: known}
       exp_annotations:
-        summary: etcd's database is full. Every write fails.
+        summary: etcd's database is full. No changes can be stored.
 
 - name: the disk with the audit log is full
   interval: 1m
@@ -381,7 +381,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, job: quotaapi}
       exp_annotations:
-        summary: quotaapi cannot write its audit log, and events are lost.
+        summary: quotaapi cannot write its audit log, so audit events are being lost.
 
 - name: one controller meets an outage and another one a bug
   interval: 1m
@@ -413,7 +413,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, job: quotaapi, user: always}
       exp_annotations:
-        summary: A webhook or policy keeps refusing the writes of always.
+        summary: A webhook or policy keeps refusing API requests from always.
   - eval_time: 15m
     alertname: QuotaapiAdmissionOutdated
     exp_alerts: []
@@ -422,7 +422,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, job: quotaapi}
       exp_annotations:
-        summary: quotaapi cannot read changes of webhooks, policies or ResourceQuotas.
+        summary: quotaapi cannot read changes to webhooks, policies or ResourceQuotas.
 
 - name: backups succeed, stop succeeding, or have never succeeded
   interval: 1m
@@ -443,10 +443,10 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: stopped, cronjob: quotaapi-backup}
       exp_annotations:
-        summary: The last run of CronJob stopped/quotaapi-backup has saved no snapshot of etcd.
+        summary: The last run of CronJob stopped/quotaapi-backup did not save a snapshot of etcd.
     - exp_labels: {severity: warning, namespace: never, cronjob: quotaapi-backup}
       exp_annotations:
-        summary: The last run of CronJob never/quotaapi-backup has saved no snapshot of etcd.
+        summary: The last run of CronJob never/quotaapi-backup did not save a snapshot of etcd.
 
 - name: a restore brings back the objects of a deleted namespace
   interval: 1m
@@ -461,7 +461,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, job: quotaapi}
       exp_annotations:
-        summary: 3 objects are in namespaces that no longer exist. Shoots and claims among them stay charged.
+        summary: 3 objects are in namespaces that no longer exist. Any Shoots and claims among them still count against quotas.
 
 - name: the replicas of the meter fail one after the other, and vanish
   interval: 1m
@@ -479,7 +479,7 @@ tests:
     exp_alerts: &meter-down
     - exp_labels: {severity: critical, job: meter}
       exp_annotations:
-        summary: No replica of the meter is ready. Writes that Meters with the action Deny guard are refused.
+        summary: No replica of the meter is ready. API requests covered by Meters with the action Deny are being refused.
   - eval_time: 60m
     alertname: QuotaapiMeterDown
     exp_alerts: *meter-down
@@ -514,7 +514,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, job: quotaapi-meter}
       exp_annotations:
-        summary: No replica of the meter is ready. Writes that Meters with the action Deny guard are refused.
+        summary: No replica of the meter is ready. API requests covered by Meters with the action Deny are being refused.
 
 - name: one Meter is not ready, and another cannot price two objects
   interval: 1m
@@ -538,10 +538,10 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, job: meter, meter: pods}
       exp_annotations:
-        summary: The Meter pods is not ready. Its condition Ready says why.
+        summary: The Meter pods is not ready. See its Ready condition for the reason.
   - eval_time: 12m
     alertname: QuotaapiMeterUnpricedObjects
     exp_alerts:
     - exp_labels: {severity: warning, job: meter, meter: services}
       exp_annotations:
-        summary: 'Objects that the Meter services cannot price: 2. Its status names them.'
+        summary: 'Objects that the Meter services cannot price: 2. They are listed in its status.'

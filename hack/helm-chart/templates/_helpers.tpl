@@ -1,6 +1,6 @@
 {{- define "quotaapi.image" -}}
 {{- if regexMatch ":[^/]*$" .Values.image.repository }}
-{{- fail "image.repository must not have a tag: set that as image.tag" }}
+{{- fail "image.repository must not have a tag: use image.tag instead" }}
 {{- end -}}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}

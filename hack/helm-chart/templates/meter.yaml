@@ -98,7 +98,7 @@ spec:
 ---
 {{ include "quotaapi.disruptionBudget" (dict "name" "quotaapi-meter" "namespace" .Release.Namespace) }}
 ---
-# Writes wait for the meter's requests. In the priority level of those writes, a burst could leave no seat for them.
+# API requests under admission wait for the meter's own requests. If both shared a priority level, a burst could starve the meter.
 apiVersion: flowcontrol.apiserver.k8s.io/v1
 kind: FlowSchema
 metadata:

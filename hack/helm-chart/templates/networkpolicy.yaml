@@ -10,7 +10,7 @@ spec:
       app.kubernetes.io/name: quotaapi
   policyTypes: ["Ingress", "Egress"]
   ingress:
-  # kube-apiserver mostly is no pod, so nothing selects it; who connects is asked for a certificate.
+  # kube-apiserver usually isn't a pod that a selector could match. Instead, the server asks every client for a certificate.
   - ports:
     - port: 8443
       protocol: TCP

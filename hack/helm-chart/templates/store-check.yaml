@@ -5,7 +5,7 @@ object deleted, and a provisioner might act on that.
 {{- if and .Values.etcd.members .Values.etcd.servers }}
 {{- fail "set either etcd.servers or etcd.members, not both" }}
 {{- else if not (or .Values.etcd.members .Values.etcd.servers) }}
-{{- fail "set etcd.members to 3, or to 1 for a trial, or etcd.servers for your own etcd. An upgrade with --set or --values drops the earlier values, unless it has --reset-then-reuse-values" }}
+{{- fail "set etcd.members to 3, or to 1 for a trial, or set etcd.servers to use your own etcd. Note that an upgrade with --set or --values resets your earlier values, unless you pass --reset-then-reuse-values" }}
 {{- end }}
 
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "quotaapi-etcd" }}
@@ -38,6 +38,6 @@ object deleted, and a provisioner might act on that.
 {{- /* The confirmation names the new store, so it does not cover a later change if it stays in the values. */}}
 {{- $confirmation := print (first (splitList "," $servers)) $prefix }}
 {{- if and (not $same) (ne $.Values.etcd.moveTo $confirmation) }}
-{{- fail (printf "this upgrade would change the store from %s in %s to %s in %s. If the data are there already, confirm it with --set etcd.moveTo=%s" $oldPrefix $oldServers $prefix $servers $confirmation) }}
+{{- fail (printf "this upgrade would change the store from %s in %s to %s in %s. If you have already moved the data, confirm the change with --set etcd.moveTo=%s" $oldPrefix $oldServers $prefix $servers $confirmation) }}
 {{- end }}
 {{- end }}

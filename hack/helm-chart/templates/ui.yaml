@@ -19,7 +19,7 @@ spec:
       labels:
         app.kubernetes.io/name: quotaapi-ui
     spec:
-      # The page has no rights of its own.
+      # The web UI has no permissions of its own.
       automountServiceAccountToken: false
       containers:
       - name: ui
