@@ -9,10 +9,11 @@ from typing import Any, Protocol
 
 from admission.enforcement import Metering
 from admission.quota.division_sums import Share
+from admission.quota.spending import Spending
 from admission.quota.views import BindingView, QuotaLifetime, QuotaView
 from apis.garden.v1beta1.claim_owners import Owner
-from apis.meta.storage.record import Record
-from apis.meta.values import Object
+from apis.meta.storage.record import Grants, Record
+from apis.meta.values import Object, valueclass
 
 SHOOTS = "shoots"
 
@@ -86,6 +87,24 @@ class MeteredClusters(Protocol):
 
     async def served_versions(self, meter: str) -> Sequence[str]:
         """Returns the versions in which the server's own cluster serves a Meter's resource; none if that is unknown."""
+
+
+@valueclass
+class LimitedUsage:
+    """The usage and spending that a quota's limits apply to: in one namespace, or in total if `namespace` is empty.
+
+    `joining` has the metrics in use in those of the namespaces that the quota did not select before.
+    """
+
+    namespace: str
+    spending: Spending
+    grants: Grants
+    joining: Collection[str] = ()
+
+
+class CurrentUsage(Protocol):
+    async def under(self, obj: Object, old: Object | None) -> Sequence[LimitedUsage]:
+        """Returns the usage that the Quota `obj` will have when it replaces `old`. It may be stale or incomplete."""
 
 
 class Owners(Protocol):

@@ -83,5 +83,5 @@ def refusal(
     """Returns a 403 with a cause for each shortage and each objection."""
     causes = [each.cause() for each in sorted(shortages, key=lambda each: each.quota)]
     causes += [errors.Cause(OBJECTION, "", text) for text in objections]
-    why = refusal_message(shortages, objections, attributes.namespace)
+    why = refusal_message(shortages, objections, with_advice=True)
     return errors.forbidden(attributes.resource, attributes.name, why, causes=causes)

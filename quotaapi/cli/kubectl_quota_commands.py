@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from admission.shoots.lifetimes import end_of_life
+from apis.garden.v1beta1.refusal import DEFAULT_DAYS, KEPT_DAYS
 from apis.group import GROUP
 from apis.meta.clock import Clock
 from apis.meta.encoding import codec
@@ -30,6 +31,7 @@ from quotaapi.console.plugin import (
     overview,
     quota_details,
     ranking,
+    refusals,
     report,
     requests,
     top,
@@ -131,6 +133,19 @@ async def _extend(session: Session, options: Options) -> int:
     if not _printed(options, [stored], single=True):
         left = time_left(until, session.clock())
         View().line(f"{full_name(stored)} now expires {left}: {time_words(until)}.")
+    return 0
+
+
+async def _refusals(session: Session, options: Options) -> int:
+    found = await refusals.read(session, options.quota, options.days)
+    if _printed(options, [refusal.body for refusal in found]):
+        return 0
+    if found:
+        refusals.print_refusals(_view(options), found, session.clock(), session.namespace)
+    else:
+        days = min(options.days or DEFAULT_DAYS, KEPT_DAYS)
+        span = "today" if days == 1 else f"in the last {days} days"
+        _found_nothing(f"No refusals were recorded {span}", session, options)
     return 0
 
 
@@ -252,6 +267,7 @@ _COMMANDS: Final[Mapping[str, Callable[[Session, Options], Awaitable[int]]]] = {
     "top": _top,
     "expiring": _expiring,
     "extend": _extend,
+    "refusals": _refusals,
     "report": _report,
     "correct": _correct,
     "why": _why,

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.bill import BY_NAMESPACE, is_bill_grouping
+from apis.garden.v1beta1.refusal import DEFAULT_DAYS, KEPT_DAYS
 from apis.garden.v1beta1.usagereport import is_grouping
 from apis.meta.types.selectors import LabelSelector
 from quotaapi.cli.connection_flags import add_connection_flags
@@ -16,7 +17,7 @@ from quotaapi.cli.parser import CommandParser, non_negative, positive
 from quotaapi.console.names import metric_named
 from quotaapi.console.plugin.words import parse_time
 
-_LISTS: Final = ("show", "top", "expiring", "requests", "report")
+_LISTS: Final = ("show", "top", "expiring", "requests", "report", "refusals")
 """The commands that print lists, also of all namespaces."""
 
 QUOTA: Final = "NAMESPACE/NAME"
@@ -94,6 +95,10 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
         commands[name].add_argument("name", type=_name, metavar="[NAMESPACE/]NAME")
     _add_list_flags(commands)
     _add_bill_flags(commands["report"], commands["correct"])
+    commands["refusals"].add_argument(
+        "--days", type=positive, metavar="N",
+        help=f"how far to look back, up to {KEPT_DAYS} days; default: {DEFAULT_DAYS}",
+    )  # fmt: skip
     _add_expiry_flags(commands["expiring"], commands["extend"])
     _add_request_flags(commands["request"], commands["approve"], commands["deny"])
     commands["why"].add_argument(

@@ -6,6 +6,7 @@ COMMANDS: Final = {
     "show": "show what is left here, or one quota in full",
     "top": "rank objects, workloads or namespaces by what they use",
     "why": "say whether an object fits, and if not, why",
+    "refusals": "list the workloads that exceeded a limit or a budget",
     "report": "show the bill, by namespace, label or quota",
     "correct": "add to or subtract from a namespace's spending on one day",
     "request": "ask for more of a quota",
@@ -30,6 +31,10 @@ _EXAMPLES: Final = {
         "top --by workload --quota platform/research": "The largest workloads under a quota",
     },
     "why": {"why -f deployment.yaml": "Whether all replicas fit; nothing is created"},
+    "refusals": {
+        "refusals -n shop": "The last seven days in one namespace",
+        "refusals --quota platform/research --days 30": "A quota and its child quotas, for 30 days",
+    },
     "report": {
         "report -A": "This month until now",
         "report -A --quarter 2026-Q4 -o csv": "A quarter, for a spreadsheet",

@@ -95,9 +95,12 @@ async def read_refusals(asker: Asker, query: RefusalQuery, *, limit: int = 0) ->
     Raises Forbidden if the person may see none, and KubeError for other failures.
     """
     answers = await _answers(asker, query, {"limit": str(limit)} if limit else {})
-    items = _joined(answers, ("metadata", "namespace"))
-    refusals = sorted(map(parse_refusal, items), key=lambda row: row.last_time, reverse=True)
-    return refusals[: limit or None]
+    return _newest_first(answers)[: limit or None]
+
+
+async def read_refusals_of_own_quotas(asker: Asker, query: RefusalQuery) -> list[Refusal]:
+    """Returns the refusals by the person's own quotas, newest first. Quotas that they may not read are left out."""
+    return _newest_first(await _answers_of_own_quotas(asker, query, {}))
 
 
 async def count_by_namespace(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:
@@ -128,6 +131,11 @@ def parse_refusal(item: Object) -> Refusal:
         last_time=parse_rfc3339(item["lastTime"]),
         body=item,
     )
+
+
+def _newest_first(answers: Iterable[Sequence[Object]]) -> list[Refusal]:
+    items = _joined(answers, ("metadata", "namespace"))
+    return sorted(map(parse_refusal, items), key=lambda refusal: refusal.last_time, reverse=True)
 
 
 async def _counts(
@@ -166,9 +174,7 @@ async def _answers(
     except Forbidden:
         if query.quota:
             raise
-        answers = await read_topmost_quotas(
-            asker, lambda quota: _first_allowed(asker, replace(query, quota=quota), extra)
-        )
+        answers = await _answers_of_own_quotas(asker, query, extra)
         if asker.home and not query.namespace:
             at_home = replace(query, namespace=asker.home)
             if (own := await if_allowed(_first_allowed(asker, at_home, extra))) is not None:
@@ -176,6 +182,14 @@ async def _answers(
         if not answers:
             raise
         return answers
+
+
+async def _answers_of_own_quotas(
+    asker: Asker, query: RefusalQuery, extra: Mapping[str, str]
+) -> list[list[Object]]:
+    return await read_topmost_quotas(
+        asker, lambda quota: _first_allowed(asker, replace(query, quota=quota), extra)
+    )
 
 
 async def _first_allowed(

@@ -171,7 +171,7 @@ class ClaimStore:
             stopped = replace(claim.holding, running={})
             version = await self._write_status(key, version, claim.holding, stopped)
         options = {"preconditions": {"resourceVersion": version}}
-        await self._send(key, "DELETE", self._path(key), options, query=RELEASE_FINALIZER)
+        await self._send("DELETE", self._path(key), options, query=RELEASE_FINALIZER)
 
     async def _refuse_unprotected(self, key: Key, claim: Claim) -> NoReturn:
         """Refuses to hold room in a claim that can go at any moment, since it cannot get the meter's finalizer."""
@@ -216,7 +216,7 @@ class ClaimStore:
             "spec": {**spec, "metrics": encode(holding.asked)},
         }
         path = CLAIMS.path(self.namespace_of(key))
-        return await self._send(key, "POST", path, body, query=query)
+        return await self._send("POST", path, body, query=query)
 
     async def _write_status(self, key: Key, version: str, before: Holding, after: Holding) -> str:
         """Writes the status of the claim at `version` if it differs, and returns the claim's version."""
@@ -258,15 +258,13 @@ class ClaimStore:
         query: Mapping[str, str] | None = None,
     ) -> KubeResponse:
         path = self._path(key) + subresource
-        return await self._send(key, "PATCH", path, patch, query=query, content_type=MERGE_PATCH)
+        return await self._send("PATCH", path, patch, query=query, content_type=MERGE_PATCH)
 
-    async def _send(
-        self, key: Key, method: str, path: str, body: Object, **options: Any
-    ) -> KubeResponse:
+    async def _send(self, method: str, path: str, body: Object, **options: Any) -> KubeResponse:
         try:
             return await self._server.request(method, path, body, **options)
         except Refused as error:
-            raise _meaning(error, self.namespace_of(key)) from error
+            raise _meaning(error) from error
 
     def _name(self, key: Key) -> str:
         return claim_name(self._settings.cluster, self._resource, key)
@@ -275,8 +273,8 @@ class ClaimStore:
         return f"{CLAIMS.path(self.namespace_of(key))}/{self._name(key)}"
 
 
-def _meaning(error: Refused, namespace: str) -> Outdated | ClaimRefused:
-    """Returns the error to raise if the server has refused a write of a claim in `namespace`."""
+def _meaning(error: Refused) -> Outdated | ClaimRefused:
+    """Returns the error to raise if the server has refused a write of a claim."""
     if isinstance(error, NotFound) and error.details.get("kind") == "namespaces":
         return ClaimRefused(
             f'the quota server has no namespace "{error.details["name"]}" in which to store the '
@@ -286,7 +284,7 @@ def _meaning(error: Refused, namespace: str) -> Outdated | ClaimRefused:
     is_about_claim = error.details.get("kind") in (QUOTA_CLAIM.plural, QUOTA_CLAIM.kind)
     if isinstance(error, Conflict | NotFound) and is_about_claim:
         return Outdated()
-    why = refusal_message(shortages_of(error.causes), objections_of(error.causes), namespace)
+    why = refusal_message(shortages_of(error.causes), objections_of(error.causes), with_advice=True)
     why = why or f"the quota server refused its QuotaClaim: {error.message}"
     return ClaimRefused(why, error.causes if isinstance(error, Forbidden) else ())
 

@@ -20,6 +20,7 @@ from admission.plugins.created_by import CreatedBy
 from admission.plugins.deletion_confirmation import DeletionConfirmation
 from admission.plugins.enforcement_warnings import EnforcementWarnings
 from admission.plugins.eviction_rights import EvictionRights
+from admission.plugins.exceeded_limit_warnings import ExceededLimitWarnings
 from admission.plugins.expiration_annotation import ExpirationAnnotation
 from admission.plugins.limit_ranger import LimitRanger
 from admission.plugins.lookups import MeteredClusters
@@ -42,16 +43,17 @@ from admission.policy.registration.configuration_source import (
     MUTATING_WEBHOOKS,
     VALIDATING_WEBHOOKS,
 )
+from admission.quota.view_cache import ViewCache
 from apis.group import GROUP
 from apis.meta import metrics
 from apis.meta.errors import StatusError
-from quotaapi.apiserver.auth.interface import AccessControl
 from quotaapi.apiserver.composition.configuration_sources import Sources
 from quotaapi.apiserver.composition.server import Server
 from quotaapi.apiserver.webhooks.caller import WebhookCaller
 from quotaapi.apiserver.webhooks.configured import ConfiguredWebhooks
 from quotaapi.apiserver.webhooks.plugins import MutatingAdmissionWebhook, ValidatingAdmissionWebhook
 from quotaapi.quotaserver.config import QuotaConfig
+from quotaapi.quotaserver.current_usage import CurrentUsageReader
 from quotaapi.quotaserver.lookups import NewestRecords
 from quotaapi.quotaserver.resource_quotas import ClusterResourceQuotas
 
@@ -142,7 +144,7 @@ def build_plugins(
     )
     for_clients = [
         MeterExpressions(metered),
-        *_clients_only(config, newest, metered, access),
+        *_clients_only(config, server, newest, metered),
         *validating,
         *_enabled(config, limits),
     ]
@@ -154,9 +156,12 @@ def build_plugins(
 
 
 def _clients_only(
-    config: QuotaConfig, newest: NewestRecords, metered: MeteredClusters, access: AccessControl
+    config: QuotaConfig, server: Server, newest: NewestRecords, metered: MeteredClusters
 ) -> list[ValidatingPlugin]:
     """Returns the validating plugins that do not apply to controllers."""
+    access = server.serving.access
+    stack = server.storage.stack
+    usage = CurrentUsageReader(stack.reader, stack.transactor, metered, ViewCache(), server.clock)
     return _enabled(
         config,
         ClaimRights(access.references, access.namespaces),
@@ -167,6 +172,7 @@ def _clients_only(
         EvictionRights(newest, access.references),
         ChildQuotas(newest, metered, access.references),
         QuotaRemovalWarnings(newest),
+        ExceededLimitWarnings(usage, access.references, config.currency),
     )
 
 

@@ -19,6 +19,7 @@ OPTIONAL_PLUGINS: Final = (
     "UnknownTypeWarnings",
     "OmittedQuotaWarnings",
     "EnforcementWarnings",
+    "ExceededLimitWarnings",
     "WhenSpentWarnings",
     "ValidatingAdmissionPolicy",
     "ValidatingAdmissionWebhook",

@@ -66,7 +66,7 @@ def current_revision(etcd_url: str) -> int:
 def count_writes(etcd_url: str, session: requests.Session | None = None) -> int:
     """Returns a number that grows with every write, except those of refusals, which are stored at any later time."""
     prefix = f"/registry/{REFUSALS}"
-    keys = {"key": _base64(prefix), "range_end": _base64(prefix[:-1] + "0"), "keys_only": True}
+    keys = {"key": _base64(prefix), "range_end": _base64(prefix[:-1] + "0")}
     with requests.Session() as own:
         own.trust_env = False
         answer = (session or own).post(f"{etcd_url}/v3/kv/range", json=keys, timeout=10).json()

@@ -12,6 +12,7 @@ from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot, a_worker
 from tests.ui.installation import SPONSOR, Installation
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 
@@ -58,6 +59,22 @@ def test_a_sponsor_needs_rights_only_in_the_namespace_of_the_quota(quota: Run, t
     assert f" {team} 2 " in shown("top --sort-by cpu")
     assert f"{team}/demo cluster in " in shown("expiring")
     assert f"{team}/more {team}-lab/share cpu: 8, gpu: 4 Pending" in shown("requests")
+
+
+def test_refusals_are_read_with_any_right_that_covers_them(
+    site: Installation, quota: Run, team: str
+) -> None:
+    claim = a_claim("large", {"cpu": "100"}, namespace=team)
+    assert site.api("POST", f"namespaces/{team}/quotaclaims", claim).status_code == 403
+    row = f"QuotaClaim/large {team}-lab/share cpu Deny 1 "
+
+    wait_until(lambda: row in quota(f"view@{team}", f"refusals -n {team}")[1])
+
+    assert f"{team} {row}" in quota(SPONSOR, "refusals -A")[1]
+    assert f"{team} {row}" in quota(f"view@{team}-lab", f"refusals -n {team}-lab")[1]
+    for home in (team, f"{team}-lab"):
+        assert row in quota(f"view@{home}", f"refusals -n {home} --quota {team}-lab/share")[1]
+    assert quota("view@other", f"refusals -n {team}")[0] == 1
 
 
 @pytest.mark.parametrize(

@@ -100,10 +100,6 @@ class ExceededLimit(_QuotaMetric):
         )
         return Cause(self.reason, self.field, pairs + self.recourse.pairs())
 
-    def flag(self) -> str:
-        """Returns the flag of `kubectl quota request` that asks for what is missing."""
-        return f"--metric {self.name}={text_of(self.excess, self.format)}"
-
     def row(self) -> tuple[str, ...]:
         """Returns the limit as `exceeded_message` takes it."""
         amounts = self.requested, self.used, self.limited
@@ -129,10 +125,6 @@ class ExhaustedBudget(_QuotaMetric):
         if self.renews_at is not None:
             pairs += f",renewsAt={format_rfc3339(self.renews_at)}"
         return Cause(self.reason, self.field, pairs + self.recourse.pairs())
-
-    def flag(self) -> str:
-        """Returns the flag of `kubectl quota request`. Only the user knows how much longer the work will take."""
-        return f"--budget {self.name}=AMOUNT"
 
     def __str__(self) -> str:
         renewal = "it never renews"
@@ -213,13 +205,13 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
 
 
 def refusal_message(
-    shortages: Sequence[Shortage], objections: Sequence[str] = (), namespace: str = ""
+    shortages: Sequence[Shortage], objections: Sequence[str] = (), *, with_advice: bool = False
 ) -> str:
     """Returns what follows "is forbidden: " in a refusal by quotas.
 
     The quotas' namespaces, which mostly differ from the object's, follow their messages. A write that is too fast
     for a budget gets only that reason: clients wait and retry on the words `exceeded quota`, which cannot help it.
-    With the `namespace` that is charged, the message ends with how to get more.
+    If `with_advice` is set, the message ends with how to get more.
     """
     if mistakes := [each for each in shortages if isinstance(each, TooFastForBudget)]:
         return "; ".join([*(f"{it} (quota {'/'.join(it.quota)})" for it in mistakes), *objections])
@@ -228,23 +220,22 @@ def refusal_message(
     if parts:
         named = ", ".join(map("/".join, quotas))
         parts[-1] += f" (quota{'s' if len(quotas) > 1 else ''} {named})"
-    ways = [way for quota in quotas if namespace for way in _ways_out(quota, shortages, namespace)]
-    return "; ".join([*parts, *objections, *ways])
+    steps = dict.fromkeys(
+        _next_step(shortage)
+        for shortage in sorted(shortages, key=lambda shortage: shortage.quota)
+        if with_advice and not isinstance(shortage, TooFastForBudget)
+    )
+    advice = [f"to get more, {', and '.join(steps)}"] if steps else []
+    return "; ".join([*parts, *objections, *advice])
 
 
-def _ways_out(
-    quota: tuple[str, str], shortages: Sequence[Shortage], namespace: str
-) -> Iterator[str]:
-    own = [it for it in shortages if it.quota == quota and not isinstance(it, TooFastForBudget)]
-    name = "/".join(quota)
-    recourse = own[0].recourse
+def _next_step(shortage: ExceededLimit | ExhaustedBudget) -> str:
+    """Returns how to get more of a shortage's quota."""
+    recourse = shortage.recourse
+    ways = ["use `kubectl quota request`"] if recourse.requestable else []
     if recourse.contact:
-        yield f"the contact for {name} is {go_quote(recourse.contact)}"
-    if recourse.requestable:
-        flags = " ".join(each.flag() for each in own)
-        yield f"ask for more with `kubectl quota request NAME -n {namespace} --quota {name} {flags} --reason TEXT`"
-    else:
-        yield f"only its sponsor can raise {name}"
+        ways.append(f"contact {go_quote(recourse.contact)}")
+    return " or ".join(ways) or f"ask the owner of {shortage.quota[1]}"
 
 
 def _quota_message(shortages: Sequence[Shortage]) -> str:

@@ -104,7 +104,7 @@ def check_names(quota: tuple[str, str], terms: Terms, applied: Sequence[Object] 
 async def ask(
     session: Session, name: str, quota: tuple[str, str], terms: Terms, reason: str
 ) -> Object:
-    # Refusals offer the command with these placeholders.
+    # Other commands suggest this one with these placeholders.
     if name == "NAME":
         raise ConsoleError("Replace NAME with a name such as more-cpu, and TEXT with your reason.")
     if dns1123_subdomain(name):

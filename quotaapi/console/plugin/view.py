@@ -12,7 +12,7 @@ from quotaapi.console.display import visible
 Row = Mapping[str, str]
 """The cells of a row by the names of their columns."""
 
-_GAP: Final = 3
+GAP: Final = 3
 """The space between columns, in terminal cells."""
 
 
@@ -55,7 +55,7 @@ class View:
 
     def fields(self, fields: Sequence[tuple[str, str]]) -> None:
         """Prints a line for each name and text, unless the text is empty."""
-        width = max(len(name) for name, _ in fields) + _GAP
+        width = max(len(name) for name, _ in fields) + GAP
         for name, text in fields:
             if text:
                 self.line(f"{name:{width}}{_cell(text)}", hanging=width)
@@ -65,7 +65,7 @@ class View:
         lines = _lines(rows)[0 if self.headers else 1 :] if rows else []
         widths = _widths(lines)
         for cells in lines:
-            self.styled(Text((" " * _GAP).join(map(str.ljust, cells, widths)).rstrip()))
+            self.styled(Text((" " * GAP).join(map(str.ljust, cells, widths)).rstrip()))
 
     def narrowed(
         self, rows: Sequence[Row], *, keep: int, ranked: Sequence[str] = (), remark: str = ""
@@ -79,7 +79,7 @@ class View:
         widths.pop(remark, None)
         shown = set(list(widths)[:keep])
         for name in ranked or widths:
-            needed = sum(widths[each] + _GAP for each in {*shown, name}) - _GAP
+            needed = sum(widths[each] + GAP for each in {*shown, name}) - GAP
             if needed <= self.width or not self.is_terminal:
                 shown.add(name)
         hidden = len(widths) - len(shown)

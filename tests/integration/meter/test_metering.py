@@ -22,7 +22,7 @@ class TestMetering:
         large = await metered.create_pod("large", team, "11", dry_run=True)
         assert large.status == 403
         assert "is forbidden: exceeded quota: quota, requested: requests.cpu=11," in large.message
-        assert f"`kubectl quota request NAME -n {team} --quota " in large.message
+        assert "use `kubectl quota request`" in large.message
         assert (await metered.create_pod("small", team, dry_run=True)).status == 201
         assert await metered.api.items("QuotaClaim", team) == []
 
@@ -30,6 +30,23 @@ class TestMetering:
 
         assert Counter(answer.status for answer in answers) == {201: 3, 403: 9}
         assert await metered.used(team) == {"pods": "3", "requests.cpu": "3"}
+
+    async def test_a_warning_is_recorded_once_and_a_dry_run_is_not(
+        self, metered: MeteredCluster
+    ) -> None:
+        team = await metered.namespace({"pods": "0"})
+        await metered.start_meter()
+        await metered.enforce(action="Warn")
+
+        async def recorded() -> list[tuple[str, str, int]]:
+            answer = await metered.api.request("GET", "refusals", params={"namespace": team})
+            return [(row["workload"], row["action"], row["count"]) for row in answer.body["items"]]
+
+        assert (await metered.create_pod("trial", team, dry_run=True)).status == 201
+        assert (await metered.create_pod("web", team)).status == 201
+
+        await until(recorded)
+        assert await recorded() == [("Pod/web", "Warn", 1)]
 
     async def test_the_controller_keeps_usage_equal_to_what_exists(
         self, metered: MeteredCluster

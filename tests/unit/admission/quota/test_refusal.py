@@ -53,7 +53,7 @@ def test_a_refusal_names_every_quota_and_metric_with_a_cause_for_each() -> None:
         "exceeded quota: share, requested: cpu=16, used: cpu=0, limited: cpu=10; "
         "exceeded quota: total, requested: cpus=16,memory=10Gi, used: cpus=8,memory=15Gi, "
         "limited: cpus=20,memory=20Gi (quotas trial/share, trial/total); "
-        "only its sponsor can raise trial/share; only its sponsor can raise trial/total"
+        "to get more, ask the owner of share, and ask the owner of total"
     )
     assert (error.details or {})["causes"] == [
         {

@@ -145,7 +145,8 @@ def test_a_new_budget_counts_what_was_spent_before_in_its_period(simulator: Quot
     simulator.put(budgeted("9", "Once"))
 
     with pytest.raises(
-        StatusError, match=r"\(1496 of 9 hours\), and it never renews .*; only its sponsor"
+        StatusError,
+        match=r"\(1496 of 9 hours\), and it never renews .*; to get more, ask the owner",
     ):
         simulator.put(cpus(4))
     simulator.put(cpus(1))

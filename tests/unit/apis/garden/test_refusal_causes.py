@@ -17,7 +17,6 @@ from apis.garden.v1beta1.refusal_causes import (
     shortages_of,
 )
 from apis.meta.types.quantity import NANOS
-from quotaapi.cli.kubectl_quota_flags import parse
 
 JUNE = datetime(2026, 6, 1, tzinfo=UTC)
 
@@ -47,14 +46,13 @@ def test_a_client_builds_the_sentence_from_the_causes() -> None:
         {"reason": "Objection", "field": "", "message": "it is too big"},
     ]
 
-    assert refusal_message(shortages_of(causes), objections_of(causes), "dev") == (
+    assert refusal_message(shortages_of(causes), objections_of(causes), with_advice=True) == (
         "exceeded quota: b, the budget of gpu is spent (501.5 of 500 hours), and it renews at "
-        "2026-06-01T00:00:00Z (quota a/b); it is too big; ask for more with "
-        "`kubectl quota request NAME -n dev --quota a/b --budget gpu=AMOUNT --reason TEXT`"
+        "2026-06-01T00:00:00Z (quota a/b); it is too big; to get more, use `kubectl quota request`"
     )
 
 
-def test_a_refusal_quotes_the_contact_and_names_a_command_for_exactly_what_is_missing() -> None:
+def test_a_refusal_quotes_the_contact_and_gives_its_advice_once() -> None:
     recourse, gib = Recourse(requestable=True, contact="Ada\n\x1b[2J"), 2**30 * NANOS
     shortages = [
         ExceededLimit(
@@ -63,12 +61,11 @@ def test_a_refusal_quotes_the_contact_and_names_a_command_for_exactly_what_is_mi
         ExceededLimit(("a", "b"), "pods", "DecimalSI", NANOS, 4 * NANOS, 2 * NANOS, recourse),
     ]
 
-    message = refusal_message(shortages, namespace="dev")
+    message = refusal_message(shortages, with_advice=True)
 
-    assert r'; the contact for a/b is "Ada\n\x1b[2J"; ' in message
-    flags = parse(message.split("`")[1].replace("NAME", "more").split()[2:])
-    assert (flags.namespace, flags.quota) == ("dev", ("a", "b"))
-    assert dict(flags.metric) == {"requests.memory": str(2**30 + 1), "pods": "3"}
+    assert message.endswith(
+        r'(quota a/b); to get more, use `kubectl quota request` or contact "Ada\n\x1b[2J"'
+    )
 
 
 @pytest.mark.parametrize("message", ["", "no room", "requested=x,used=1,limited=1", None])

@@ -121,6 +121,7 @@ def test_only_operators_write_corrections_and_only_viewers_list_bills() -> None:
     assert roles_with("corrections", WRITES) == {"quotaapi:operator"}
     assert roles_with("corrections/status", WRITES) == {"quotaapi:operator"}
     assert roles_with("bills", {"list"}) == {"quotaapi:operator", "quotaapi:view"}
+    assert roles_with("refusals", {"list"}) == roles_with("bills", {"list"})
 
 
 def test_who_may_create_shoots_may_review_them() -> None:

@@ -14,12 +14,14 @@ from apis.garden.storage_keys import (
     DAYS,
     IDLE_SPENDING,
     MEMBERS,
+    REFUSALS,
     RETIRED_SPENDING,
+    refusals_key,
     resource_prefix,
 )
 from apis.meta.errors import StatusError
 from apis.meta.storage.keys import UNCACHED
-from apis.meta.storage.transaction import TransactionConflict, Unavailable
+from apis.meta.storage.transaction import Put, Transaction, TransactionConflict, Unavailable
 from quotaapi.controllers.bookkeeping import bookkeeping
 from quotaapi.controllers.history_pruning import DATES_PER_DAY, history_pruning
 from quotaapi.controllers.namespace_selection import namespace_selection
@@ -110,6 +112,16 @@ async def test_a_day_is_pruned_with_its_corrections_once_it_is_too_old(past: Pas
     assert past.dates() == WRITTEN_DAYS - 2
     assert past.keys(corrections) == [f"{corrections}day-3"]
     assert past.keys(CORRECTED) == [f"{CORRECTED}2026-01-03/garden-dev"]
+
+
+async def test_refusals_are_removed_after_thirty_days(past: Past) -> None:
+    keys = [refusals_key(START.date() + timedelta(day), "garden-dev") for day in (0, 1, 2)]
+    await past.leader.backend.commit(Transaction({}, [Put(key, b'{"rows":[]}') for key in keys]))
+
+    past.go_to(32)
+    await past.prune()
+
+    assert past.keys(REFUSALS) == keys[2:]
 
 
 async def test_a_clock_that_is_years_ahead_removes_only_a_few_dates_in_a_day(past: Past) -> None:

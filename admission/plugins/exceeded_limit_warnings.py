@@ -1,0 +1,158 @@
+"""Warns the author of a quota about limits that are already exceeded, and about budgets that are already spent.
+
+Only a change for the worse gets a warning: a new or lower amount, a budget with another period, a selector that reaches
+further namespaces, or the switch from `Warn` to `Deny`. Applying the same quota again is silent, and so is raising a limit.
+
+A quota's total is no secret from its author, who can read it in the status. But the namespaces of a quota with scope
+`project` are only named to someone who may read its usage.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import islice
+from typing import Final, NamedTuple
+
+from admission.attributes import Attributes
+from admission.cluster_lookups import Rights
+from admission.plugins.lookups import CurrentUsage, LimitedUsage
+from admission.quota.budget_status import budget_uses
+from admission.quota.grants import granted_budget, granted_limits
+from admission.quota.usage import QuotaLimit
+from admission.quota.views import QuotaView, quota_view
+from apis.garden.storage_keys import object_key
+from apis.garden.v1beta1.amounts import shown_amount
+from apis.garden.v1beta1.budget import WhenSpent
+from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.quota import QUOTA
+from apis.garden.v1beta1.usagereport import SUBRESOURCE
+from apis.meta.resource import Resource
+from apis.meta.unstructured import at
+
+_MAX_WARNINGS: Final = 10
+_MAX_NAMED_NAMESPACES: Final = 5
+
+
+class _Overrun(NamedTuple):
+    """Usage or spending beyond what a quota allows. `text` is such as `40 of 16`, and `namespace` is empty for a total."""
+
+    nanos: int
+    namespace: str
+    text: str
+
+
+class _Finding(NamedTuple):
+    """A warning without its amounts, which follow `problem`."""
+
+    problem: str
+    overruns: Sequence[_Overrun]
+    consequence: str
+
+
+class ExceededLimitWarnings:
+    """A validating plugin that refuses nothing. It must follow `NamespaceSelectors`, since refusals carry warnings too."""
+
+    def __init__(self, usage: CurrentUsage, rights: Rights, currency: str = "") -> None:
+        self._usage = usage
+        self._rights = rights
+        self._currency = currency
+
+    def handles(self, resource: Resource, _operation: str) -> bool:
+        return resource is QUOTA
+
+    async def validate(self, attributes: Attributes) -> None:
+        obj = attributes.obj
+        if obj is None or obj["spec"] == at(attributes.old, "spec"):
+            return
+        key = object_key(QUOTA.plural, attributes.namespace, attributes.name)
+        quota = quota_view(key, obj)
+        old = None if attributes.old is None else quota_view(key, attributes.old)
+        if old is not None and (old.action, quota.action) == (Action.WARN, Action.DENY):
+            old = None
+        usages = await self._usage.under(obj, attributes.old)
+        findings = [*_exceeded_limits(quota, old, usages), *self._spent_budgets(quota, old, usages)]
+        if not findings:
+            return
+        may_name = not quota.scope.has_total and await self._may_read_usage(attributes)
+        warnings = (_warning(finding, may_name=may_name) for finding in findings)
+        attributes.warnings.extend(islice(warnings, _MAX_WARNINGS))
+
+    def _spent_budgets(
+        self, quota: QuotaView, old: QuotaView | None, usages: Sequence[LimitedUsage]
+    ) -> Iterator[_Finding]:
+        if (budget := quota.budget) is None:
+            return
+        before = old.budget if old is not None else None
+        earlier = before.limits if before is not None and before.period is budget.period else ()
+        consequence = f"New usage will {_effect(quota)}"
+        if quota.action is Action.DENY and budget.when_spent is WhenSpent.EVICT:
+            consequence += ", and running pods may be evicted"
+        for limit in budget.limits:
+            if not _is_tightened(limit, earlier):
+                continue
+            alone = replace(budget, limits=(limit,))
+            overruns = [
+                _Overrun(
+                    use.spent,
+                    usage.namespace,
+                    replace(use, currency=self._currency).amounts(" of "),
+                )
+                for usage in usages
+                for use in budget_uses(granted_budget(alone, usage.grants), usage.spending)
+                if use.is_exhausted
+            ]
+            if overruns:
+                problem = f"spec.budget.metrics: the budget for {limit.shown} is already spent"
+                yield _Finding(problem, overruns, consequence)
+
+    async def _may_read_usage(self, attributes: Attributes) -> bool:
+        usage = f"{QUOTA.plural}/{SUBRESOURCE}"
+        return await self._rights.may(
+            attributes.user, "get", QUOTA.group, usage, attributes.namespace, attributes.name
+        )
+
+
+def _exceeded_limits(
+    quota: QuotaView, old: QuotaView | None, usages: Sequence[LimitedUsage]
+) -> Iterator[_Finding]:
+    for limit in quota.limits:
+        is_tightened = _is_tightened(limit, old.limits if old is not None else ())
+        overruns = []
+        for usage in usages:
+            used = usage.spending.used.get(limit.metric, 0)
+            if used <= limit.nanos or not (is_tightened or limit.metric in usage.joining):
+                continue
+            (granted,) = granted_limits((limit,), usage.grants)
+            if used > granted.nanos:
+                amounts = (
+                    shown_amount(limit.metric, n, limit.format) for n in (used, granted.nanos)
+                )
+                overruns.append(_Overrun(used, usage.namespace, " of ".join(amounts)))
+        if overruns:
+            problem = f"spec.metrics: the limit for {limit.shown} is already exceeded"
+            consequence = f"Nothing is stopped, but new usage will {_effect(quota)}"
+            yield _Finding(problem, overruns, consequence)
+
+
+def _is_tightened(limit: QuotaLimit, earlier: Sequence[QuotaLimit]) -> bool:
+    return not any(old.metric == limit.metric and old.nanos <= limit.nanos for old in earlier)
+
+
+def _effect(quota: QuotaView) -> str:
+    return "get a warning" if quota.action is Action.WARN else "be refused"
+
+
+def _warning(finding: _Finding, *, may_name: bool) -> str:
+    overruns = sorted(finding.overruns, key=lambda overrun: (-overrun.nanos, overrun.namespace))
+    highest = overruns[0]
+    if not highest.namespace:
+        where = f"({highest.text})"
+    elif may_name:
+        named = overruns[:_MAX_NAMED_NAMESPACES]
+        where = "in " + ", ".join(f"{overrun.namespace} ({overrun.text})" for overrun in named)
+        if others := len(overruns) - len(named):
+            where += f" and {others} more"
+    elif len(overruns) == 1:
+        where = f"in one namespace ({highest.text})"
+    else:
+        where = f"in {len(overruns)} namespaces (up to {highest.text})"
+    return f"{finding.problem} {where}. {finding.consequence}"

@@ -1,0 +1,100 @@
+"""Reads and prints the recorded refusals, for `kubectl quota refusals`."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import date, datetime, timedelta
+from typing import Final
+
+from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.refusal import KEPT_DAYS
+from apis.meta.table import age
+from quotaapi.console.calls import ConsoleError
+from quotaapi.console.names import metric_word
+from quotaapi.console.periods import DayRange
+from quotaapi.console.plugin.scope import Choice
+from quotaapi.console.plugin.session import Session
+from quotaapi.console.plugin.view import GAP, Row, View, note
+from quotaapi.console.refusals import (
+    OTHER_WORKLOADS,
+    Refusal,
+    RefusalQuery,
+    read_refusals,
+    read_refusals_of_own_quotas,
+)
+
+_RANKED: Final = ("namespace", "workload", "action", "count", "metric", "last", "quota")
+"""The columns from the most important to the least."""
+
+_MIN_WORKLOAD_WIDTH: Final = 20
+
+
+async def read(session: Session, only: Choice, days: int | None) -> list[Refusal]:
+    """Returns the refusals of the chosen quota, or else those in the session's namespace or in all. Raises KubeError.
+
+    `days` includes today. If it is None, the server chooses.
+    """
+    if only is not None and not isinstance(only, tuple):
+        raise ConsoleError("refusals has no -l. Choose one quota with --quota NAMESPACE/NAME.")
+    period = None if days is None else _last_days(session.clock().date(), days)
+    query = RefusalQuery(period, only)
+    if session.namespace and not only:
+        own = await read_refusals(session, replace(query, namespace=session.namespace))
+        # A namespace that only holds quotas has no refusals of its own.
+        return own or await read_refusals_of_own_quotas(session, query)
+    return await read_refusals(session, query)
+
+
+def _last_days(today: date, days: int) -> DayRange:
+    return DayRange(today - timedelta(min(days, KEPT_DAYS + 1) - 1), today)
+
+
+def print_refusals(view: View, refusals: Sequence[Refusal], now: datetime, namespace: str) -> None:
+    """Prints one row for each workload and day. The column of namespaces is left out if all are in `namespace`."""
+    names_namespaces = any(refusal.namespace != namespace for refusal in refusals)
+    rows = [
+        ({"namespace": refusal.namespace} if names_namespaces else {})
+        | dict(_row(view, refusal, now))
+        for refusal in refusals
+    ]
+    if view.is_terminal:
+        _shorten_workloads(rows, view.width)
+    view.narrowed(rows, keep=1, ranked=[name for name in _RANKED if name in rows[0]])
+    if view.is_terminal and any(refusal.action is Action.WARN for refusal in refusals):
+        note("Warn: these requests were admitted with a warning. Deny would refuse them.")
+
+
+def _shorten_workloads(rows: Sequence[dict[str, str]], terminal_width: int) -> None:
+    """Cuts long workloads to the remaining width. Tenants choose these names, and one must not push other columns out."""
+    others = (name for name in rows[0] if name != "workload")
+    taken = sum(max(len(name), *(len(row[name]) for row in rows)) + GAP for name in others)
+    width = max(terminal_width - taken, _MIN_WORKLOAD_WIDTH)
+    for row in rows:
+        if len(row["workload"]) > width:
+            row["workload"] = row["workload"][: width - 1] + "…"
+
+
+def _row(view: View, refusal: Refusal, now: datetime) -> Row:
+    quotas = [cause.quota for cause in refusal.exceeded]
+    metrics = [
+        metric_word(cause.metric) + ("(budget)" if cause.is_budget else "")
+        for cause in refusal.exceeded
+    ]
+    if view.is_terminal:
+        quotas = [quota.rpartition("/")[2] for quota in quotas]
+        metrics = [metric.removeprefix("requests.") for metric in metrics]
+    return {
+        "workload": refusal.workload or OTHER_WORKLOADS,
+        "quota": _listed(view, quotas),
+        "metric": _listed(view, metrics),
+        "action": refusal.action.value,
+        "count": str(refusal.count),
+        "last": age(refusal.body["lastTime"], now),
+    }
+
+
+def _listed(view: View, names: Sequence[str]) -> str:
+    """Joins the names with commas. A terminal gets only the first, and the number of the others."""
+    first, *others = dict.fromkeys(name or "-" for name in names)
+    if view.is_terminal and others:
+        return f"{first}+{len(others)}"
+    return ",".join((first, *others))

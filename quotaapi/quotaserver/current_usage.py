@@ -1,0 +1,112 @@
+"""Finds the usage that a quota's limits would apply to, before the quota is stored."""
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from admission.plugins.lookups import LimitedUsage, MeteredClusters
+from admission.quota.charge_targets import usage_key, usage_name
+from admission.quota.history import account_of
+from admission.quota.spending import millis_of
+from admission.quota.spending_ledgers import total_spending
+from admission.quota.usage import Usage, add, decode
+from admission.quota.view_cache import ViewCache
+from admission.quota.views import QuotaView, quota_view
+from apis.garden.storage_keys import (
+    idle_spending_key,
+    namespace_ledger_key,
+    namespace_of_ledger,
+    object_key,
+)
+from apis.garden.v1beta1.quota import QUOTA, selector_of
+from apis.garden.v1beta1.quotausage import QUOTA_USAGE
+from apis.meta.storage.record import NO_HEADER, Header
+from apis.meta.storage.transactor import Transactor
+from apis.meta.values import Object
+from quotaapi.quotaserver.computed.ledger_indexes import IDLE_BY_USAGE, selected_ledgers
+from quotaapi.quotaserver.lookups import CacheReferenceIndex
+from storage.interface import Reader
+
+
+@dataclass(frozen=True, slots=True)
+class CurrentUsageReader:
+    """Implements `admission.plugins.lookups.CurrentUsage` with the records that this replica knows. It never asks etcd."""
+
+    reader: Reader
+    transactor: Transactor
+    clusters: MeteredClusters
+    views: ViewCache
+    clock: Callable[[], datetime]
+
+    async def under(self, obj: Object, old: Object | None) -> Sequence[LimitedUsage]:
+        await CacheReferenceIndex(self.reader).catch_up()
+        metadata = obj["metadata"]
+        quota = quota_view(object_key(QUOTA.plural, metadata["namespace"], metadata["name"]), obj)
+        if not quota.selects:
+            namespaces = [""] if quota.scope.has_total else self._bound_namespaces(quota)
+            return [self._usage(quota, namespace) for namespace in namespaces]
+        # Every namespace's ledger sums all of its charges, also for a quota that doesn't select it yet.
+        selected = await self._selected(quota, obj)
+        charges = {
+            name: decode(self._header(namespace_ledger_key(name)).charge) for name in selected
+        }
+        kept = selected
+        if selector_of(obj) != selector_of(old):
+            kept = () if old is None else await self._selected(quota, old)
+        joining = {name: used for name, used in charges.items() if name not in kept}
+        if quota.scope.has_total:
+            return [self._usage(quota, "", _sum(charges), _sum(joining))]
+        return [
+            self._usage(quota, name, used, joining.get(name, ())) for name, used in charges.items()
+        ]
+
+    async def _selected(self, quota: QuotaView, obj: Object) -> Collection[str]:
+        """Returns the namespaces that a version of a quota selects: by their labels or, if those are unknown, by their ledgers."""
+        if (by_labels := await self.clusters.selected_by(obj)) is not None:
+            return by_labels.keys()
+        ledgers = selected_ledgers(self.reader, self.views, quota)
+        return {namespace_of_ledger(ledger.key) for ledger in ledgers}
+
+    def _bound_namespaces(self, quota: QuotaView) -> Collection[str]:
+        """Returns the namespaces that use a quota with bindings, or that have spent of its budget."""
+        usages = self.reader.by_index(
+            QUOTA_USAGE.plural, "quota", f"{quota.namespace}/{quota.name}"
+        )
+        idle = self.reader.by_hidden_index(IDLE_BY_USAGE, usage_name(quota.namespace, quota.name))
+        return {account_of(record.key).partition("/")[0] for record in (*usages, *idle)}
+
+    def _usage(
+        self,
+        quota: QuotaView,
+        namespace: str,
+        used: Usage | None = None,
+        joining: Collection[str] = (),
+    ) -> LimitedUsage:
+        """Returns the ledger of a namespace, or the total if `namespace` is empty. `used` replaces the stored usage."""
+        if namespace:
+            key = usage_key(namespace, quota.namespace, quota.name)
+            header = self._header(key, idle_spending_key(key))
+        else:
+            header = self._header(quota.key)
+        now_millis = millis_of(self.clock())
+        stored = total_spending(header, quota.uid, now_millis)
+        spending = stored.advanced(now_millis).for_quota(quota.uid)
+        grants = header.grants if stored.uid == quota.uid else None
+        return LimitedUsage(
+            namespace, spending if used is None else spending.with_used(used), grants or {}, joining
+        )
+
+    def _header(self, *keys: str) -> Header:
+        """Returns the header of the first of the records that exists."""
+        for key in keys:
+            known = self.transactor.known(key)
+            if known is not None and known.record is not None:
+                return known.record.header
+        return NO_HEADER
+
+
+def _sum(charges: Mapping[str, Usage]) -> Usage:
+    total: Usage = {}
+    for used in charges.values():
+        add(total, used)
+    return total

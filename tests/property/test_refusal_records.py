@@ -1,0 +1,54 @@
+"""However replicas divide the requests of a day, the stored record counts them all and stays bounded."""
+
+from collections import Counter
+from datetime import UTC, datetime
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from admission.quota.refusal_records import (
+    MAX_REMAINDER_ROWS,
+    DayRefusals,
+    QuotaIdentity,
+    RecordedCause,
+    Subject,
+    Tally,
+)
+from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.refusal import MAX_WORKLOAD_ROWS
+from apis.meta.storage.record import Record
+
+NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
+
+
+def a_subject(action: Action, quota: int, workload: int) -> Subject:
+    lineage = (QuotaIdentity("platform/all", "0"), QuotaIdentity(f"leads/team-{quota}", "1"))
+    return Subject(
+        action, "uid", (RecordedCause(lineage, "cpu", "QuotaExceeded"),), f"Job/{workload}"
+    )
+
+
+SUBJECTS = st.builds(a_subject, st.sampled_from(Action), st.integers(0, 15), st.integers(0, 5))
+
+
+@given(st.lists(st.lists(SUBJECTS, min_size=15, max_size=50), max_size=4))
+def test_a_record_counts_every_request_in_a_bounded_number_of_rows(
+    rounds: list[list[Subject]],
+) -> None:
+    record = None
+    for subjects in rounds:
+        pending = DayRefusals()
+        for subject in subjects:
+            pending.add(subject, Tally(1, NOON))
+        merged = DayRefusals.of_record(record)
+        merged.merge(pending)
+        record = Record("~refusals/2026-01-01/vision", 1, 0, merged.encode())
+        assert DayRefusals.of_record(record).rows == merged.rows
+
+    rows = DayRefusals.of_record(record).rows
+    counted = Counter[Action]()
+    for subject, tally in rows.items():
+        counted[subject.action] += tally.requests
+    assert counted == Counter(subject.action for subjects in rounds for subject in subjects)
+    assert sum(bool(subject.workload) for subject in rows) <= MAX_WORKLOAD_ROWS
+    assert sum(not subject.workload for subject in rows) <= MAX_REMAINDER_ROWS + len(Action)
