@@ -203,7 +203,7 @@ def _of_eviction(
     if declared_when_spent(quota) is not WhenSpent.EVICT:
         return
     if (pods := metering.meters.get(PODS)) is None:
-        message = "a spent budget evicts nothing without the Meter pods: create it"
+        message = "a spent budget cannot evict pods without the Meter pods: create that Meter"
         yield Verdict("False", "NoMeter", message)
         return
     if pods not in charging:
@@ -211,8 +211,8 @@ def _of_eviction(
         yield from _of_namespaces(pods, namespaces) if pods.uses_selector else ()
     if not pods.may_evict:
         message = (
-            "a spent budget refuses new pods but evicts none, because the meter lacks the right: "
-            "set the Helm chart's value meter.evict to true"
+            "a spent budget refuses new pods but does not evict running ones, because the meter "
+            "lacks permission: set the Helm chart's value meter.evict to true"
         )
         yield Verdict("False", "CannotEvict", message)
 

@@ -41,16 +41,18 @@ class EvictionRights:
         evicts = declared_when_spent(quota) is WhenSpent.EVICT
         if evicts and not await self._may_evict(attributes, *own):
             raise attributes.forbidden(
-                f"User {user} cannot write a quota with spec.budget.whenSpent: Evict: this needs the verb "
-                f"{EVICT} on the quota. Ask an administrator to make the change, or set whenSpent to Refuse"
+                f"User {user} cannot create or update a quota with spec.budget.whenSpent: Evict: "
+                f"this requires the {EVICT} verb on the quota. Ask an administrator to make the "
+                "change, or set whenSpent to Refuse"
             )
         if selector_of(quota) == selector_of(attributes.old):
             return
         async for descendant in self._evicting_descendants(*own):
             if not await self._may_evict(attributes, descendant.namespace, descendant.name):
                 raise attributes.forbidden(
-                    f"User {user} cannot set spec.namespaceSelector: it also applies to a descendant with "
-                    f"whenSpent: Evict, so this needs the verb {EVICT} on that quota. Ask an administrator to make the change"
+                    f"User {user} cannot set spec.namespaceSelector: it also applies to a "
+                    f"descendant with whenSpent: Evict, so this requires the {EVICT} verb on that "
+                    "quota. Ask an administrator to make the change"
                 )
 
     async def _may_evict(self, attributes: Attributes, namespace: str, name: str) -> bool:

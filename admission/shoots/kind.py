@@ -83,7 +83,7 @@ class ShootKind:
             raise attributes.invalid(object_not_found(path, "CloudProfile", name))
         shrinks = old is not None and is_reduction(shoot, old)
         if is_terminating(old) and not shrinks:
-            raise attributes.forbidden("it is being deleted, so it can shrink but not grow")
+            raise attributes.forbidden("it is being deleted, so its usage cannot increase")
         must_fit: Usage = {}
         try:
             priced = charge(shoot, profile, prices)

@@ -30,7 +30,7 @@ REQUIRED_PLUGINS: Final[Mapping[str, str]] = {
     "ChildQuotas": "without it, department admins could create any number of child quotas",
     "ClaimOwners": "without it, a meter would keep recreating the claims that the server releases",
     "ClaimRights": "without it, users could release the quota of objects that still exist in a cluster",
-    "EvictionRights": "anyone who may write a quota could get pods evicted",
+    "EvictionRights": "without it, anyone who can edit a quota could have pods evicted",
     "ExpirationAnnotation": "without it, clusters would live longer than their quotas allow",
     "NamespaceSelectors": "without it, any quota owner could block any namespace",
     "QuotaAdmission": "it stores every object together with its usage",

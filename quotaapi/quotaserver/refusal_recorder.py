@@ -56,13 +56,15 @@ _KINDS: Final = {
 
 _REFUSALS = metrics.sampled(
     "quotaapi_quota_refusals_total",
-    "API requests that exceeded a limit or a budget of a quota, without dry runs. `action` is `Deny` if they were "
-    "refused, and `Warn` if they were admitted with a warning. Each replica counts its own: use `sum by`.",
+    "Number of API requests that exceeded a limit or a budget of a quota, excluding dry runs. "
+    "`action` is `Deny` if they were refused, and `Warn` if they were admitted with a warning. "
+    "Each replica counts its own, so aggregate with `sum by`.",
     ("quota_namespace", "quota", "action"),
 )
 _DROPPED = metrics.counter(
     "quotaapi_refusals_dropped_total",
-    "Refusals that may be missing from the resource `refusals`, because they could not be stored.",
+    "Number of refusals that may be missing from the resource `refusals`, because they could not "
+    "be stored.",
 )
 
 

@@ -75,7 +75,7 @@ def test_the_documented_upgrade_and_a_change_of_members_keep_the_store(cluster) 
 @pytest.mark.usefixtures("installed")
 def test_the_value_that_the_refusal_names_confirms_one_move(cluster: RealCluster) -> None:
     move = f"{UPGRADE} --set etcd.servers={{https://c:2379}}"
-    confirmation = run(cluster, move).partition("confirm it with ")[2].splitlines()[0]
+    confirmation = run(cluster, move).partition("confirm the change with ")[2].splitlines()[0]
 
     assert run(cluster, f"{move} {confirmation}") == ""
     assert deployed(cluster)[1] == ["--etcd-servers=https://c:2379", "--etcd-prefix=/mine"]

@@ -178,9 +178,9 @@ async def test_each_contact_is_told_about_its_own_quota(tmp_path: Path) -> None:
                 "vision@example.com" in inbox.texts
                 and all(
                     words in inbox.texts.get("#quota-speech", "")
-                    for words in ("used up", "waiting")
+                    for words in ("has been reached", "waiting")
                 )
-                and "can be exceeded" in inbox.texts.get("unmetered@example.com", "")
+                and "is not being enforced" in inbox.texts.get("unmetered@example.com", "")
                 and {"unmetered", *hostile} <= set(inbox.texts.get("operators", "").split())
             )
 

@@ -65,9 +65,10 @@ def budget_amounts(doc: str) -> MapOf:
 
 
 BUDGET: Final = Struct(
-    doc="How much may be spent over time. Pods and other metered objects spend while they run; other claims and "
-    "Shoots spend what they are charged. A spent budget refuses new usage of its metric. Whatever is already running "
-    "keeps spending, so the budget can be overdrawn. `whenSpent` can stop that.",
+    doc="The maximum spending over a period of time. Pods and other metered objects spend while "
+    "they run; other claims and Shoots spend for as long as they exist. A spent budget refuses "
+    "new usage of its metric. Whatever is already running keeps spending, so the budget can be "
+    "overdrawn. `whenSpent` can stop that.",
     fields={
         "metrics": budget_amounts("The maximum spending in one period, by metric."),
         "period": String(
@@ -78,11 +79,12 @@ BUDGET: Final = Struct(
             default=Period.MONTH.value,
         ),
         "whenSpent": String(
-            doc="`Refuse`: a spent budget only refuses growth. `Expire`: the clusters that are charged its "
-            "metric also get an expiration, a day later (`--lifetime-grace`), which is withdrawn if the budget "
-            "renews or is raised in time. `Evict`: the running pods that spend its metric get a notice, and are "
-            f"evicted after `gracePeriod`. To write a quota with `Evict`, you need the verb `{EVICT}` on it, and each "
-            "metric of the budget needs a limit. Volumes and other objects are never removed.",
+            doc="What happens when the budget is spent. `Refuse` only refuses new usage. `Evict` "
+            "also gives notice to the running pods that spend the metric, and evicts them after "
+            f"`gracePeriod`. To create or update a quota with `Evict`, you need the `{EVICT}` "
+            "verb on it, and each metric of the budget needs a limit. `Expire` schedules the "
+            "Shoots that use the metric for deletion a day later (`--lifetime-grace`), unless the "
+            "budget renews or is raised by then. Volumes and other objects are never removed.",
             enum=tuple(action.value for action in WhenSpent),
             default=WhenSpent.REFUSE.value,
         ),

@@ -86,7 +86,8 @@ _CLUSTER = Struct(
             "`Ready` is True if the webhook is active and all existing objects have been counted."
         ),
         "mayEvict": Boolean(
-            doc="True for the Meter `pods` if the meter has the rights that `whenSpent: Evict` needs."
+            doc="True for the Meter `pods` if the meter has the permissions that `whenSpent: "
+            "Evict` needs."
         ),
         "objects": Integer(doc="The number of objects that are metered.", minimum=0),
         "unpricedObjects": Integer(doc="The number of objects that cannot be priced.", minimum=0),

@@ -49,7 +49,7 @@ PARAMETERS: Final = {
 
 _CAUSE = {
     "quota": String(doc="The quota that was exceeded, as `NAMESPACE/NAME`."),
-    "metric": String(doc="The metric, as the quota spells it. Empty in the remainder."),
+    "metric": String(doc="The metric, as it is written in the quota. Empty in the remainder."),
     "reason": String(
         doc=f"`{QUOTA_EXCEEDED}` for a limit, and `{BUDGET_SPENT}` or `{BUDGET_TOO_SMALL}` for a budget. "
         "Empty in the remainder."
@@ -96,7 +96,10 @@ REFUSAL: Final = Resource(
         Column("Action", text_cell("action"), description="Deny, or Warn if it was admitted."),
         Column("Count", text_cell("count"), type="integer", description="The number of requests."),
         Column(
-            "Last Seen", text_cell("lastTime"), type="date", description="Time since the latest."
+            "Last Seen",
+            text_cell("lastTime"),
+            type="date",
+            description="Time since the latest refusal.",
         ),
     ),
     verbs=("list",),

@@ -166,7 +166,7 @@ def _object_grouping(given: Query) -> ObjectGrouping | None:
         expected = "omitted if a quota is given. Use groupBy in the quota's usage report instead"
         raise invalid("objectsBy", by, expected)
     if query.first(given, "label"):
-        raise invalid("objectsBy", by, "absent if a label is given")
+        raise invalid("objectsBy", by, "omitted if a label is given")
     if (limit := query.integer(given, "maxGroups") or MAX_GROUPS) < 0:
         raise invalid("maxGroups", str(limit), "positive")
     sort_by = query.first(given, "sortBy")
@@ -182,9 +182,9 @@ def _proposed_prices(given: Query) -> ProposedPrices | None:
     if dns1123_subdomain(meter):
         raise invalid("meter", meter, "the name of the Meter that the prices are for, such as pods")
     if quota := query.first(given, "quota"):
-        raise invalid("quota", quota, "absent if prices are given")
+        raise invalid("quota", quota, "omitted if prices are given")
     if label := query.first(given, "label"):
-        raise invalid("label", label, "absent if prices are given")
+        raise invalid("label", label, "omitted if prices are given")
     try:
         spec = {"prices": codec.decode_json(text.encode()).value}
     except codec.DecodeError:

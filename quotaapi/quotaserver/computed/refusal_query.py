@@ -53,7 +53,7 @@ def refusal_query(given: Query, now: datetime, continue_token: str = "") -> Refu
     if continue_token:
         following = parsed_date(continue_token)
         if following is None or following > last:
-            raise invalid("continue", continue_token, "the token of the previous page")
+            raise invalid("continue", continue_token, "the token from the previous page")
         last = following
     group_by = query.first(given, "groupBy")
     if group_by not in ("", BY_NAMESPACE, BY_QUOTA):

@@ -34,7 +34,9 @@ class RefusalRest(ComputedRest):
         refuse_unknown(query.parameters, PARAMETERS)
         asked = refusal_query(query.parameters, self._clock(), query.continue_token)
         if namespace and asked.namespace not in ("", namespace):
-            raise invalid("namespace", asked.namespace, "the namespace of the request, or absent")
+            raise invalid(
+                "namespace", asked.namespace, "the same as the namespace in the URL, or omitted"
+            )
         try:
             version = await self._reader.current_version()
             # Tools look for a label in every kind. A Refusal has no labels, so there is no need to read any.

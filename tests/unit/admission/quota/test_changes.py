@@ -178,7 +178,7 @@ def test_a_terminating_shoot_cannot_grow_even_within_its_quotas(simulator: Quota
     simulator.put(a_shoot(machines=1))
     simulator.put(terminating(1))
 
-    with pytest.raises(StatusError, match="is being deleted, so it can shrink but not grow"):
+    with pytest.raises(StatusError, match="is being deleted, so its usage cannot increase"):
         simulator.put(terminating(2))
     assert simulator.get(PROJECT_USAGE)["status"]["used"] == {"cpu": "2"}
 
