@@ -41,7 +41,7 @@ class EvictionRights:
         evicts = declared_when_spent(quota) is WhenSpent.EVICT
         if evicts and not await self._may_evict(attributes, *own):
             raise attributes.forbidden(
-                f"User {user} cannot create or update a quota with spec.budget.whenSpent: Evict: "
+                f"User {user} cannot create or change a quota with spec.budget.whenSpent: Evict: "
                 f"this requires the {EVICT} verb on the quota. Ask an administrator to make the "
                 "change, or set whenSpent to Refuse"
             )
