@@ -20,6 +20,8 @@ _COMMANDS = {
     "verify": "check that the recorded usage is correct at every revision in etcd's history",
     "backup": "save a snapshot of etcd to a file",
     "restore": "create a data directory from a backup",
+    "export": "write all data to a portable file",
+    "import": "load an exported file into an empty store",
     "register": "register this server with a cluster",
     "unregister": "remove the registration from the cluster",
     "version": "print the version",
@@ -33,6 +35,8 @@ _MODULES = {
     "verify": "verify.command",
     "backup": "backup",
     "restore": "backup",
+    "export": "transfer.command",
+    "import": "transfer.command",
     "register": "register.command",
     "unregister": "register.command",
 }

@@ -53,6 +53,14 @@ def add_etcd_flags(parser: argparse.ArgumentParser) -> None:
     add("--etcd-keyfile", metavar="FILE", default="", help="private key of --etcd-certfile (PEM)")
 
 
+def add_prefix_flag(parser: argparse.ArgumentParser) -> None:
+    """Adds `--etcd-prefix`, for commands that read or write the server's own keys."""
+    parser.add_argument(
+        "--etcd-prefix", metavar="PREFIX", default="/registry",
+        help="the server's --etcd-prefix (default /registry)",
+    )  # fmt: skip
+
+
 def check_etcd_flags(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
     """Exits if the options do not fit together."""
     if bool(options.etcd_certfile) != bool(options.etcd_keyfile):
@@ -60,10 +68,13 @@ def check_etcd_flags(parser: argparse.ArgumentParser, options: argparse.Namespac
 
 
 @asynccontextmanager
-async def etcd_client(options: argparse.Namespace) -> AsyncIterator[Client]:
+async def etcd_client(
+    options: argparse.Namespace, *, may_create: bool = False
+) -> AsyncIterator[Client]:
     """Yields a client of the etcd that the options name. Raises EmbeddedEtcdError or OSError.
 
-    An embedded etcd is started for the block if no server runs it.
+    An embedded etcd is started for the block if no server runs it. With `may_create`, its data directory
+    is created if it is missing.
     """
     directory = (options.data_dir / "etcd").absolute()
     tls = None
@@ -75,7 +86,7 @@ async def etcd_client(options: argparse.Namespace) -> AsyncIterator[Client]:
                 tls = tls_context(ca_file=ca, cert_file=cert, key_file=key)
         elif running := running_endpoint(directory):
             endpoints = [running]
-        elif (data_directory(directory) / "member").is_dir():
+        elif may_create or (data_directory(directory) / "member").is_dir():
             etcd = EmbeddedEtcd(directory)
             await etcd.start()
             at_exit.push_async_callback(etcd.stop)

@@ -6,7 +6,8 @@ import os
 import secrets
 import shutil
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import IO
 
@@ -28,21 +29,30 @@ async def save(client: Client, path: Path) -> int:
     The snapshot is consistent, and etcd keeps serving. The file appears once it is complete. Raises
     SnapshotError, Unavailable and OSError.
     """
+    with complete_file(path) as file:
+        async with client.stream("/maintenance/snapshot", b"{}") as stream:
+            await _receive(stream, file)
+        return file.tell()
+
+
+@contextmanager
+def complete_file(path: Path) -> Iterator[IO[bytes]]:
+    """Yields a new file that only this user can read. It replaces `path` only if the block ends without an error.
+
+    Raises SnapshotError if the directory doesn't exist, and OSError.
+    """
     if not path.parent.is_dir():
         raise SnapshotError(f"there is no directory {path.parent}; create it first")
     # The name is unique, so that a concurrent backup cannot publish this one's unfinished file.
     partial = path.with_name(f"{path.name}.{secrets.token_hex(4)}.partial")
     try:
         with _create(partial) as file:
-            async with client.stream("/maintenance/snapshot", b"{}") as stream:
-                await _receive(stream, file)
+            yield file
             file.flush()
             os.fsync(file.fileno())
-            size = file.tell()
         partial.rename(path)
     finally:
         partial.unlink(missing_ok=True)
-    return size
 
 
 def _create(path: Path) -> IO[bytes]:

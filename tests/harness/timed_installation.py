@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from uuid import uuid4
+from uuid import NAMESPACE_DNS, uuid4, uuid5
 
 import aiohttp
 
@@ -43,15 +43,23 @@ class TimedInstallation:
 
 @asynccontextmanager
 async def timed_installation(
-    directory: Path, etcd_url: str, programs: Sequence[Sequence[str]]
+    directory: Path,
+    etcd_url: str,
+    programs: Sequence[Sequence[str]],
+    namespaces: Mapping[str, Mapping[str, str]] | None = None,
 ) -> AsyncIterator[TimedInstallation]:
-    """Runs one server for each of the `programs`, which come from `SetClock.program`."""
+    """Runs one server for each of the `programs`, which come from `SetClock.program`.
+
+    `namespaces` has the labels of those namespaces that exist from the start. Their uids are the same in every run.
+    """
     authorities = Authorities(directory)
     administrator = authorities.users.client("ada", "system:masters")
     async with AsyncExitStack() as stack:
         cluster = stack.enter_context(Cluster(authorities.kube))
         cluster.set_config(**authorities.config())
         cluster.add_namespace(QUOTA_NAMESPACE)
+        for name, labels in (namespaces or {}).items():
+            cluster.add_namespace(name, labels=labels, uid=str(uuid5(NAMESPACE_DNS, name)))
         cluster.secrets.add((QUOTA_NAMESPACE, "account"))
         servers = []
         apis = []

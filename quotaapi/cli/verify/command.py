@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 
 from apis.meta.encoding.codec import encode
 from apis.meta.storage.transaction import Unavailable
-from quotaapi.cli.etcd_flags import add_etcd_flags, check_etcd_flags, etcd_client
+from quotaapi.cli.etcd_flags import add_etcd_flags, add_prefix_flag, check_etcd_flags, etcd_client
 from quotaapi.cli.parser import CommandParser, non_negative
 from quotaapi.cli.verify.checkpoint import (
     load_checkpoint,
@@ -42,11 +42,8 @@ def run(arguments: Sequence[str]) -> int:
 def _parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = CommandParser("quotaapi verify", description=DESCRIPTION)
     add_etcd_flags(parser)
+    add_prefix_flag(parser)
     add = parser.add_argument
-    add(
-        "--etcd-prefix", metavar="PREFIX", default="/registry",
-        help="the server's --etcd-prefix (default /registry)",
-    )  # fmt: skip
     start = parser.add_mutually_exclusive_group()
     start.add_argument(
         "--from-revision", type=non_negative, metavar="N", default=0,
@@ -77,20 +74,14 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
 
 
 async def _run(options: argparse.Namespace) -> int:
-    now = datetime.now(UTC)
-    verifier = Verifier(growth=options.growth, now_seconds=int(now.timestamp()))
-    violations: list[LedgerViolation] = []
-
-    def report(violation: LedgerViolation) -> None:
-        if len(violations) < SHOWN_VIOLATIONS:
-            violations.append(violation)
-
     try:
         async with etcd_client(options) as client:
             store = EtcdStore(client, prefix=options.etcd_prefix)
             first = await load_checkpoint(store) if options.continued else options.from_revision
             wanted = RevisionRange(first, options.to_revision)
-            span = await verify(store, wanted, verifier, report, with_history=options.history)
+            span, verifier, violations = await _verify(
+                store, wanted, growth=options.growth, with_history=options.history
+            )
             if options.continued:
                 await save_checkpoint(store, span.last)
     except (Unreadable, EmbeddedEtcdError, StorageError, Unavailable, OSError) as error:
@@ -99,6 +90,33 @@ async def _run(options: argparse.Namespace) -> int:
         return 2
     _print(span, verifier, violations, as_json=options.json)
     return 1 if violations else 0
+
+
+async def verify_whole_store(store: EtcdStore, revision: int) -> int:
+    """Verifies one revision including the history of the bill, prints the result, and returns the exit code.
+
+    Raises Unreadable, StorageError and Unavailable.
+    """
+    wanted = RevisionRange(revision, revision)
+    span, verifier, violations = await _verify(store, wanted, growth=False, with_history=True)
+    _print(span, verifier, violations, as_json=False)
+    return 1 if violations else 0
+
+
+async def _verify(
+    store: EtcdStore, wanted: RevisionRange, *, growth: bool, with_history: bool
+) -> tuple[RevisionRange, Verifier, list[LedgerViolation]]:
+    """Returns the revisions that were checked, the verifier with its statistics, and the first violations."""
+    now = datetime.now(UTC)
+    verifier = Verifier(growth=growth, now_seconds=int(now.timestamp()))
+    violations: list[LedgerViolation] = []
+
+    def report(violation: LedgerViolation) -> None:
+        if len(violations) < SHOWN_VIOLATIONS:
+            violations.append(violation)
+
+    span = await verify(store, wanted, verifier, report, with_history=with_history)
+    return span, verifier, violations
 
 
 def _print(

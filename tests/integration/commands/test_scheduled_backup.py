@@ -10,10 +10,9 @@ from typing import Any
 import pytest
 
 from quotaapi.__main__ import main
-from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot
+from tests.builders import a_profile
 from tests.documented import example
 from tests.etcd_process import BINARIES, EtcdProcess
-from tests.harness.api import Api
 from tests.harness.chart import rendered
 from tests.harness.ports import reserved_port
 from tests.harness.server import ServerProcess
@@ -107,31 +106,3 @@ def test_the_job_saves_an_external_etcd_and_only_then_deletes_old_backups(tmp_pa
     *kept, saved = sorted(backups.iterdir())
     assert [file.name for file in kept] == [names[0], names[-1]]
     assert main(["restore", str(saved), "--data-dir", str(tmp_path / "restored")]) == 0
-
-
-@pytest.mark.skipif(shutil.which("kubectl") is None, reason="there is no kubectl")
-async def test_exported_objects_can_be_moved_if_their_grants_are_given_again(tmp_path) -> None:
-    def kubectl(server: ServerProcess, command: str) -> "subprocess.CompletedProcess[str]":
-        config = str(server.data_dir / "admin.kubeconfig")
-        return shell(command, tmp_path, KUBECONFIG=config, HOME=str(tmp_path))
-
-    async def grant(server: ServerProcess) -> None:
-        async with server.client() as session:
-            path = "namespaces/garden-dev/quotarequests/request/approval"
-            assert (await Api(session).request("PATCH", path, {"decision": "Grant"})).status == 200
-
-    with ServerProcess(tmp_path / "old") as old:
-        async with old.client() as session:
-            quota = a_quota(scope="project", metrics={"cpu": "1"})
-            request = a_request(metrics={"cpu": "1"})
-            await Api(session).have(a_profile(), quota, a_binding(quotas=["quota"]), request)
-            await grant(old)
-            await Api(session).have(a_shoot())
-        assert kubectl(old, example(GUIDE, "export")).stderr == ""
-
-    with ServerProcess(tmp_path / "new") as new:
-        first = kubectl(new, "kubectl create -f first.yaml")
-        assert first.returncode == 0, first.stderr
-        assert "exceeded quota" in kubectl(new, "kubectl create -f shoots.yaml").stderr
-        await grant(new)
-        assert kubectl(new, "kubectl create -f shoots.yaml").returncode == 0

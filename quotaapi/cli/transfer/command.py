@@ -1,0 +1,100 @@
+"""The command line of `quotaapi export` and `quotaapi import`."""
+
+import argparse
+import asyncio
+import shutil
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, nullcontext
+from pathlib import Path
+from typing import IO, Final
+
+from apis.meta.storage.transaction import TransactionError
+from quotaapi.cli.etcd_flags import add_etcd_flags, add_prefix_flag, check_etcd_flags, etcd_client
+from quotaapi.cli.parser import CommandParser
+from quotaapi.cli.transfer.export_file import InvalidExport, check_export
+from quotaapi.cli.transfer.stores import EmptyStore, export_store, import_store
+from quotaapi.cli.verify.command import verify_whole_store
+from quotaapi.cli.verify.revisions import Unreadable
+from storage.etcd.bulk_load import CannotLoad
+from storage.etcd.releases import EmbeddedEtcdError
+from storage.etcd.snapshot import SnapshotError, complete_file
+from storage.etcd.store import EtcdStore
+from storage.interface import StorageError
+
+_STANDARD_STREAM: Final = "-"
+
+_DESCRIPTIONS: Final = {
+    "export": "Write all of quotaapi's data to a file: objects, grants, spending, the history of the bill, "
+    "corrections and refusals. The export is consistent even while servers are running.",
+    "import": "Load a file from `quotaapi export` into an empty store, and verify the result. No server may be "
+    "running. If the import is interrupted, run it again. Exit codes: 0, imported and exact; 1, imported, but the "
+    "verification found violations; 2, not imported.",
+}
+_FILE_HELP: Final = {
+    "export": "the file to create or replace, or - for standard output",
+    "import": "the exported file, or - for standard input",
+}
+_FAILURES: Final = (EmbeddedEtcdError, OSError, SnapshotError, Unreadable)
+_STORE_FAILURES: Final = (CannotLoad, EmptyStore, StorageError, TransactionError)
+
+
+def run(command: str, arguments: Sequence[str]) -> int:
+    """Runs `export` or `import`, and returns the exit code."""
+    parser = CommandParser(f"quotaapi {command}", description=_DESCRIPTIONS[command])
+    parser.add_argument("file", metavar="FILE", help=_FILE_HELP[command])
+    add_etcd_flags(parser)
+    add_prefix_flag(parser)
+    options = parser.parse_args(arguments)
+    check_etcd_flags(parser, options)
+    try:
+        return asyncio.run(_export(options) if command == "export" else _import(options))
+    except InvalidExport as error:
+        problem = f"cannot import {options.file}: {error}. Nothing was changed."
+    except _STORE_FAILURES as error:
+        problem = f"cannot use {_store_name(options)}: {error}"
+    except _FAILURES as error:
+        problem = str(error)
+    print(f"quotaapi {command}: {problem}", file=sys.stderr)
+    return 2
+
+
+async def _export(options: argparse.Namespace) -> int:
+    is_stream = options.file == _STANDARD_STREAM
+    async with etcd_client(options) as client:
+        store = EtcdStore(client, prefix=options.etcd_prefix)
+        with (
+            nullcontext(sys.stdout.buffer)
+            if is_stream
+            else complete_file(Path(options.file)) as file
+        ):
+            count = await export_store(store, file)
+    print(f"exported {count:,} records", file=sys.stderr)
+    return 0
+
+
+async def _import(options: argparse.Namespace) -> int:
+    with _seekable(options.file) as file:
+        summary = check_export(file)
+        async with etcd_client(options, may_create=True) as client:
+            store = EtcdStore(client, prefix=options.etcd_prefix)
+            revision = await import_store(store, file, summary)
+            print(f"imported {summary.records:,} records into {_store_name(options)}", flush=True)
+            return await verify_whole_store(store, revision)
+
+
+@contextmanager
+def _seekable(name: str) -> Iterator[IO[bytes]]:
+    """Opens the input so that it can be read twice: once to check it, and once to import it."""
+    with nullcontext(sys.stdin.buffer) if name == _STANDARD_STREAM else open(name, "rb") as file:
+        if file.seekable():
+            yield file
+            return
+        with tempfile.TemporaryFile() as copy:
+            shutil.copyfileobj(file, copy)
+            yield copy
+
+
+def _store_name(options: argparse.Namespace) -> str:
+    return f"{options.etcd_prefix} in {options.etcd_servers or options.data_dir}"

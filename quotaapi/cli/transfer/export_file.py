@@ -1,0 +1,122 @@
+"""Writes and reads the file that `quotaapi export` creates.
+
+The file is in JSON Lines format. It has a first line, one line for each stored record in key order, and a last line:
+
+    {"kind":"QuotaapiExport","format":5}
+    {"key":"garden.sapcloud.io/quotas/platform/vision","header":{"charge":{"pods":"3"}},"value":{"apiVersion":...}}
+    {"records":1,"sha256":"9f86d0..."}
+
+`format` is the stored format that the records are in (`storage.etcd.records`). The checksum covers all preceding lines, so
+a file that was truncated or modified is detected. The file contains no time and no revision. Two exports of the same data
+are therefore identical, and can be compared with `cmp`.
+"""
+
+import hashlib
+from collections.abc import Iterator
+from typing import IO, Final, NamedTuple
+
+from apis.meta.storage.record import HEADER_FIELDS, Header, Record
+from apis.meta.values import Object
+from storage.etcd import wire
+from storage.etcd.records import FORMAT
+
+_KIND: Final = "QuotaapiExport"
+
+_MAX_LINE_BYTES: Final = 16 * 1024 * 1024
+"""Far more than etcd can store under one key. It bounds the memory that a file of another type can take."""
+
+
+class InvalidExport(Exception):
+    """The file is damaged, is not an export, or was written by a newer release."""
+
+
+class Summary(NamedTuple):
+    """The contents of a file's last line."""
+
+    records: int
+    sha256: str
+
+
+class ExportWriter:
+    """Writes an export to a binary file. Call `add` for each record in key order, and then `finish`."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self._file = file
+        self._digest = hashlib.sha256()
+        self.records = 0
+        self._write(wire.encode({"kind": _KIND, "format": FORMAT}))
+
+    def add(self, record: Record) -> None:
+        key = wire.encode(record.key)
+        header = wire.encode(record.header.to_fields())
+        self._write(b'{"key":%b,"header":%b,"value":%b}' % (key, header, record.body))
+        self.records += 1
+
+    def finish(self) -> None:
+        self._write(wire.encode(Summary(self.records, self._digest.hexdigest())._asdict()))
+        self._file.flush()
+
+    def _write(self, line: bytes) -> None:
+        self._digest.update(line + b"\n")
+        self._file.write(line + b"\n")
+
+
+def check_export(file: IO[bytes]) -> Summary:
+    """Reads a whole export from its start, and returns its summary. Raises InvalidExport."""
+    digest = hashlib.sha256()
+    lines = _lines(file)
+    _, line, first = next(lines, (1, b"", {}))
+    _check_first_line(first)
+    digest.update(line)
+    for number, line, fields in lines:
+        if "sha256" in fields:
+            summary = Summary(number - 2, digest.hexdigest())
+            if fields != summary._asdict() or next(lines, None):
+                raise InvalidExport("its checksum doesn't match, so it was modified or damaged")
+            return summary
+        _record(number, fields)
+        digest.update(line)
+    raise InvalidExport("its last line is missing, so the export or the copy didn't finish")
+
+
+def read_records(file: IO[bytes]) -> Iterator[Record]:
+    """Yields the records of an export that has passed `check_export`. Their revisions are 0."""
+    for number, _, fields in _lines(file):
+        if "key" in fields:
+            yield _record(number, fields)
+
+
+def _lines(file: IO[bytes]) -> Iterator[tuple[int, bytes, Object]]:
+    """Yields the number, the bytes and the decoded content of each line, from the start of the file."""
+    file.seek(0)
+    for number, line in enumerate(iter(lambda: file.readline(_MAX_LINE_BYTES), b""), 1):
+        try:
+            fields = wire.decode(line)
+        except ValueError:
+            fields = None
+        if not isinstance(fields, dict):
+            if number == 1:
+                return
+            raise InvalidExport(f"line {number} is damaged or incomplete")
+        yield number, line, fields
+
+
+def _check_first_line(fields: Object) -> None:
+    if fields.get("kind") != _KIND:
+        raise InvalidExport(
+            "it wasn't created by `quotaapi export`. If it is compressed, decompress it first. "
+            "If it is an etcd snapshot, use `quotaapi restore`"
+        )
+    if fields.get("format") != FORMAT:
+        raise InvalidExport(
+            f"it is in format {fields.get('format')!r}, and this release reads format {FORMAT}. "
+            "Import it with the release that exported it, or with a later one"
+        )
+
+
+def _record(number: int, fields: Object) -> Record:
+    match fields:
+        case {"key": str(key), "header": dict(header), "value": dict(value)}:
+            if key and header.keys() <= set(HEADER_FIELDS):
+                return Record(key, 0, 0, wire.encode(value), Header(**header))
+    raise InvalidExport(f"line {number} is not a valid record")

@@ -1,0 +1,122 @@
+"""Fills an empty store with records, for `quotaapi import`.
+
+The records don't fit into one etcd transaction, and a partly filled store is inconsistent: a server that started on it
+would "repair" every ledger whose objects haven't arrived yet. So the load first writes a marker whose value is
+deliberately not a record. A server that finds a value which it can't read doesn't become ready and changes nothing. The
+marker is removed only after the last record has been written.
+
+The marker contains an ID of the data. If a load is interrupted, running it again with the same data continues safely,
+because it writes the same records to the same keys.
+
+At the end, etcd's history is compacted. Otherwise a watch or a verification could read the inconsistent revisions.
+"""
+
+import secrets
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from apis.meta.storage.keys import INTERNAL
+from apis.meta.storage.record import Record
+from storage.etcd import records, wire
+from storage.etcd.store import EtcdStore
+
+MARKER: Final = INTERNAL + "import-has-not-finished"
+"""A server that refuses to start logs this key, so its name explains the problem."""
+
+_MAX_PUTS: Final = 100
+_MAX_BYTES: Final = 512 * 1024
+"""Transactions stay well below etcd's default limits of 128 operations and 1.5 MiB. A larger record is sent alone."""
+
+
+class CannotLoad(Exception):
+    """The store is not in a state that allows the load."""
+
+
+async def load(store: EtcdStore, data: Iterable[Record], data_id: str) -> int:
+    """Writes records in the given order, and returns the first revision at which the store is complete.
+
+    The store must contain nothing but internal keys, or else an interrupted load with the same `data_id`.
+    Raises CannotLoad, StorageError and TransactionError.
+    """
+    marker = f"importing {data_id}".encode()
+    await _begin(store, marker)
+    is_ours = {"key": _key(store, MARKER), "target": "VALUE", "value": _text(marker)}
+    for batch in _batches(data):
+        txn_id = secrets.token_hex(8).encode()
+        puts = [
+            _put(store, key, records.write_id(position, txn_id) + rest)
+            for position, (key, rest) in enumerate(batch)
+        ]
+        await _commit(store, is_ours, puts)
+    await _commit(store, is_ours, [{"request_delete_range": {"key": _key(store, MARKER)}}])
+    revision = await store.write_progress_key()
+    await store.compact(revision)
+    return revision
+
+
+async def _begin(store: EtcdStore, marker: bytes) -> None:
+    found = await _range(store, {"key": _key(store, MARKER)})
+    if found.get("kvs"):
+        if wire.value_of(found["kvs"][0]) != marker:
+            raise CannotLoad(
+                "it contains an unfinished import of another file. "
+                "Import that file again, or start with a new etcd"
+            )
+        return
+    start = store.prefix
+    end = wire.range_end(start)
+    internal = store.full_key(INTERNAL)
+    for first, last in ((start, internal), (wire.range_end(internal), end)):
+        query = {"key": _text(first), "range_end": _text(last), "limit": "1", "keys_only": True}
+        if existing := (await _range(store, query)).get("kvs"):
+            key = store.relative_key(wire.unb64(existing[0]["key"]))
+            raise CannotLoad(
+                f"it is not empty: it contains {key}. An import never merges or overwrites data. "
+                "Use a new etcd, or another --etcd-prefix"
+            )
+    is_unchanged = {
+        "key": _text(start),
+        "range_end": _text(end),
+        "target": "MOD",
+        "result": "LESS",
+        "mod_revision": str(wire.revision_of(found) + 1),
+    }
+    await _commit(store, is_unchanged, [_put(store, MARKER, marker)])
+
+
+def _batches(data: Iterable[Record]) -> Iterator[list[tuple[str, bytes]]]:
+    """Groups records into transactions. Each becomes its key, and the part of its value after the write ID."""
+    batch: list[tuple[str, bytes]] = []
+    size = 0
+    for record in data:
+        rest = records.rest(record.header, record.body)
+        if batch and (len(batch) == _MAX_PUTS or size + len(rest) > _MAX_BYTES):
+            yield batch
+            batch = []
+            size = 0
+        batch.append((record.key, rest))
+        size += len(rest)
+    if batch:
+        yield batch
+
+
+async def _commit(store: EtcdStore, compare: wire.Message, writes: Sequence[wire.Message]) -> None:
+    request = wire.encode({"compare": [compare], "success": writes})
+    if not (await store.client.call("/kv/txn", request)).get("succeeded"):
+        raise CannotLoad("another program is writing to it. Stop that program, and try again")
+
+
+async def _range(store: EtcdStore, query: wire.Message) -> wire.Message:
+    return await store.client.read("/kv/range", wire.encode(query))
+
+
+def _put(store: EtcdStore, key: str, value: bytes) -> wire.Message:
+    return {"request_put": {"key": _key(store, key), "value": _text(value)}}
+
+
+def _key(store: EtcdStore, key: str) -> str:
+    return _text(store.full_key(key))
+
+
+def _text(data: bytes) -> str:
+    return wire.b64(data).decode()

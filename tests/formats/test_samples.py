@@ -1,0 +1,92 @@
+"""The current code reads the data of every release (docs/compatibility.md)."""
+
+import asyncio
+from collections.abc import Iterator
+from datetime import timedelta
+from pathlib import Path
+
+import orjson
+import pytest
+
+from apis.garden import storage_keys
+from apis.garden.v1beta1.register import RESOURCES
+from apis.meta.storage.record import HEADER_FIELDS
+from quotaapi.__main__ import main
+from storage.etcd.records import FORMAT
+from tests.builders import a_claim
+from tests.formats.make_sample import GPU, NAMESPACES
+from tests.formats.samples import (
+    DIRECTORY,
+    NOW,
+    fill_store,
+    read_answers,
+    sample_folders,
+    stored_pairs,
+)
+from tests.harness.etcd import assert_exact, current_revision, running_etcd
+from tests.harness.set_clock import SetClock
+from tests.harness.timed_installation import timed_installation
+
+
+def differences(old: object, new: object, path: str = "") -> Iterator[str]:
+    """Yields the paths at which `new` has lost or changed a value. A later release may add fields."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        for name, value in old.items():
+            yield from differences(value, new.get(name), f"{path}/{name}")
+    elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
+        for index, value in enumerate(old):
+            yield from differences(value, new[index], f"{path}/{index}")
+    elif old != new:
+        yield f"{path}: {old!r} is now {new!r}"
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("source", ["store", "export"])
+@pytest.mark.parametrize("folder", sample_folders(), ids=lambda folder: folder.name)
+async def test_a_sample_gives_the_same_answers_and_can_be_changed(
+    folder: Path, source: str, tmp_path: Path
+) -> None:
+    expected = orjson.loads((folder / "answers.json").read_bytes())
+    clock = SetClock(tmp_path / "clock", NOW)
+    with running_etcd(tmp_path / "etcd") as etcd:
+        if source == "store":
+            await fill_store(etcd.endpoint, folder)
+        else:
+            command = ["import", str(folder / "export.jsonl"), "--etcd-servers", etcd.endpoint]
+            assert await asyncio.to_thread(main, command) == 0
+        loaded = current_revision(etcd.endpoint)
+
+        programs = [clock.program()]
+        async with timed_installation(
+            tmp_path, etcd.endpoint, programs, NAMESPACES
+        ) as installation:
+            api = installation.apis[0]
+            assert list(differences(expected, await read_answers(api, expected))) == []
+
+            # The team's department is using 4 of its 8 GPUs.
+            clock.set(NOW + timedelta(days=1))
+            for gpus, status in (("5", 403), ("4", 201)):
+                claim = a_claim("more", {GPU: gpus}, namespace="vision", binding=None)
+                assert (await api.create(claim)).status == status
+            assert (await api.delete("QuotaClaim", "vision", "train")).status == 200
+
+        assert_exact(etcd.endpoint, "--history", "--from-revision", str(loaded))
+
+
+def test_the_sample_of_the_current_format_has_every_kind_of_record() -> None:
+    """If this fails, the format has grown. Give it a new number, and create a sample for it."""
+    pairs = stored_pairs(DIRECTORY / f"format-{FORMAT}")
+    stored_kinds = [kind for kind in RESOURCES if "watch" in kind.verbs]
+    prefixes = [storage_keys.resource_prefix(kind.plural) for kind in stored_kinds]
+    prefixes += [
+        value
+        for name, value in vars(storage_keys).items()
+        if name.isupper() and isinstance(value, str) and value.startswith((".", "~"))
+    ]
+    prefixes.remove(storage_keys.PENDING_LIFETIMES)  # These records exist only for a moment.
+    headers = [orjson.loads(value.partition("\n")[0]) for _, value in pairs]
+
+    for prefix in prefixes:
+        assert any(key.startswith(f"/registry/{prefix}") for key, _ in pairs), prefix
+    for field in HEADER_FIELDS:
+        assert any(field in header for header in headers), field

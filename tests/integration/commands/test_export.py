@@ -1,0 +1,183 @@
+"""`quotaapi export` and `quotaapi import`, against a real etcd."""
+
+import asyncio
+import os
+import subprocess
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from datetime import UTC, datetime
+from io import BytesIO
+from itertools import islice
+from pathlib import Path
+
+import aiohttp
+import pytest
+
+from apis.meta.storage.record import Header, Record
+from quotaapi.__main__ import main
+from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
+from quotaapi.cli.demo.server import serve_demo
+from quotaapi.cli.temporary import CURRENCY
+from quotaapi.cli.transfer.export_file import ExportWriter, check_export, read_records
+from storage.etcd import bulk_load
+from storage.etcd.records import FORMAT
+from storage.interface import UnreadableRecord
+from tests.documented import example
+from tests.formats.samples import DIRECTORY, dump_store, read_answers
+from tests.harness.api import Api
+from tests.harness.backend import open_backend
+from tests.harness.etcd import assert_exact
+from tests.harness.server import ROOT, ServerProcess
+from tests.harness.set_clock import SetClock
+from tests.waiting import until
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+
+SAMPLE = DIRECTORY / f"format-{FORMAT}" / "export.jsonl"
+
+
+async def run(command: str, file: Path, etcd_url: str, *arguments: str) -> int:
+    return await asyncio.to_thread(
+        main, [command, str(file), "--etcd-servers", etcd_url, *arguments]
+    )
+
+
+def export_of(records: Iterable[Record]) -> bytes:
+    file = BytesIO()
+    writer = ExportWriter(file)
+    for record in records:
+        writer.add(record)
+    writer.finish()
+    return file.getvalue()
+
+
+@pytest.mark.slow
+async def test_the_demos_company_is_the_same_after_an_import(
+    tmp_path: Path, own_etcd_url: str
+) -> None:
+    now = datetime(2026, 12, 10, 12, tzinfo=UTC)
+    days = "from=2026-10-01&to=2026-12-10"
+    groupings = ("namespace", "quota", "label:team", "label:department", "label:cost-center")
+    paths = [f"bills?{days}&interval=day&groupBy={grouping}" for grouping in groupings]
+    paths += ["appliedquotas", "quotarequests", "corrections", "quotaclaims"]
+    demo = tmp_path / "demo"
+    demo.mkdir()
+    stop = asyncio.Event()
+    before = {}
+
+    async def read(admin: AdminAccess) -> None:
+        connector = aiohttp.TCPConnector(ssl=ServerProcess(demo).ssl_context())
+        async with aiohttp.ClientSession(admin.url, connector=connector) as session:
+            before.update(await read_answers(Api(session), paths))
+        stop.set()
+
+    await serve_demo(demo, stop, read, clock=lambda: now)
+    first = tmp_path / "first.jsonl"
+    second = tmp_path / "second.jsonl"
+    assert await asyncio.to_thread(main, ["export", str(first), "--data-dir", str(demo)]) == 0
+    assert await run("import", first, own_etcd_url) == 0
+    assert await run("export", second, own_etcd_url) == 0
+
+    assert first.read_bytes() == second.read_bytes()
+    flags = (f"--currency={CURRENCY}", f"--admission-manifests-dir={demo / 'namespaces'}")
+    clock = SetClock(tmp_path / "clock", now)
+    with clock.server(tmp_path / "data", own_etcd_url, arguments=flags) as server:
+        async with server.client() as session:
+            assert await read_answers(Api(session), paths) == before
+    assert len(before[paths[0]]["items"][0]["rows"]) > 1000
+    assert_exact(own_etcd_url, "--history")
+
+
+DAMAGES: dict[str, Callable[[bytes], bytes]] = {
+    "empty": lambda _data: b"",
+    "another type of file": lambda _data: bytes(range(256)) * 100,
+    "cut within a line": lambda data: data[: len(data) // 2],
+    "cut after a line": lambda data: b"".join(data.splitlines(keepends=True)[:-1]),
+    "a line is missing": lambda data: data.replace(data.splitlines(keepends=True)[5], b""),
+    "an amount is changed": lambda data: data.replace(b'"9000"', b'"9999"'),
+    "two exports in one": lambda data: data + data,
+    "a later format": lambda data: data.replace(b'"format":%d' % FORMAT, b'"format":99'),
+}
+
+
+async def test_a_damaged_file_changes_nothing(tmp_path: Path, own_etcd_url: str) -> None:
+    file = tmp_path / "damaged.jsonl"
+    for name, damage in DAMAGES.items():
+        file.write_bytes(damage(SAMPLE.read_bytes()))
+
+        assert await run("import", file, own_etcd_url) == 2, name
+        assert await dump_store(own_etcd_url) == b"", name
+
+
+async def test_a_store_with_data_is_left_alone(own_etcd_url: str, capsys) -> None:
+    assert await run("import", SAMPLE, own_etcd_url) == 0
+    before = await dump_store(own_etcd_url)
+
+    assert await run("import", SAMPLE, own_etcd_url) == 2
+    assert "not empty" in capsys.readouterr().err
+    assert await dump_store(own_etcd_url) == before
+    assert await run("import", SAMPLE, own_etcd_url, "--etcd-prefix=/other") == 0
+
+
+async def test_an_empty_store_can_be_filled_once_its_server_has_stopped(
+    tmp_path: Path, own_etcd_url: str
+) -> None:
+    file = tmp_path / "export.jsonl"
+    with ServerProcess(tmp_path / "data", etcd_servers=own_etcd_url):
+
+        async def has_leader() -> bool:
+            return b"/leader" in await dump_store(own_etcd_url)
+
+        await until(has_leader)
+        assert await run("export", file, own_etcd_url) == 2
+        assert await run("import", SAMPLE, own_etcd_url) == 2
+
+    assert not file.exists()
+    assert await run("import", SAMPLE, own_etcd_url) == 0
+
+
+async def test_an_interrupted_import_is_unreadable_until_it_is_run_again(
+    tmp_path: Path, own_etcd_url: str
+) -> None:
+    padding = b'{"padding":"%b"}' % (b"x" * 20_000)
+    fillers = [Record(f".internal/lifetimes/a/{n:03}", 0, 0, padding, Header()) for n in range(250)]
+    records = sorted(
+        [*read_records(BytesIO(SAMPLE.read_bytes())), *fillers], key=lambda record: record.key
+    )
+    file = tmp_path / "large.jsonl"
+    file.write_bytes(export_of(records))
+    summary = check_export(BytesIO(file.read_bytes()))
+
+    def interrupted() -> Iterator[Record]:
+        yield from islice(records, 150)
+        raise InterruptedError
+
+    async with open_backend([own_etcd_url]) as store:
+        with pytest.raises(InterruptedError):
+            await bulk_load.load(store, interrupted(), summary.sha256)
+        with pytest.raises(UnreadableRecord, match=bulk_load.MARKER):
+            await store.range("")
+
+    assert await run("import", SAMPLE, own_etcd_url) == 2
+    assert await run("import", file, own_etcd_url) == 0
+    assert await run("export", tmp_path / "again.jsonl", own_etcd_url) == 0
+    assert (tmp_path / "again.jsonl").read_bytes() == file.read_bytes()
+
+
+def test_the_guides_commands_and_pipes_preserve_the_data(tmp_path: Path) -> None:
+    script = f"""
+        quotaapi() {{ {sys.executable} -m quotaapi "$@"; }}
+        cat {SAMPLE} | quotaapi import - >&2
+        {{
+        {example("docs/operations.md", "export-import")}
+        }} >&2
+        quotaapi export - --data-dir imported.data
+    """
+    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
+
+    done = subprocess.run(
+        ["sh", "-ec", script], cwd=tmp_path, env=environment, capture_output=True, timeout=240
+    )
+
+    assert done.returncode == 0, done.stderr
+    assert done.stdout == SAMPLE.read_bytes()
