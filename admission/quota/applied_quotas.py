@@ -82,20 +82,30 @@ class AppliedQuotas:
         targets = (charge_target(view, self._namespace) for view in self._in_force(quotas))
         for target in sorted(targets, key=lambda target: target.usage):
             quota = quotas[target.quota]
-            usage = self._usages.get(target.usage)
-            idle_key = idle_spending_key(target.usage)
-            known = {
-                idle_key: Snapshot(idle_key, self._usages.get(idle_key)),
-                target.quota: Snapshot(target.quota, quota),
-                target.usage: Snapshot(target.usage, usage),
-            }
-            balances = Balances(known, self._views, self._dependencies)
-            account = balances.account(self._views.quota(quota), target)
+            account = stored_account(
+                quota, self._namespace, self._usages, self._views, self._dependencies
+            )
             bindings = [] if account.quota.selects else sorted(self._bindings[target.quota])
             status = _status(account, bindings, self._kinds)
             if bindings and (terminating := self._terminating.get(target.quota)):
                 status["terminatingBindings"] = sorted(terminating)
             yield _object(account, quota.object(), status)
+
+
+def stored_account(
+    quota: Record,
+    namespace: str,
+    usages: Mapping[str, Record | None],
+    views: ViewCache,
+    dependencies: Dependencies,
+) -> QuotaAccount:
+    """Returns a quota's account for a namespace. `usages` has its QuotaUsage and its idle spending by key, if they exist."""
+    view = views.quota(quota)
+    target = charge_target(view, namespace)
+    keys = (target.usage, idle_spending_key(target.usage))
+    known = {key: Snapshot(key, usages.get(key)) for key in keys}
+    known[target.quota] = Snapshot(target.quota, quota)
+    return Balances(known, views, dependencies).account(view, target)
 
 
 def applied_spec(quota: Object) -> Object:

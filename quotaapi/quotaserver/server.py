@@ -129,7 +129,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
     controllers = server.registry.store_options(
         plugins.for_controllers, quota, for_controllers=True
     )
-    biller = _biller(config, server, metered)
+    biller = _biller(config, server, metered, dependencies)
     computed = computed_kinds(
         clients[SHOOT.plural],
         newest,
@@ -179,7 +179,9 @@ def _evaluator(
     )
 
 
-def _biller(config: QuotaConfig, server: Server, metered: MeteredClusterReader) -> Biller:
+def _biller(
+    config: QuotaConfig, server: Server, metered: MeteredClusterReader, dependencies: Dependencies
+) -> Biller:
     return Biller(
         reader=server.storage.stack.reader,
         backend=server.storage.store,
@@ -187,6 +189,7 @@ def _biller(config: QuotaConfig, server: Server, metered: MeteredClusterReader) 
         metered=metered,
         # Not those of admission: a report on all namespaces would replace everything in that cache.
         views=ViewCache(_REPORT_VIEWS),
+        dependencies=dependencies,
         currency=config.currency,
         billing_labels=config.billing_labels,
     )

@@ -111,6 +111,7 @@ async def a_stored_registry(
         namespaces=namespaces,
         metered=metered,
         views=ViewCache(),
+        dependencies=dependencies,
         billing_labels=BILLING_LABELS,
     )
     computed = computed_kinds(

@@ -11,6 +11,7 @@ from enum import StrEnum
 from typing import Final
 
 from apis.garden.v1beta1.amounts import is_size
+from apis.garden.v1beta1.bill_outlook import OUTLOOK, TEAMS
 from apis.garden.v1beta1.budget import UNITS_DOC
 from apis.garden.v1beta1.metric_names import COST
 from apis.group import GARDEN_V1BETA1
@@ -25,6 +26,7 @@ from apis.meta.values import Object
 
 BY_NAMESPACE: Final = "namespace"
 BY_QUOTA: Final = "quota"
+BY_TEAM: Final = "team"
 LABEL_PREFIX: Final = "label:"
 """The values of the parameter `groupBy`. The key of a label follows the prefix."""
 
@@ -61,7 +63,7 @@ def is_bill_grouping(text: str) -> bool:
     """Reports whether a text is a valid value of a bill's parameter `groupBy`."""
     if text.startswith(LABEL_PREFIX):
         return not label_key(text.removeprefix(LABEL_PREFIX))
-    return text in (BY_NAMESPACE, BY_QUOTA)
+    return text in (BY_NAMESPACE, BY_QUOTA, BY_TEAM)
 
 
 def is_label_filter(text: str) -> bool:
@@ -98,7 +100,13 @@ PARAMETERS: Final = {
     ),
     "groupBy": (
         "string",
-        f"How to group the rows: `{BY_NAMESPACE}` (the default), `{LABEL_PREFIX}KEY` or `{BY_QUOTA}`.",
+        f"How to group the rows: `{BY_NAMESPACE}` (the default), `{LABEL_PREFIX}KEY`, `{BY_QUOTA}` or `{BY_TEAM}`. "
+        "A team is a shared quota that no narrower quota divides, or else a single namespace.",
+    ),
+    "outlook": (
+        "boolean",
+        "Also return the forecast for the current month and the cost of the previous month, in `outlook`. "
+        "The bill must be one sum of the current month, and not by quota.",
     ),
     "interval": (
         "string",
@@ -139,7 +147,7 @@ def _names(doc: str, item: str) -> ListOf:
 
 
 _ROW_NAME = String(
-    doc="The namespace, the value of the label, or the quota as `NAMESPACE/NAME`. It is empty for "
+    doc="The namespace, the value of the label, the team, or the quota as `NAMESPACE/NAME`. It is empty for "
     "spending without the label."
 )
 
@@ -310,6 +318,8 @@ BILL_FIELDS: Final = {
         ),
     ),
     "inUse": _IN_USE,
+    "teams": TEAMS,
+    "outlook": OUTLOOK,
 }
 """The fields of a Bill, which a UsageReport has under `bill`."""
 

@@ -11,6 +11,7 @@ from apis.garden.v1beta1.bill import (
     BILL_FIELDS,
     BY_NAMESPACE,
     BY_QUOTA,
+    BY_TEAM,
     GROUP_SUMMARY,
     GROUPS,
     OBJECT_GROUP,
@@ -88,7 +89,7 @@ PARAMETERS: Final = {
     "groupBy": (
         "string",
         f"Add up the objects in `{GROUPS}`, by `{WORKLOAD}`, `{CREATOR}` or `{LABEL_PREFIX}KEY`. "
-        f"With `include={BILL}`, group the bill instead: by `{BY_NAMESPACE}`, `{LABEL_PREFIX}KEY` or `{BY_QUOTA}`. "
+        f"With `include={BILL}`, group the bill instead: by `{BY_NAMESPACE}`, `{LABEL_PREFIX}KEY`, `{BY_QUOTA}` or `{BY_TEAM}`. "
         f"With `include={REFUSALS}`, add up the refusals by `{BY_NAMESPACE}` or `{BY_QUOTA}`.",
     ),
     "within": ("string", WITHIN_DOC),
@@ -114,7 +115,7 @@ PARAMETERS: Final = {
     **{
         name: (kind, f"Only for `include={BILL}`. {description}")
         for name, (kind, description) in BILL_PARAMETERS.items()
-        if name in ("label", "interval", "metrics")
+        if name in ("label", "interval", "metrics", "outlook")
     },
     "from": (
         "string",

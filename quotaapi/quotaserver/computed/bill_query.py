@@ -3,11 +3,13 @@
 import re
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
+from dataclasses import field
 from datetime import date, datetime
 from typing import Final
 
 from apis.garden.v1beta1.bill import (
     BY_NAMESPACE,
+    BY_QUOTA,
     DAY,
     MAX_GROUPS,
     is_bill_grouping,
@@ -15,7 +17,7 @@ from apis.garden.v1beta1.bill import (
 )
 from apis.garden.v1beta1.meter import PODS
 from apis.garden.v1beta1.meter_prices import PRICES, price_errors
-from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.usagereport import is_group, is_grouping
 from apis.meta import errors
 from apis.meta.encoding import codec
@@ -27,6 +29,7 @@ from apis.meta.types.names import dns1123_label, dns1123_subdomain
 from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.query import Query
+from quotaapi.quotaserver.computed.teams import Teams
 
 _DATE: Final = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
@@ -66,7 +69,7 @@ class BillQuery:
 
     `namespace`, `quota`, `quota_uid` and `metrics` are filters, which are off when they are empty. `quota` has the form
     `namespace/name`. If `quota_uid` is set, other quotas that had this name do not count. `label` is a further filter,
-    with the key and the value of a billing label.
+    with the key and the value of a billing label. `teams` is not a parameter: the biller fills it in for a bill by team.
     """
 
     now: datetime
@@ -81,6 +84,8 @@ class BillQuery:
     metrics: frozenset[str] = frozenset()
     objects: ObjectGrouping | None = None
     proposed: ProposedPrices | None = None
+    outlook: bool = False
+    teams: Teams = field(default_factory=Teams)
 
     def has_metric(self, metric: str) -> bool:
         return not self.metrics or metric in self.metrics
@@ -102,12 +107,12 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> BillQue
         first = following
     group_by = query.first(given, "groupBy") or BY_NAMESPACE
     if not is_bill_grouping(group_by):
-        raise invalid("groupBy", group_by, "namespace, quota or label:KEY")
+        raise invalid("groupBy", group_by, "namespace, quota, team or label:KEY")
     interval = query.first(given, "interval")
     if interval not in ("", DAY):
         raise invalid("interval", interval, f"{DAY}, or omitted to get the sum of all days")
     metrics = filter(None, query.first(given, "metrics").split(","))
-    return BillQuery(
+    asked = BillQuery(
         now=now,
         first=first,
         last=last,
@@ -119,7 +124,21 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> BillQue
         metrics=frozenset(metric_parameter("metrics", name) for name in metrics),
         objects=_object_grouping(given),
         proposed=_proposed_prices(given),
+        outlook=bool(query.boolean(given, "outlook")),
     )
+    if asked.outlook:
+        _check_outlook(asked)
+    return asked
+
+
+def _check_outlook(asked: BillQuery) -> None:
+    """Raises 400 unless the bill has the sums from which the forecast is computed."""
+    today = asked.now.date()
+    if (asked.first, asked.last) != (today.replace(day=1), today):
+        raise invalid("outlook", "true", "omitted unless from and to have their defaults")
+    if asked.by_day or asked.group_by == BY_QUOTA or not asked.has_metric(COST):
+        expected = "omitted with interval=day, with groupBy=quota, and if metrics leaves out cost"
+        raise invalid("outlook", "true", expected)
 
 
 def refuse_unknown(given: Iterable[str], known: Collection[str]) -> None:

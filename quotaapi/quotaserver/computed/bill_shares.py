@@ -17,7 +17,7 @@ The present usage is treated like one more day, so the same rules apply to it.
 from collections.abc import Iterator, Mapping, Sequence
 
 from admission.quota.books import Owners, OwningQuota
-from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
+from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA, BY_TEAM, LABEL_PREFIX
 from apis.meta.values import valueclass
 from quotaapi.quotaserver.computed.bill_query import BillQuery
 
@@ -50,7 +50,7 @@ def shares(query: BillQuery, owners: Mapping[str, Owners]) -> Iterator[Share]:
         if query.label and labels.get(query.label[0], "") != query.label[1]:
             continue
         if quotas or not is_about_quotas(query):
-            yield Share(account, _groups(query.group_by, namespace, labels, quotas), labels, quotas)
+            yield Share(account, _groups(query, namespace, labels, quotas), labels, quotas)
 
 
 def is_about_quotas(query: BillQuery) -> bool:
@@ -75,10 +75,13 @@ def visible_quotas(query: BillQuery, owners: Owners) -> Sequence[OwningQuota]:
 
 
 def _groups(
-    group_by: str, namespace: str, labels: Mapping[str, str], quotas: Sequence[OwningQuota]
+    query: BillQuery, namespace: str, labels: Mapping[str, str], quotas: Sequence[OwningQuota]
 ) -> Sequence[str]:
+    group_by = query.group_by
     if group_by == BY_NAMESPACE:
         return (namespace,)
+    if group_by == BY_TEAM:
+        return (query.teams.of_day(namespace, quotas),)
     if group_by == BY_QUOTA:
         return [quota.name for quota in quotas]
     return (labels.get(group_by.removeprefix(LABEL_PREFIX), ""),)

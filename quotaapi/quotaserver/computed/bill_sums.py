@@ -85,6 +85,17 @@ class BillSums:
         """Returns all metrics of the rows."""
         return {metric for total in self._days.values() for metric in total}
 
+    def costs(self) -> dict[str, int]:
+        """Returns the cost of each group after its corrections. The bill must not be by day."""
+        return {
+            name: sum(part.spent.get(COST, 0) for part in (group, *group.corrections))
+            for (_, name), group in self._groups.items()
+        }
+
+    def daily_costs(self) -> dict[date, int]:
+        """Returns the total cost of each day that has one."""
+        return {when: spent[COST] for when, spent in self._days.items() if spent.get(COST)}
+
     def rows(self) -> Iterator[Object]:
         """Yields the field `rows`, one item at a time."""
         groups = sorted(self._groups.items())
@@ -165,6 +176,14 @@ class PresentUsage:
     def metrics(self) -> set[str]:
         """Returns all metrics of the rows."""
         return {name.lstrip("+-") for name in self._total}
+
+    def charged(self, group: str) -> Usage:
+        """Returns what a group has in use, whether running or pending."""
+        return without_adjustments(self._groups.get(group, {}))
+
+    def hourly_costs(self) -> dict[str, int]:
+        """Returns the cost per hour of what each group is running."""
+        return {name: rate_of(charge).get(COST, 0) for name, charge in self._groups.items()}
 
     def rows(self) -> Iterator[Object]:
         """Yields the field `inUse.rows`, one item at a time."""

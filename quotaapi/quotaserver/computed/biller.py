@@ -3,21 +3,24 @@
 import asyncio
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import date, timedelta
 from typing import Final
+
+from cachetools import TTLCache
 
 from admission.charged_kinds import CHARGED_KINDS
 from admission.enforcement import PATIENCE
 from admission.meter_pricing.price_change import PriceChange
 from admission.quota.books import Books
+from admission.quota.dependencies import Dependencies
 from admission.quota.history import KEPT_DAYS
 from admission.quota.usage import QuotaLimit
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import QuotaView
 from apis.garden.storage_keys import namespace_ledger_key, object_key, resource_prefix
 from apis.garden.v1beta1.amounts import decimal_text
-from apis.garden.v1beta1.bill import LABEL_PREFIX, PAGE_ROWS, Unit, unit_of
+from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_TEAM, LABEL_PREFIX, PAGE_ROWS, Unit, unit_of
 from apis.garden.v1beta1.correction import CORRECTION, DATE_INDEX, DAY_INDEX, amounts_of
 from apis.garden.v1beta1.meter import METER
 from apis.garden.v1beta1.metric_names import COST, is_fixed_name
@@ -28,17 +31,23 @@ from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
 from quotaapi.apiserver.offload import in_parts
+from quotaapi.quotaserver.computed.bill_outlook import outlook
 from quotaapi.quotaserver.computed.bill_query import BillQuery, ProposedPrices, invalid
 from quotaapi.quotaserver.computed.bill_shares import visible_quotas
 from quotaapi.quotaserver.computed.bill_sums import BillSums, CorrectionLine, PresentUsage
 from quotaapi.quotaserver.computed.days_reader import DaysReader
 from quotaapi.quotaserver.computed.inside_shoots import requests_inside_shoots
+from quotaapi.quotaserver.computed.team_limits import TeamLimits, present_teams
 from quotaapi.quotaserver.computed.usage_objects import first_groups
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from storage.interface import Backend, Reader
 
 _ROWS_PER_STEP: Final = 250
 """How many rows are formatted before other tasks get to run: a few milliseconds of work."""
+
+_KEPT_MONTHS: Final = 100
+_KEEP_MONTH_SECONDS: Final = 3600
+"""The bounds of the cache of previous months. Only a Correction or a restore of etcd changes a month that has ended."""
 
 
 @valueclass
@@ -61,9 +70,13 @@ class Biller:
     namespaces: NamespaceSource
     metered: MeteredClusterReader
     views: ViewCache
+    dependencies: Dependencies
     currency: str = ""
     billing_labels: Sequence[str] = ()
     page_rows: int = PAGE_ROWS
+    _previous_months: TTLCache[object, Mapping[date, int]] = field(
+        default_factory=lambda: TTLCache(_KEPT_MONTHS, _KEEP_MONTH_SECONDS)
+    )
 
     async def page(self, query: BillQuery) -> BillPage:
         """Returns a page with all days that match the query. The caller must have the right to see those."""
@@ -107,12 +120,16 @@ class Biller:
         warnings: Sequence[str],
     ) -> BillPage:
         books = await days.books(ledgers)
+        quotas = await self._quotas(query, books)
+        accounts = _present_accounts(books)
+        if query.group_by == BY_TEAM:
+            query = replace(query, teams=present_teams(query, accounts, quotas))
         sums, last = await self._sums(query, days, books, since)
         page = replace(query, last=last)
         metrics = sums.metrics()
         fields: Object = {"rows": await _collected(sums.rows()), **sums.totals()}
         if last >= query.now.date():
-            present = await self._present_usage(query, books)
+            present = await self._present_usage(query, accounts)
             metrics |= present.metrics()
             fields["inUse"] = {"rows": await _collected(present.rows()), **present.totals()}
             if query.objects:
@@ -121,18 +138,41 @@ class Biller:
             if query.proposed:
                 objects = self._charged_objects(query.namespace) if books else []
                 fields["inUse"]["priceChange"] = await self._price_change(objects, query.proposed)
-        heading = self._heading(page, metrics, await self._quotas(query, books))
+            if query.group_by == BY_TEAM:
+                limits = TeamLimits(self.reader, self.views, self.dependencies)
+                fields["teams"] = await limits.items(query.teams, present, accounts)
+            if query.outlook:
+                previous = await self._previous_month(query, days, books, since)
+                costs = sums.costs()
+                fields["outlook"] = outlook(query.now, costs, present.hourly_costs(), previous)
+        heading = self._heading(page, metrics, quotas)
         heading["warnings"] = [*warnings, *self._warnings(page), *await self._meter_warnings(page)]
         token = (last + timedelta(1)).isoformat() if last < query.last else ""
         return BillPage(heading | fields, token)
 
-    async def _present_usage(self, query: BillQuery, books: Mapping[str, Books]) -> PresentUsage:
-        """Returns the usage of the accounts that have some, and of the idle namespaces that a quota selects."""
-        present = {
-            account: of_account
-            for account, of_account in books.items()
-            if of_account.used or (of_account.owners.quotas and "/" not in account)
-        }
+    async def _previous_month(
+        self, query: BillQuery, days: DaysReader, books: Mapping[str, Books], since: date
+    ) -> Mapping[date, int]:
+        """Returns the daily cost of the month before the bill. It is cached, or an overview would take twice as long."""
+        last = query.first - timedelta(1)
+        month = [last.replace(day=day) for day in range(1, last.day + 1)]
+        # Corrections can be neither changed nor deleted, so their number shows whether one was added.
+        corrections = sum(
+            len(self.reader.by_index(CORRECTION.plural, DATE_INDEX, day.isoformat()))
+            for day in month
+        )
+        key = (last, since, query.namespace, query.label, query.quota, query.quota_uid, corrections)
+        if (costs := self._previous_months.get(key)) is None:
+            only_cost = frozenset({COST})
+            before = replace(
+                query, first=month[0], last=last, group_by=BY_NAMESPACE, metrics=only_cost
+            )
+            sums, _ = await self._sums(before, days, books, since)
+            costs = sums.daily_costs()
+            self._previous_months[key] = costs
+        return costs
+
+    async def _present_usage(self, query: BillQuery, present: Mapping[str, Books]) -> PresentUsage:
         owners = {account: of_account.owners for account, of_account in present.items()}
         charges = {account: of_account.used for account, of_account in present.items()}
         inside = await requests_inside_shoots(self.reader, self.views, charges)
@@ -264,6 +304,15 @@ def _declared_sizes(query: BillQuery, quotas: Iterable[QuotaView]) -> set[str]:
         or (quota.selects and quota.parent is None)
         for limit in _limits(quota)
         if limit.format == "BinarySI" and not is_fixed_name(limit.metric)
+    }
+
+
+def _present_accounts(books: Mapping[str, Books]) -> dict[str, Books]:
+    """Returns the accounts that have something in use, and the idle namespaces that a quota selects."""
+    return {
+        account: of_account
+        for account, of_account in books.items()
+        if of_account.used or (of_account.owners.quotas and "/" not in account)
     }
 
 

@@ -469,7 +469,7 @@ async def test_objects_are_grouped_with_or_without_a_quota_and_only_in_the_bills
         ("quota=a/b/c", 'invalid quota "a/b/c"'),
         ("namespace=a/b", 'invalid namespace "a/b"'),
         ("namespace=shop", "must be the same as the namespace in the URL"),
-        ("groupBy=team", 'invalid groupBy "team"'),
+        ("groupBy=owner", 'invalid groupBy "owner"'),
         ("groupBy=label:", 'invalid groupBy "label:"'),
         ("interval=week", 'invalid interval "week"'),
         ("metrics=gpu,gups", 'invalid metrics "gups"'),
