@@ -23,6 +23,7 @@ from apis.garden.v1beta1.register import (
     API_GROUP,
     APPLIED_QUOTA,
     BILL,
+    DIVISIBLE_QUOTA,
     QUOTA_REVIEW,
     REFUSAL,
     SHOOT,
@@ -39,6 +40,7 @@ from quotaapi.quotaserver.admission_plugins import build_plugins
 from quotaapi.quotaserver.computed.applied_quota_rest import AppliedQuotaRest
 from quotaapi.quotaserver.computed.bill_rest import BillRest
 from quotaapi.quotaserver.computed.biller import Biller
+from quotaapi.quotaserver.computed.divisible_quota_rest import DivisibleQuotaRest
 from quotaapi.quotaserver.computed.quota_review_rest import QuotaReviewRest
 from quotaapi.quotaserver.computed.refusal_reader import RefusalReader
 from quotaapi.quotaserver.computed.refusal_rest import RefusalRest
@@ -138,6 +140,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         metered,
         views,
         biller,
+        server.serving.access.references,
         max_object_bytes=config.etcd_max_request_bytes,
         limit_ranges=config.enables("LimitRanger"),
     )
@@ -226,6 +229,7 @@ def computed_kinds(
     metered: MeteredClusterReader,
     views: ViewCache,
     biller: Biller,
+    rights: Rights,
     *,
     max_object_bytes: int,
     limit_ranges: bool = True,
@@ -239,6 +243,7 @@ def computed_kinds(
     return {
         APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies, resolver, metered),
         BILL.plural: BillRest(biller, dependencies.clock),
+        DIVISIBLE_QUOTA.plural: DivisibleQuotaRest(shoots.reader, biller.views, rights),
         QUOTA_REVIEW.plural: QuotaReviewRest(shoots, reviewer, bounds),
         REFUSAL.plural: RefusalRest(shoots.reader, refusals, dependencies.clock),
     }

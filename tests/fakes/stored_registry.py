@@ -13,6 +13,7 @@ from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.view_cache import ViewCache
 from apis.garden.v1beta1.register import RESOURCES, SHOOT
+from quotaapi.apiserver.auth.stand_alone import UncheckedReferences
 from quotaapi.apiserver.offload import ThreadOffload
 from quotaapi.apiserver.registry.metadata import new_uid, random_suffix
 from quotaapi.apiserver.registry.rest import Rest
@@ -122,6 +123,7 @@ async def a_stored_registry(
         metered,
         evaluator.views,
         biller,
+        UncheckedReferences(),
         max_object_bytes=1024 * 1024,
     )
     served: Mapping[str, Rest] = {**stores, **computed}

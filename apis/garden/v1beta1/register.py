@@ -5,6 +5,7 @@ from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA as APPLIED_QUOTA
 from apis.garden.v1beta1.bill import BILL as BILL
 from apis.garden.v1beta1.cloudprofile import CLOUD_PROFILE as CLOUD_PROFILE
 from apis.garden.v1beta1.correction import CORRECTION as CORRECTION
+from apis.garden.v1beta1.divisiblequota import DIVISIBLE_QUOTA as DIVISIBLE_QUOTA
 from apis.garden.v1beta1.meter import METER as METER
 from apis.garden.v1beta1.quota import QUOTA as QUOTA
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM as QUOTA_CLAIM
@@ -26,6 +27,7 @@ RESOURCES: tuple[Resource, ...] = (
     CLOUD_PROFILE,
     CORRECTION,
     CROSS_SECRET_BINDING,
+    DIVISIBLE_QUOTA,
     METER,
     PRIVATE_SECRET_BINDING,
     QUOTA,

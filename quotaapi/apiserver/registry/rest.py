@@ -9,7 +9,7 @@ from apis.meta.encoding.codec import Decoded
 from apis.meta.resource import Resource
 from apis.meta.storage.record import Record
 from apis.meta.types.selectors import FieldSelector, LabelSelector
-from apis.meta.user import UserInfo
+from apis.meta.user import ANONYMOUS, UserInfo
 from apis.meta.values import valueclass
 from quotaapi.apiserver.registry.request_options import (
     DeleteOptions,
@@ -36,6 +36,8 @@ class ListQuery:
     spec_changes_only: bool = False
     """Whether a watch leaves out updates that keep the object's generation."""
     parameters: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    user: UserInfo = ANONYMOUS
+    """Who asks for a list. It matters only to computed kinds whose answer depends on the caller's rights."""
 
 
 @dataclass(slots=True)

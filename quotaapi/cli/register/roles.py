@@ -11,6 +11,7 @@ from apis.garden.v1beta1.quota import DIVIDE
 from apis.garden.v1beta1.register import (
     API_GROUP,
     APPLIED_QUOTA,
+    DIVISIBLE_QUOTA,
     METER,
     QUOTA,
     QUOTA_CLAIM,
@@ -141,7 +142,10 @@ def _approver_rules() -> Sequence[Object]:
 
 
 def _department_admin_rules() -> Sequence[Object]:
-    return (*_readable([QUOTA]), _rule((QUOTA.plural,), (*_WRITE, "approve", DIVIDE)))
+    return (
+        *_readable([QUOTA, DIVISIBLE_QUOTA]),
+        _rule((QUOTA.plural,), (*_WRITE, "approve", DIVIDE)),
+    )
 
 
 def _meter_rules() -> Sequence[Object]:

@@ -1,7 +1,7 @@
 """The handlers of get, list, watch, create, update and delete. Patches have a module of their own."""
 
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from aiohttp import web
 
@@ -52,7 +52,8 @@ async def list_(_api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse
     info = exchange.info
     representation = accepted(exchange.header("Accept"))
     transform.check_shape(representation, is_list=True)
-    found = await rest.list(info.namespace, list_query(rest.resource, info.query))
+    asked = replace(list_query(rest.resource, info.query), user=exchange.user)
+    found = await rest.list(info.namespace, asked)
     return await transform.list_response(exchange, rest.resource, found, representation)
 
 

@@ -59,7 +59,9 @@ def gpu_limits(bill: Object) -> dict[str, str | None]:
 
 VISION = quota("vision", team="vision")
 RESEARCH = quota("research", gpus=20, department="research")
-ONLY_COUNTS = quota("counts") | {"spec": {"scope": "shared", "namespaceSelector": {}, "metrics": {}}}
+ONLY_COUNTS = quota("counts") | {
+    "spec": {"scope": "shared", "namespaceSelector": {}, "metrics": {}}
+}
 ALONE = {"speech": None, "sandbox": None}
 
 

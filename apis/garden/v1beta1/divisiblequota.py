@@ -1,0 +1,38 @@
+"""DivisibleQuota: a quota that the caller may divide. It is computed for each request, and never stored.
+
+A department admin's right to `divide` names one quota in a namespace where they may list nothing, and Kubernetes has no
+way to ask for one's rights in all namespaces. Without this kind, they would have to be told the quota's name.
+"""
+
+from typing import Final
+
+from apis.garden.v1beta1.common import quota_reference
+from apis.group import GARDEN_V1BETA1
+from apis.meta.columns import text_cell
+from apis.meta.resource import Column, Resource
+from apis.meta.schema.schema import Schema
+from apis.meta.schema.structural import Struct
+
+MAX_CHECKED: Final = 500
+"""The maximum number of quotas for which one request checks the caller's right."""
+
+DIVISIBLE_QUOTA: Final = Resource(
+    GARDEN_V1BETA1,
+    kind="DivisibleQuota",
+    plural="divisiblequotas",
+    singular="divisiblequota",
+    schema=Schema(
+        Struct(
+            doc="A quota of scope `shared` on which you have the verb `divide`. A list is the same in every "
+            f"namespace, and reveals only the names. It checks at most {MAX_CHECKED} quotas, beginning with the "
+            "top-level ones.",
+            fields={"quotaRef": quota_reference("The namespace and name of the quota.")},
+        )
+    ),
+    columns=(
+        Column("Owner", text_cell("quotaRef", "namespace"), description="The quota's namespace."),
+        Column("Quota", text_cell("quotaRef", "name"), description="The quota's name."),
+    ),
+    verbs=("list",),
+    watch_instead="they are computed for each request and cannot be watched. List them again instead",
+)

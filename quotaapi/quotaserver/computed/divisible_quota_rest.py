@@ -1,0 +1,71 @@
+"""Lists DivisibleQuotas, by asking the authorizer about each quota that can have children."""
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+from admission.cluster_lookups import Rights
+from admission.quota.charge_targets import usage_name
+from admission.quota.view_cache import ViewCache
+from admission.quota.views import QuotaView
+from apis.garden.storage_keys import object_key, resource_prefix
+from apis.garden.v1beta1.divisiblequota import DIVISIBLE_QUOTA, MAX_CHECKED
+from apis.garden.v1beta1.quota import DIVIDE, QUOTA, Scope
+from apis.meta.storage.record import Record, encode_body
+from apis.meta.user import UserInfo
+from quotaapi.apiserver.registry import interpret, selection
+from quotaapi.apiserver.registry.rest import ListQuery
+from quotaapi.quotaserver.computed.computed_rest import ComputedRest
+from storage.interface import ListOptions, Page, Reader
+from storage.versioner import position_of, revision_of
+
+_CONCURRENT_CHECKS: Final = 10
+
+
+class DivisibleQuotaRest(ComputedRest):
+    def __init__(self, reader: Reader, views: ViewCache, rights: Rights) -> None:
+        super().__init__(DIVISIBLE_QUOTA)
+        self._reader = reader
+        self._views = views
+        self._rights = rights
+
+    async def list(self, namespace: str, query: ListQuery) -> Page:
+        try:
+            quotas = await self._reader.list(resource_prefix(QUOTA.plural), ListOptions())
+        except interpret.LOWER_ERRORS as error:
+            raise interpret.read_error(error) from error
+        version = quotas.resource_version
+        # Tools look for a label in every kind. This kind has no labels, so no right needs to be checked.
+        if not query.labels.matches({}):
+            return Page([], version)
+        records = []
+        for quota in await self._divisible(query.user, quotas.records):
+            place = namespace or quota.namespace
+            name = usage_name(quota.namespace, quota.name)
+            item = {
+                "apiVersion": DIVISIBLE_QUOTA.api_version,
+                "kind": DIVISIBLE_QUOTA.kind,
+                "metadata": {"name": name, "namespace": place},
+                "quotaRef": {"namespace": quota.namespace, "name": quota.name},
+            }
+            key = object_key(DIVISIBLE_QUOTA.plural, place, name)
+            if query.fields.matches(selection.extract(DIVISIBLE_QUOTA)(key, item).fields):
+                body = encode_body(item)
+                records.append(Record(key, revision_of(version), position_of(version), body))
+        return Page(sorted(records, key=lambda record: record.key), version)
+
+    async def _divisible(self, user: UserInfo, records: Sequence[Record]) -> Sequence[QuotaView]:
+        shared = [quota for quota in map(self._views.quota, records) if quota.scope is Scope.SHARED]
+        # Department admins create children, and must not be able to crowd out the top-level quotas.
+        candidates = sorted(shared, key=lambda quota: quota.parent is not None)[:MAX_CHECKED]
+        found = []
+        for start in range(0, len(candidates), _CONCURRENT_CHECKS):
+            some = candidates[start : start + _CONCURRENT_CHECKS]
+            answers = await asyncio.gather(*(self._may_divide(user, quota) for quota in some))
+            found += [quota for quota, allowed in zip(some, answers, strict=True) if allowed]
+        return found
+
+    async def _may_divide(self, user: UserInfo, quota: QuotaView) -> bool:
+        return await self._rights.may(
+            user, DIVIDE, QUOTA.group, QUOTA.plural, quota.namespace, quota.name
+        )

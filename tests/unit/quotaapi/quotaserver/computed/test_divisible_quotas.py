@@ -1,0 +1,36 @@
+"""A list of DivisibleQuotas names the shared quotas that the caller may divide, and nothing else."""
+
+from dataclasses import replace
+
+from admission.quota.view_cache import ViewCache
+from apis.garden.v1beta1.register import DIVISIBLE_QUOTA
+from apis.meta.user import UserInfo
+from quotaapi.apiserver.endpoints.request.list_options import list_query
+from quotaapi.quotaserver.computed.divisible_quota_rest import DivisibleQuotaRest
+from tests.builders import a_quota
+from tests.unit.quotaapi.quotaserver.computed.world import a_world
+
+
+class DividesOwnName:
+    """Lets each user divide the quotas that begin with their name."""
+
+    async def may(
+        self, user: UserInfo, verb: str, group: str, resource: str, namespace: str, name: str
+    ) -> bool:
+        return (verb, resource) == ("divide", "quotas") and name.startswith(user.name)
+
+
+async def test_only_the_names_of_the_callers_shared_quotas_are_listed() -> None:
+    scopes = {"research": "shared", "research-each": "project", "sales": "shared"}
+    async with a_world() as world:
+        for name, scope in scopes.items():
+            await world.have(a_quota(name=name, namespace="platform", scope=scope, selects={}))
+        rest = DivisibleQuotaRest(world.registry.reader, ViewCache(), DividesOwnName())
+        anonymous = list_query(DIVISIBLE_QUOTA, "")
+
+        page = await rest.list("leads", replace(anonymous, user=UserInfo("research")))
+
+        assert (await rest.list("leads", anonymous)).records == []
+    (item,) = (record.object() for record in page.records)
+    assert item["quotaRef"] == {"namespace": "platform", "name": "research"}
+    assert item.keys() == {"apiVersion", "kind", "metadata", "quotaRef"}
