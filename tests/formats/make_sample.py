@@ -95,12 +95,22 @@ async def _have_shoots(api: Api) -> None:
     )
 
 
+async def _have_running_pod(api: Api) -> None:
+    claim = builders.a_metered_claim("web")
+    amounts = {"requests.cpu": "500m", "cost": "20m"}
+    claim["spec"]["metrics"] = amounts
+    await api.have(claim)
+    status = {"status": {"running": amounts, "observed": amounts}}
+    assert (await api.patch("QuotaClaim", "garden-dev", "web/status", status)).status == 200
+
+
 async def _tell_story(installation: TimedInstallation, clock: SetClock) -> None:
     api = installation.apis[0]
     installation.cluster.secrets.add(("garden-dev", "account"))
     installation.label("moved", NAMESPACES["speech"])
     await _have_quotas(api)
     await _have_shoots(api)
+    await _have_running_pod(api)
     await api.have(_pod_claim("vision", 4), _pod_claim("speech", 1), _pod_claim("moved", 1))
     await api.have(builders.a_request(namespace="vision", quota="vision", metrics={GPU: "2"}))
     approval = "namespaces/vision/quotarequests/request/approval"

@@ -25,7 +25,7 @@ def sample_folders() -> list[Path]:
 
 async def dump_store(etcd_url: str) -> bytes:
     """Returns the content of `store.jsonl` for an etcd."""
-    everything = {"key": _encoded("/"), "range_end": _encoded("0")}
+    everything: Object = {"key": _encoded("/"), "range_end": _encoded("0")}
     pairs = (await call(etcd_url, "kv/range", everything)).get("kvs", ())
     lines = [
         wire.encode([wire.unb64(pair["key"]).decode(), wire.value_of(pair).decode()])
