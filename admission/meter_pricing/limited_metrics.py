@@ -15,7 +15,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, TypeVar
 
-from apis.garden.v1beta1.budget import limited_metrics
+from apis.garden.v1beta1.budget import WhenSpent, limited_metrics, when_spent_of
 from apis.garden.v1beta1.metric_names import is_fixed_name
 from apis.garden.v1beta1.quota import MAX_DEPTH, parent_of
 from apis.meta.types.selectors import LabelSelector
@@ -39,6 +39,7 @@ class Quota:
     shared_by: LabelSelector | None
     parent: tuple[str, str] | None
     created: str
+    evicts: bool
 
 
 def parse_quota(quota: Object) -> Quota:
@@ -50,6 +51,7 @@ def parse_quota(quota: Object) -> Quota:
         shared_by=LabelSelector.of_object(selector) if is_shared else None,
         parent=parent_of(quota),
         created=text_at(quota, "metadata", "creationTimestamp"),
+        evicts=selector is not None and when_spent_of(quota) is WhenSpent.EVICT,
     )
 
 

@@ -93,6 +93,8 @@ meter:
   clients: []
   # Install [the deletion policy](security.md#the-deletion-policy), which keeps tenants from removing pods and claims that are still in use. Recommended for production.
   deletionPolicy: false
+  # Allow the meter to evict and delete pods, which [budgets with `whenSpent: Evict`](eviction.md) need.
+  evict: false
 
 ui:
   # Run [the web UI](ui.md#in-a-cluster). Users sign in with a token.

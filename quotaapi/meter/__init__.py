@@ -15,5 +15,6 @@ claim_format       the name and the fields of a claim
 claims             reads and writes claims
 batches            sends the requests for claims in batches
 live_reads         consistent reads
+eviction           evicts the pods that go on spending an exhausted budget
 installation       the HTTPS port, its credentials, and the webhook configuration
 """

@@ -7,12 +7,14 @@ Pending writes are an annotation:
 
 import hashlib
 import re
-from typing import Final
+from datetime import datetime
+from typing import Final, NamedTuple
 
 from admission.quota.usage import decode, encode
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER, METERED_PREFIX
 from apis.group import GROUP
 from apis.meta.encoding import codec
+from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.keys import Key
@@ -27,6 +29,17 @@ _DIGEST_LENGTH: Final = 32
 """Long enough that tenants cannot find two object names that share a claim."""
 
 
+class ShownEviction(NamedTuple):
+    """A claim's `status.eviction`, which tells people when its pod will be evicted. Earlier ones sort first."""
+
+    time: datetime
+    quota: Key
+    metric: str
+
+    def status(self) -> Object:
+        return {"quota": str(self.quota), "metric": self.metric, "time": format_rfc3339(self.time)}
+
+
 @valueclass
 class Claim:
     """A stored claim."""
@@ -36,6 +49,7 @@ class Claim:
     finalizers: tuple[str, ...]
     terminating: bool
     attribution: Attribution
+    eviction: ShownEviction | None
 
     @property
     def is_protected(self) -> bool:
@@ -78,7 +92,15 @@ def parse_claim(obj: Object) -> Claim:
         tuple(metadata.get("finalizers") or ()),
         "deletionTimestamp" in metadata,
         stored_attribution(obj),
+        _parse_eviction(obj),
     )
+
+
+def _parse_eviction(claim: Object) -> ShownEviction | None:
+    if not (eviction := dict_at(claim, "status", "eviction")):
+        return None
+    namespace, _, name = eviction["quota"].partition("/")
+    return ShownEviction(parse_rfc3339(eviction["time"]), Key(namespace, name), eviction["metric"])
 
 
 def _parse_node(claim: Object) -> NodeRecord | None:

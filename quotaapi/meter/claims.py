@@ -1,6 +1,6 @@
 """Stores the `Holding` of an object as a QuotaClaim.
 
-Every write compares the claim's resourceVersion, except for a create and `raise_status`.
+Every write compares the claim's resourceVersion, except for a create, `raise_status` and `show_eviction`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -27,6 +27,7 @@ from quotaapi.meter.batches import Batcher
 from quotaapi.meter.claim_format import (
     PENDING_WRITES,
     Claim,
+    ShownEviction,
     claim_name,
     node_status,
     parse_claim,
@@ -145,6 +146,13 @@ class ClaimStore:
                     await self._swap(key, stored, running=encode(after.running), node=node)
             if claim.holding.observed == before.observed != after.observed:
                 await self._swap(key, stored, observed=encode(after.observed))
+
+    async def show_eviction(self, key: Key, eviction: ShownEviction | None) -> None:
+        """Sets or removes the claim's `status.eviction`, which changes no charge. Raises only KubeError."""
+        patch = {"status": {"eviction": eviction.status() if eviction else None}}
+        with suppress(NotFound):
+            path = f"{self._path(key)}/status"
+            await self._server.request("PATCH", path, patch, content_type=MERGE_PATCH)
 
     async def _swap(self, key: Key, stored: Object, **status: object) -> None:
         """Sets fields of the status. Raises Refused if these fields, the uid or the finalizers differ from `stored`."""

@@ -15,12 +15,10 @@ from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.listing import list_all
 from quotaapi.meter.batches import Batcher
-from quotaapi.meter.keys import CLAIMS, METERS, ApiResource
+from quotaapi.meter.keys import APPLIED_QUOTAS, CLAIMS, METERS, QUOTAS, ApiResource
 from quotaapi.meter.live_reads import read
 from quotaapi.meter.settings import MeterSettings
 
-_QUOTAS: Final = METERS._replace(plural="quotas")
-_APPLIED_QUOTAS: Final = METERS._replace(plural="appliedquotas")
 _SHOOTS: Final = METERS._replace(plural="shoots")
 _NAMESPACES: Final = ApiResource("", "v1", "namespaces")
 
@@ -48,7 +46,8 @@ class MeterContext:
 
     `limited` has the metrics that quotas name (`limited_metrics`). The three callbacks are called when the labels of a namespace,
     `limited`, or the Shoot have changed. The `read_` methods bypass the informers, and raise KubeError.
-    `is_emergency` is true while the cluster's emergency switch is on.
+    `is_emergency` is true while the cluster's emergency switch is on. `may_evict` says whether the meter has the rights
+    to evict pods, and is None until the evictor has asked.
     """
 
     def __init__(
@@ -66,6 +65,7 @@ class MeterContext:
         self.settings = settings
         self.limited: frozenset[str] = frozenset()
         self.is_emergency = False
+        self.may_evict: bool | None = None
         self.events = EventRecorder(cluster, utc_now, monotonic=time.monotonic)
         self._limits_changed = limits_changed
         self._is_limited_stale = False
@@ -73,7 +73,7 @@ class MeterContext:
         self.review_batcher = Batcher(server, CLAIMS.path(namespace))
         self.controller_batcher = Batcher(server, CLAIMS.path(namespace), _CONTROLLER_REQUESTS)
         # The meter of a Shoot may have rights in its project only, and the quotas are elsewhere.
-        self._quota_path = (_APPLIED_QUOTAS if settings.shoot else _QUOTAS).path(namespace)
+        self._quota_path = (APPLIED_QUOTAS if settings.shoot else QUOTAS).path(namespace)
         self._quotas = Informer(
             server,
             self._quota_path,
@@ -112,6 +112,10 @@ class MeterContext:
 
     def labels(self, namespace: str) -> Labels | None:
         return self._namespaces.values.get(Key("", namespace))
+
+    def evicting_quotas(self) -> list[Key]:
+        """Returns the quotas that evict pods once their budget is spent, as far as the watch of their specs shows."""
+        return [key for key, quota in self._quotas.values.items() if quota.evicts]
 
     def shares_quota(self, quota: Key, namespace: str) -> bool:
         """Guesses whether a namespace is charged on a shared quota.

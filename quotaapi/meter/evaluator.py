@@ -37,7 +37,8 @@ class PricedObject:
     If the object cannot be priced, `problem` says why, and `price` has only its count and its built-in amounts.
     `references` has the resourceVersion of each referenced object, or an empty string if that object was missing.
     `is_final` is true if no write can change the price any more. `terminating_on` is the node of a pod that is being
-    deleted, and `node_is_lost` says whether the price assumes that this node is lost.
+    deleted, and `node_is_lost` says whether the price assumes that this node is lost. `reserved_for` has the uids of the
+    pods that use a ResourceClaim.
     """
 
     version: Version
@@ -49,6 +50,7 @@ class PricedObject:
     is_final: bool
     terminating_on: str
     node_is_lost: bool
+    reserved_for: tuple[str, ...]
 
     def amounts(self, limited: Container[str]) -> Usage | str:
         """Returns the object's charge, or a text that says why it has no price.
@@ -189,6 +191,7 @@ class Evaluator:
             is_final,
             self._pricer.terminating_on(obj),
             node_is_lost,
+            self._pricer.reserved_for(obj),
         )
 
     def _informer(self, resource: ReferencedResource) -> Informer[_Referenced]:

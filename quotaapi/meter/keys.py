@@ -22,6 +22,8 @@ class ApiResource(NamedTuple):
 
 METERS: Final = ApiResource(GROUP, VERSION, METER.plural)
 CLAIMS: Final = METERS._replace(plural="quotaclaims")
+QUOTAS: Final = METERS._replace(plural="quotas")
+APPLIED_QUOTAS: Final = METERS._replace(plural="appliedquotas")
 
 RELEASE_FINALIZER: Final = {"releaseFinalizer": "true"}
 """The query with which the delete of a claim also removes the meter's finalizer."""

@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
-from apis.garden.v1beta1.meter import METER, OBSERVE
+from apis.garden.v1beta1.meter import METER, OBSERVE, PODS
 from apis.garden.v1beta1.meter_status import (
     EMERGENCY_SWITCH,
     MAX_UNPRICED,
@@ -208,6 +208,8 @@ class Reporter:
             "objects": count,
             "unpricedObjects": len(unpriced),
         }
+        if name == PODS and self._may_evict():
+            entry["mayEvict"] = True
         if unpriced:
             entry["unpriced"] = [
                 {k: v for k, v in key._asdict().items() if v}
@@ -223,6 +225,11 @@ class Reporter:
                 "uid": shoot["metadata"]["uid"]
             }
         return entry
+
+    def _may_evict(self) -> bool:
+        """Reports whether the meter may evict pods. A replica that hasn't asked yet repeats what is stored."""
+        known = self._inventory.context.may_evict
+        return bool(self._stored().get("mayEvict")) if known is None else known
 
     async def _write(self, entry: Object) -> None:
         if entry == self._stored() or (self._settings.shoot and not self._inventory.shoot):

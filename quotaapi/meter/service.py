@@ -119,6 +119,10 @@ class MeterService:
         return self.synced and all(found.is_emergency == is_emergency for found in inventories)
 
     @property
+    def context(self) -> MeterContext:
+        return self._context
+
+    @property
     def inventories(self) -> Mapping[str, Inventory]:
         """The inventory of each Meter, by its name."""
         return self._inventories

@@ -15,13 +15,16 @@ from apis.garden.v1beta1.budget import period_of
 from apis.garden.v1beta1.budget_use import uses_at
 from apis.garden.v1beta1.common import NO_LIMITS, Action, action_of, enforced_condition
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, ready_condition, selector_of
-from apis.garden.v1beta1.register import QUOTA, QUOTA_REQUEST, QUOTA_USAGE
+from apis.garden.v1beta1.quotaclaim import EVICTION_INDEX
+from apis.garden.v1beta1.register import QUOTA, QUOTA_CLAIM, QUOTA_REQUEST, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import metrics
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.values import Object
 from storage.interface import Reader
+
+_ByQuota = Mapping[tuple[str, str], Sequence[Record]]
 
 _LABELS = ("quota_namespace", "quota", "project", "metric")
 _USED = metrics.sampled(
@@ -74,6 +77,11 @@ _PENDING = metrics.sampled(
     "Number of a namespace's QuotaRequests that are waiting for approval. Omitted if there are none.",
     ("quota_namespace", "quota", "project"),
 )
+_EVICTIONS = metrics.sampled(
+    "quotaapi_quota_pending_evictions",
+    "The pods of a namespace that have a notice of eviction and are still running. Omitted if there are none.",
+    ("quota_namespace", "quota", "project"),
+)
 _READY = metrics.sampled(
     "quotaapi_quota_ready",
     "1 if the quota's selector has been applied to all namespaces, otherwise 0. Quotas without a "
@@ -108,24 +116,29 @@ def quota_metrics(
     quotas = reader.cached(resource_prefix(QUOTA.plural)) or ()
     usages = reader.cached(resource_prefix(QUOTA_USAGE.plural)) or ()
     bindings = [reader.cached(resource_prefix(plural)) or () for plural in BINDING_PLURALS.values()]
-    pending = {
-        quota: reader.by_index(QUOTA_REQUEST.plural, "pendingQuota", "/".join(quota))
-        for quota in (split_object_key(record.key)[1:] for record in quotas)
+    names = [split_object_key(record.key)[1:] for record in quotas]
+    requests = {
+        name: reader.by_index(QUOTA_REQUEST.plural, "pendingQuota", "/".join(name))
+        for name in names
+    }
+    evictions = {
+        name: reader.by_index(QUOTA_CLAIM.plural, EVICTION_INDEX, "/".join(name)) for name in names
     }
     return chain(
         _families(quotas, usages, max_project_quotas, clock()),
         _omitting(quotas, bindings),
-        _pending(pending),
+        _pending(requests, evictions),
     )
 
 
-def _pending(requests: Mapping[tuple[str, str], Sequence[Record]]) -> Iterator[Metric]:
-    counts = Counter(
-        (*quota, split_object_key(each.key)[1])
-        for quota, found in requests.items()
-        for each in found
-    )
-    yield _PENDING.by(dict(counts.items()))
+def _pending(requests: _ByQuota, evictions: _ByQuota) -> Iterator[Metric]:
+    for declared, by_quota in ((_PENDING, requests), (_EVICTIONS, evictions)):
+        counts = Counter(
+            (*quota, split_object_key(record.key)[1])
+            for quota, records in by_quota.items()
+            for record in records
+        )
+        yield declared.by(dict(counts.items()))
 
 
 def _omitting(quotas: Sequence[Record], bindings: Sequence[Sequence[Record]]) -> Iterator[Metric]:

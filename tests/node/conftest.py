@@ -8,7 +8,7 @@ from uuid import uuid4
 
 import pytest
 
-from tests.node.installation import OURS, Team, install, wait_until_whole
+from tests.node.installation import Team, ensure_installed, wait_until_whole
 from tests.node.node import Node, add_volumes, running_node
 
 _PROGRAMS = ("helm", "buildah", "debootstrap", "micromamba", "etcd", "ip", "curl")
@@ -41,9 +41,7 @@ def bare_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
 @pytest.fixture
 def installed(bare_node: Node) -> Node:
     """The node, with an installation that may still be recovering from an earlier test."""
-    if bare_node.attempt("helm", "status", "quotaapi", OURS).returncode:
-        install(bare_node)
-        wait_until_whole(bare_node)
+    ensure_installed(bare_node)
     return bare_node
 
 
@@ -61,6 +59,17 @@ def team(node: Node) -> Iterator[Team]:
     team.create()
     yield team
     node.kubectl("delete", "namespace", team.name, "--wait=false", "--ignore-not-found")
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Moves each test that is marked `runs_before` in front of the test that it names, if that one runs too."""
+    by_name = {item.name: item for item in items}
+    for item in list(items):
+        marker = item.get_closest_marker("runs_before")
+        if marker and (successor := by_name.get(marker.args[0])):
+            items.remove(item)
+            items.insert(items.index(successor), item)
 
 
 @pytest.hookimpl(wrapper=True)

@@ -10,6 +10,9 @@ from tests.node.node import BUSYBOX, TIMEOUT, Node, decode, until
 
 NAMESPACE = "quotaapi"
 OURS = f"--namespace={NAMESPACE}"
+BACKGROUND = "runs-in-background"
+"""The label of the pods that outlast a test. A drain must leave them alone."""
+
 _METERED = "quota.garden.sapcloud.io/metered"
 
 
@@ -19,6 +22,13 @@ def install(node: Node) -> None:
     node.shell(example("docs/install.md", "install"))
     node.kubectl("apply", "--filename=hack/meter-catalog/kubernetes.yaml")
     node.shell(example("docs/ui.md", "enable-page"))
+
+
+def ensure_installed(node: Node) -> None:
+    """Installs quotaapi and waits until it works, unless it is installed already."""
+    if node.attempt("helm", "status", "quotaapi", OURS).returncode:
+        install(node)
+        wait_until_whole(node)
 
 
 def wait_until_whole(node: Node) -> None:

@@ -12,7 +12,7 @@ import pytest
 
 from apis.meta.encoding import codec
 from tests.documented import example
-from tests.node.installation import OURS, Team, our_pods, pod_spec, wait_until_whole
+from tests.node.installation import BACKGROUND, OURS, Team, our_pods, pod_spec, wait_until_whole
 from tests.node.node import TIMEOUT, Node, decode, until
 
 pytestmark = [pytest.mark.node, pytest.mark.timeout(1800)]
@@ -150,8 +150,8 @@ def test_after_a_drain_under_ignore_a_deployment_is_whole_and_charged(
     drain = ("drain", "node", "--disable-eviction", "--force", "--delete-emptydir-data", TIMEOUT)
 
     # The worst order: the team's pods are replaced while meter and server are away.
-    node.kubectl(*drain, "--pod-selector=app!=work")
-    node.kubectl(*drain)
+    node.kubectl(*drain, f"--pod-selector=app!=work,!{BACKGROUND}")
+    node.kubectl(*drain, f"--pod-selector=!{BACKGROUND}")
     until(team.phases, ["Pending"] * 4)
     node.kubectl("uncordon", "node")
 

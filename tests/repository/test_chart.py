@@ -36,6 +36,15 @@ def test_the_chart_replaces_no_object_of_the_registration() -> None:
     assert rendered(EVERYTHING).keys() & REGISTERED.keys() == set()
 
 
+@pytest.mark.parametrize("evict", [False, True])
+def test_the_meter_may_only_evict_if_the_value_says_so(evict: bool) -> None:
+    objects = rendered({"meter": {"enabled": True} | ({"evict": True} if evict else {})})
+
+    rules = [rule for obj in objects.values() for rule in obj.get("rules", ())]
+    resources = {name for rule in rules for name in rule.get("resources", ())}
+    assert resources & {"pods", "pods/eviction"} == ({"pods", "pods/eviction"} if evict else set())
+
+
 def test_the_registered_service_leads_to_the_servers() -> None:
     service = REGISTERED["Service", "quotaapi"]["spec"]
     pod = rendered({})["Deployment", "quotaapi"]["spec"]["template"]

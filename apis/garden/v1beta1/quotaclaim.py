@@ -40,6 +40,9 @@ _OBSERVED = ("status", "observed")
 _RUNNING = ("status", "running")
 _POD_COUNTS: Final = ("count/pods", "pods")
 
+EVICTION_INDEX: Final = "eviction"
+"""The index of the claims whose pods are due to be evicted. Its value is the quota's `namespace/name`."""
+
 RUNNING: Final = "Running"
 PENDING: Final = "Pending"
 INACTIVE: Final = "Inactive"
@@ -175,6 +178,11 @@ def _binding_keys(claim: Object) -> tuple[str, ...]:
     return () if plural is None else (f"{plural}/{own_namespace(claim)}/{name}",)
 
 
+def _eviction_index(claim: Object) -> tuple[str, ...]:
+    quota = text_at(claim, "status", "eviction", "quota")
+    return (quota,) if quota else ()
+
+
 def _amounts(*path: str) -> Callable[[Object, Header], object]:
     return lambda claim, _header: amounts_text(dict_at(claim, *path))
 
@@ -281,6 +289,7 @@ QUOTA_CLAIM = Resource(
     indexes={
         "binding": _binding_keys,
         OWNER_INDEX: owner_index,
+        EVICTION_INDEX: _eviction_index,
         EXPIRING: lambda claim: (EXPIRING,) if text_at(claim, "spec", "expirationTime") else (),
     },
 )

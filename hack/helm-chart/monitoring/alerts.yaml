@@ -76,6 +76,17 @@ groups:
       summary: >-
         Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.project }}, namespace {{ . }}{{ end }}:
         {{ $value | humanizePercentage }} of the budget for {{ $labels.metric }} is spent. New usage is refused, unless the quota has the action Warn.
+  - alert: QuotaEvictionScheduled
+    # It has no `for`, because the grace period may be as short as five minutes.
+    expr: |
+      max by (quota_namespace, quota, project) (quotaapi_quota_pending_evictions)
+        * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
+    labels:
+      severity: critical
+    annotations:
+      summary: >-
+        The budget of quota {{ $labels.quota_namespace }}/{{ $labels.quota }} is spent. Pods that will be evicted in
+        namespace {{ $labels.project }}: {{ $value }}. `kubectl quota -n {{ $labels.project }}` shows which, and when.
   - alert: QuotaRequestWaiting
     expr: |
       max by (quota_namespace, quota, project) (quotaapi_quota_pending_requests)
@@ -284,6 +295,19 @@ groups:
       severity: warning
     annotations:
       summary: The emergency switch is on, so no quota is enforced in this cluster. Turn it off when the outage is over.
+  - alert: QuotaapiEvictionOverdue
+    expr: max by (job) (quotaapi_meter_overdue_evictions) > 0
+    labels:
+      severity: warning
+    annotations:
+      summary: 'Pods that should have been evicted but are still spending: {{ $value }}. `kubectl quota -A` lists them.'
+  - alert: QuotaapiMeterCannotReadBudgets
+    expr: min by (job) (quotaapi_meter_unreadable_budgets) > 0
+    for: 15m
+    labels:
+      severity: warning
+    annotations:
+      summary: The meter evicts nothing because it can't read or trust the budgets. Its log says why.
   - alert: QuotaapiMeterNotReady
     expr: max by (job, meter) (quotaapi_meter_ready) == 0
     for: 10m

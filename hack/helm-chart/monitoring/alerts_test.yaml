@@ -503,6 +503,52 @@ tests:
     alertname: QuotaapiEmergencySwitchOn
     exp_alerts: []
 
+- name: two pods get a notice, and one of them doesn't stop
+  interval: 1m
+  input_series:
+  - series: 'quotaapi_quota_info{quota_namespace="platform", quota="vision", contact="#quota-vision"}'
+    values: '1x20'
+  - series: 'quotaapi_quota_pending_evictions{quota_namespace="platform", quota="vision", project="lab"}'
+    values: '_ 2x5 1x14'
+  - series: 'quotaapi_meter_overdue_evictions{job="meter", instance="a"}'
+    values: '0x11 1x8'
+  alert_rule_test:
+  - eval_time: 2m
+    alertname: QuotaEvictionScheduled
+    exp_alerts:
+    - exp_labels: {severity: critical, quota_namespace: platform, quota: vision, project: lab, contact: "#quota-vision"}
+      exp_annotations:
+        summary: >-
+          The budget of quota platform/vision is spent. Pods that will be evicted in
+          namespace lab: 2. `kubectl quota -n lab` shows which, and when.
+  - eval_time: 11m
+    alertname: QuotaapiEvictionOverdue
+    exp_alerts: []
+  - eval_time: 13m
+    alertname: QuotaapiEvictionOverdue
+    exp_alerts:
+    - exp_labels: {severity: warning, job: meter}
+      exp_annotations:
+        summary: 'Pods that should have been evicted but are still spending: 1. `kubectl quota -A` lists them.'
+
+- name: no replica of the meter can read a budget that evicts
+  interval: 1m
+  input_series:
+  - series: 'quotaapi_meter_unreadable_budgets{job="meter", instance="a"}'
+    values: '1x30'
+  - series: 'quotaapi_meter_unreadable_budgets{job="meter", instance="b"}'
+    values: '0x9 1x20'
+  alert_rule_test:
+  - eval_time: 20m
+    alertname: QuotaapiMeterCannotReadBudgets
+    exp_alerts: []
+  - eval_time: 26m
+    alertname: QuotaapiMeterCannotReadBudgets
+    exp_alerts:
+    - exp_labels: {severity: warning, job: meter}
+      exp_annotations:
+        summary: The meter evicts nothing because it can't read or trust the budgets. Its log says why.
+
 - name: the meter never starts
   interval: 1m
   input_series:

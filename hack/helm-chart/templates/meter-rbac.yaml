@@ -31,7 +31,7 @@ rules:
 - apiGroups: [""]
   resources: ["namespaces"]
   verbs: ["get", "list", "watch"]
-# To explain why a pod is still gated, when a quota refuses the removal of its scheduling gate.
+# To explain why a pod is still gated, when a quota refuses the removal of its scheduling gate, and to announce evictions.
 - apiGroups: [""]
   resources: ["events"]
   verbs: ["create"]

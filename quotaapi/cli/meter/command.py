@@ -5,6 +5,7 @@ import asyncio
 import logging
 import signal
 import sys
+import time
 from collections.abc import Coroutine, Sequence
 from contextlib import AsyncExitStack
 from datetime import UTC, datetime
@@ -20,6 +21,7 @@ from quotaapi.https.service_certificate import issue_service_certificate
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
+from quotaapi.meter.eviction.evictor import Evictor
 from quotaapi.meter.installation.configuration import Installation, InstallationError
 from quotaapi.meter.installation.endpoints import Endpoints, ServingCertificate, listening
 from quotaapi.meter.installation.reconciler import WebhookReconciler, owner_references
@@ -97,6 +99,9 @@ async def _serve(
         stack.callback(tasks.create_task(service.run()).cancel)
         if not options.observe:
             stack.callback(tasks.create_task(reconciler.run()).cancel)
+            switch_path = installation.configuration_path
+            evictor = Evictor(service.context, service.inventories, switch_path, time.monotonic)
+            stack.callback(tasks.create_task(evictor.run()).cancel)
         if options.listen:
             endpoints = Endpoints(service.review, reconciler.accepts, unready)
             await stack.enter_async_context(

@@ -11,6 +11,7 @@ from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.display import unenforced
 from quotaapi.console.division import read_trees
 from quotaapi.console.names import full_name, key_of, quota_name_of
+from quotaapi.console.plugin.eviction_table import print_evictions
 from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quotas
 from quotaapi.console.plugin.remaining import binding_warnings, print_remaining
 from quotaapi.console.plugin.scope import Choice, chosen_quotas, warn_of_unread
@@ -48,6 +49,7 @@ async def show(session: Session, view: View, only: Choice) -> None:
     print_quotas(view, sponsored)
     for tree in await read_trees(session, quotas or ()):
         print_tree(view, tree)
+    await print_evictions(session, view, [*(applied or ()), *(quotas or ())])
     specs = [each["spec"] for each in (*(applied or ()), *(quotas or ()))]
     if specs and not any(map(limited_metrics, specs)):
         note("No metric is limited. `kubectl quota top` shows what is used.")

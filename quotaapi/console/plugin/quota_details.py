@@ -1,7 +1,12 @@
 """Shows one quota in full, for `kubectl quota show NAME`."""
 
 from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.budget import limited_metrics
+from apis.garden.v1beta1.budget import (
+    DEFAULT_GRACE_PERIOD,
+    WhenSpent,
+    limited_metrics,
+    when_spent_of,
+)
 from apis.garden.v1beta1.common import enforced_condition, quota_of, some_names
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quota import parent_of, selector_of
@@ -13,6 +18,7 @@ from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.division import read_trees
 from quotaapi.console.limits import applied_limits
 from quotaapi.console.names import key_of
+from quotaapi.console.plugin.eviction_table import print_evictions
 from quotaapi.console.plugin.overview import elsewhere, place, read_summaries
 from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quotas
 from quotaapi.console.plugin.remaining import SHARED_BY, print_each_limit
@@ -67,6 +73,7 @@ async def describe(session: Session, view: View, quota: Object) -> None:
         print_quotas(view, [sponsored])
         for tree in await read_trees(session, [quota]):
             print_tree(view, tree)
+    await print_evictions(session, view, [quota])
     if requests:
         view.line("")
         rows = map(request_row, requests)
@@ -96,9 +103,17 @@ def _print_facts(
         "Namespaces": namespaces,
         "Machine types": ", ".join(spec.get("machineTypes", ())),
         "Action": spec.get("action", ""),
+        "When spent": _eviction_words(quota),
         "Enforced": f"{enforced['status']}: {enforced['message']}" if enforced else "",
         "Contact": spec.get("contact", ""),
         "Currency": currency if COST in limited_metrics(spec) else "",
     }
     view.fields([(name, text) for name, text in fields.items() if text])
     view.line("")
+
+
+def _eviction_words(quota: Object) -> str:
+    if when_spent_of(quota) is not WhenSpent.EVICT:
+        return ""
+    notice = quota["spec"]["budget"].get("gracePeriod", DEFAULT_GRACE_PERIOD)
+    return f"pods that spend the budget are evicted after a notice of {notice}"

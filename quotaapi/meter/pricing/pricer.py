@@ -27,7 +27,7 @@ from apis.garden.v1beta1.metric_names import (
 )
 from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS
 from apis.meta.types.quantity import NANOS
-from apis.meta.unstructured import dict_at, text_at
+from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.meter.pricing import built_in
 from quotaapi.meter.pricing.built_in import Amounts
@@ -159,6 +159,12 @@ class Pricer:
     def terminating_on(self, obj: Object) -> str:
         """Returns the node of an unfinished pod that is being deleted, or an empty string for any other object."""
         return built_in.terminating_on(obj) if self._name == meters.PODS else ""
+
+    def reserved_for(self, obj: Object) -> tuple[str, ...]:
+        """Returns the uids of the consumers of a ResourceClaim, and nothing for any other object."""
+        if self._name != meters.RESOURCE_CLAIMS:
+            return ()
+        return tuple(text_at(user, "uid") for user in list_at(obj, "status", "reservedFor"))
 
     def needs_limit(self, metric: str) -> bool:
         """Reports whether a metric is an extended resource or a device class that is free unless a quota limits it.

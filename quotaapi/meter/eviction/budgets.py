@@ -1,0 +1,73 @@
+"""Reads from the server which budgets with `whenSpent: Evict` are spent.
+
+The meter's watch of quotas shows only their specs, so it can't tell. A round sends one request for each quota that
+evicts, and none for any other. Whether a budget is spent is the server's verdict, which includes grants and corrections.
+"""
+
+from collections.abc import Mapping
+from typing import Final
+
+from admission.quota.charge_targets import usage_name
+from apis.garden.v1beta1.budget import WhenSpent, grace_seconds_of, when_spent_of
+from apis.garden.v1beta1.common import EXHAUSTED
+from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.usagereport import SUBRESOURCE
+from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import dict_at
+from apis.meta.values import Object
+from quotaapi.kube.keys import Key
+from quotaapi.kube.objects import find
+from quotaapi.meter.context import MeterContext
+from quotaapi.meter.eviction.notices import Cause
+from quotaapi.meter.keys import APPLIED_QUOTAS, QUOTAS
+
+MAX_SKEW_SECONDS: Final = 60
+
+Spent = Mapping[Cause, float]
+"""The budgets that are spent in one namespace, each with its grace period in seconds."""
+
+
+class ClockSkew(Exception):
+    """The clocks of the server and the meter disagree. A server whose clock is ahead sees spending that never happened."""
+
+
+async def read_spent(context: MeterContext, quota: Key) -> dict[str, Spent]:
+    """Returns a quota's spent budgets by namespace. Raises KubeError and ClockSkew."""
+    path = f"{QUOTAS.path(quota.namespace)}/{quota.name}/{SUBRESOURCE}"
+    query = {"include": "projects"}
+    found: dict[str, Spent] = {}
+    while True:
+        report = (await context.server.request("GET", path, query=query)).body
+        now_seconds = context.settings.unix_time()
+        for project in report["projects"]:
+            applied = {"spec": report["spec"], "status": project.get("applied")}
+            if spent := _spent(quota, applied, now_seconds):
+                found[project["name"]] = spent
+        if "continue" not in report:
+            return found
+        query["continue"] = report["continue"]
+
+
+async def read_spent_in(context: MeterContext, quota: Key, namespace: str) -> Spent:
+    """Returns a quota's spent budgets in one namespace. Raises KubeError and ClockSkew.
+
+    Unlike a usage report, which comes from the server's watch cache, this reflects every write that has completed.
+    """
+    applied = await find(context.server, f"{APPLIED_QUOTAS.path(namespace)}/{usage_name(*quota)}")
+    return _spent(quota, applied, context.settings.unix_time()) if applied else {}
+
+
+def _spent(quota: Key, applied: Object, now_seconds: float) -> Spent:
+    budget = dict_at(applied, "status", "budget")
+    if not budget or when_spent_of(applied) is not WhenSpent.EVICT:
+        return {}
+    if abs(parse_rfc3339(budget["asOf"]).timestamp() - now_seconds) > MAX_SKEW_SECONDS:
+        raise ClockSkew(
+            f"the clocks of the server and the meter are more than {MAX_SKEW_SECONDS} seconds apart"
+        )
+    renews_at = budget.get("renewsAt", "")
+    return {
+        Cause(quota, canonical_metric(name) or name, renews_at): grace_seconds_of(applied)
+        for name, use in budget["metrics"].items()
+        if use["state"] == EXHAUSTED
+    }

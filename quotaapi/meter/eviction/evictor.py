@@ -1,0 +1,254 @@
+"""Runs the rounds that `notices` describes: it reads the budgets, gives notices, and evicts the pods that are due."""
+
+import asyncio
+import logging
+import math
+import random
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from typing import Final, NoReturn
+
+from apis.garden.v1beta1.meter import PODS
+from apis.garden.v1beta1.meter_status import EMERGENCY_ANNOTATION
+from apis.meta import metrics
+from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import dict_at
+from quotaapi.kube.errors import KubeError, KubeUnavailable
+from quotaapi.kube.keys import Key
+from quotaapi.kube.objects import find
+from quotaapi.meter.claim_format import ShownEviction
+from quotaapi.meter.context import MeterContext
+from quotaapi.meter.eviction import pod_api
+from quotaapi.meter.eviction.budgets import ClockSkew, Spent, read_spent, read_spent_in
+from quotaapi.meter.eviction.notices import Cause, Notice, Step, Target, follow, next_step, shown
+from quotaapi.meter.eviction.spenders import Spenders
+from quotaapi.meter.inventory import Inventory
+
+_log = logging.getLogger(__name__)
+
+ROUND_SECONDS: Final = 10.0
+_WORK_SECONDS: Final = 30.0
+"""The time for which a round starts requests for pods. The rest waits, so that no round causes a gap in the readings."""
+_IDLE_RIGHTS_SECONDS: Final = 60.0
+"""The time between two checks of the meter's rights while no quota evicts."""
+_CONCURRENT_REQUESTS: Final = 8
+
+# The meter's metrics need no credentials, so they name no quota or namespace.
+_EVICTIONS: Final = metrics.counter(
+    "quotaapi_meter_evictions_total",
+    "Pods that this replica has evicted because of a spent budget.",
+)
+_OVERDUE: Final = metrics.gauge(
+    "quotaapi_meter_overdue_evictions",
+    "Pods that still spend an exhausted budget although their notice and their time to stop are over.",
+)
+_UNREAD: Final = metrics.gauge(
+    "quotaapi_meter_unreadable_budgets",
+    "Quotas with `whenSpent: Evict` whose budget this replica can't read or trust. They evict nothing.",
+)
+
+Job = Callable[[], Awaitable[None]]
+
+
+class Evictor:
+    """Carries out `whenSpent: Evict` for one replica. `switch_path` is the object that has the emergency switch."""
+
+    def __init__(
+        self,
+        context: MeterContext,
+        inventories: Mapping[str, Inventory],
+        switch_path: str,
+        monotonic: Callable[[], float],
+    ) -> None:
+        self._context = context
+        self._inventories = inventories
+        self._switch_path = switch_path
+        self._monotonic = monotonic
+        self._notices: dict[Target, Notice] = {}
+        self._rights_checked = -math.inf
+        self._failures: set[str] = set()
+        self._logged_failures: set[str] = set()
+
+    async def run(self) -> NoReturn:
+        while True:
+            try:
+                await self.run_round()
+            # No odd response or pod may end the process, which also answers the cluster's admission reviews.
+            except Exception:  # noqa: BLE001
+                _log.exception("a round of evictions has failed")
+            await asyncio.sleep(ROUND_SECONDS)
+
+    async def run_round(self) -> None:
+        """Runs one round. Requests that fail are logged, and the next round tries them again."""
+        if self._context.settings.shoot:
+            return
+        self._logged_failures = self._failures
+        self._failures = set()
+        now = self._monotonic()
+        quotas = self._context.evicting_quotas()
+        await self._check_rights(now, is_needed=bool(quotas))
+        if not self._context.may_evict:
+            quotas = []
+        budgets = await self._read_budgets(quotas)
+        pods = self._inventories.get(PODS)
+        # An inventory that is still loading would look as if all pods had ended.
+        if pods is None or pods.fault:
+            budgets = {}
+        unread = set(quotas) - budgets.keys()
+        spenders = Spenders(self._inventories if budgets else {})
+        self._notices = follow(self._notices, _targets(budgets, spenders), unread, now)
+        await self._run_jobs(self._steps(spenders, unread))
+        if pods and not pods.fault and self._context.may_evict is not None:
+            await self._run_jobs(self._claim_updates(pods, unread))
+        overdue = {target.uid for target, notice in self._notices.items() if notice.is_overdue}
+        _OVERDUE.set(len(overdue))
+        _UNREAD.set(len(unread))
+
+    async def _check_rights(self, now: float, *, is_needed: bool) -> None:
+        if not is_needed and now < self._rights_checked + _IDLE_RIGHTS_SECONDS:
+            return
+        try:
+            self._context.may_evict = await pod_api.has_rights(self._context.cluster)
+        except KubeUnavailable as error:
+            self._failed("check the right to evict pods", error)
+            return
+        except KubeError:
+            self._context.may_evict = False
+        self._rights_checked = now
+
+    async def _read_budgets(self, quotas: Iterable[Key]) -> dict[Key, Mapping[str, Spent]]:
+        """Returns the spent budgets by quota and namespace. Quotas that can't be read or trusted are left out."""
+        budgets: dict[Key, Mapping[str, Spent]] = {}
+
+        async def read(quota: Key) -> None:
+            budgets[quota] = await read_spent(self._context, quota)
+
+        await self._run_jobs([partial(read, quota) for quota in quotas])
+        return budgets
+
+    def _steps(self, spenders: Spenders, unread: set[Key]) -> list[Job]:
+        """Returns the notices and evictions to send, at most one for each pod."""
+        jobs: list[Job] = []
+        for notices in self._by_pod(without=unread).values():
+            match next_step(notices):
+                case Step.NOTIFY, target:
+                    jobs.append(partial(self._notify, target))
+                case Step.EVICT, target:
+                    jobs.append(partial(self._evict, target, spenders))
+        return jobs
+
+    async def _notify(self, target: Target) -> None:
+        notice = self._notices[target]
+        given_at = self._wall_time()
+        end = format_rfc3339(given_at + timedelta(seconds=notice.grace_seconds))
+        message = (
+            f"{_spent_text(target.cause)}. This pod will be evicted at {end}, unless the budget is raised or renews "
+            "before then. Save your work, or ask for more with `kubectl quota request --budget`"
+        )
+        event = pod_api.pod_event(target.pod, target.uid, pod_api.NOTICE, message, given_at)
+        await pod_api.create_event(self._context.cluster, event)
+        self._notices[target] = notice.given(self._monotonic(), given_at)
+
+    async def _evict(self, target: Target, spenders: Spenders) -> None:
+        """Evicts a pod that is due, unless anything that is read from its source disagrees with the caches."""
+        context = self._context
+        notice = self._notices[target]
+        if (pod := await spenders.confirm(target)) is None:
+            return
+        switch = await find(context.cluster, self._switch_path)
+        if EMERGENCY_ANNOTATION in dict_at(switch, "metadata", "annotations"):
+            return
+        spent = await read_spent_in(context, target.cause.quota, target.pod.namespace)
+        if target.cause not in spent or spent[target.cause] > notice.grace_seconds:
+            return
+        if await pod_api.evict(context.cluster, pod):
+            _EVICTIONS.inc()
+            message = _spent_text(target.cause)
+            _log.info("evicted the pod %s: %s", target.pod, message)
+            self._offer_event(target.pod, target.uid, pod_api.EVICTED, f"Evicted. {message}")
+        self._notices[target] = notice.carried_out()
+
+    def _claim_updates(self, pods: Inventory, unread: set[Key]) -> list[Job]:
+        """Returns the writes that make the claims show the current notices."""
+        by_pod = self._by_pod()
+        now = self._wall_time()
+        jobs: list[Job] = []
+        for key, claim in pods.claims.values.items():
+            if not (claim.eviction or key in by_pod) or not claim.holding.running:
+                continue
+            if (pod := pods.objects.values.get(key)) is None:
+                continue
+            is_terminating = bool(pod.terminating_on)
+            notices = by_pod.get(key, {})
+            wanted = shown(notices, claim.eviction, unread, now, is_terminating=is_terminating)
+            if wanted != claim.eviction:
+                is_cancelled = not notices and not is_terminating and bool(pod.price.running)
+                uid = pod.version.uid if is_cancelled else ""
+                jobs.append(partial(self._show, pods, key, wanted, uid))
+        return jobs
+
+    async def _show(
+        self, pods: Inventory, pod: Key, eviction: ShownEviction | None, spared_uid: str
+    ) -> None:
+        await pods.store.show_eviction(pod, eviction)
+        if spared_uid:
+            message = "This pod is no longer due to be evicted because of a spent budget"
+            self._offer_event(pod, spared_uid, pod_api.CANCELLED, message)
+
+    def _by_pod(self, without: Iterable[Key] = ()) -> dict[Key, dict[Target, Notice]]:
+        """Groups the notices by pod, and leaves out the notices of the quotas in `without`."""
+        left_out = set(without)
+        by_pod: defaultdict[Key, dict[Target, Notice]] = defaultdict(dict)
+        for target, notice in self._notices.items():
+            if target.cause.quota not in left_out:
+                by_pod[target.pod][target] = notice
+        return dict(by_pod)
+
+    async def _run_jobs(self, jobs: list[Job]) -> None:
+        """Runs jobs for a limited time. Their order is random, so that one team's failing pods can't starve the others."""
+        random.shuffle(jobs)
+        deadline = self._monotonic() + _WORK_SECONDS
+
+        async def work() -> None:
+            while jobs and self._monotonic() < deadline:
+                try:
+                    await jobs.pop()()
+                except (KubeError, ClockSkew) as error:
+                    self._failed("carry out whenSpent: Evict", error)
+
+        async with asyncio.TaskGroup() as workers:
+            for _ in range(min(len(jobs), _CONCURRENT_REQUESTS)):
+                workers.create_task(work())
+
+    def _failed(self, action: str, error: Exception) -> None:
+        """Logs a failure, unless the previous round had the same one."""
+        text = f"cannot {action}, retrying: {error}"
+        if text not in self._failures and text not in self._logged_failures:
+            _log.warning("%s", text)
+        self._failures.add(text)
+
+    def _offer_event(self, pod: Key, uid: str, reason: str, message: str) -> None:
+        self._context.events.offer(pod_api.pod_event(pod, uid, reason, message, self._wall_time()))
+
+    def _wall_time(self) -> datetime:
+        return datetime.fromtimestamp(self._context.settings.unix_time(), UTC)
+
+
+def _targets(budgets: Mapping[Key, Mapping[str, Spent]], spenders: Spenders) -> dict[Target, float]:
+    """Returns the pods that spend an exhausted budget, each with its grace period in seconds."""
+    spent: defaultdict[str, dict[Cause, float]] = defaultdict(dict)
+    for by_namespace in budgets.values():
+        for namespace, causes in by_namespace.items():
+            spent[namespace].update(causes)
+    return {
+        Target(spender.pod, spender.uid, cause): grace_seconds
+        for spender in (spenders.cached(spent) if spent else ())
+        for cause, grace_seconds in spent[spender.pod.namespace].items()
+        if cause.metric in spender.metrics
+    }
+
+
+def _spent_text(cause: Cause) -> str:
+    return f"The budget for {cause.metric} of quota {cause.quota} is spent"

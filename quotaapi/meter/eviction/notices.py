@@ -1,0 +1,173 @@
+"""Decides which pods are evicted because a budget is spent, and when. Nothing here does I/O or reads a clock.
+
+A spent budget refuses new pods, but running pods keep spending. With `whenSpent: Evict` the meter stops them. An
+eviction destroys work and can't be undone, whereas a late eviction only costs a little money. So whenever something is
+uncertain, the meter waits.
+
+**Rounds.** Every few seconds, each replica reads the budgets of the quotas that evict, and finds the running pods that
+spend an exhausted metric. Each pair of such a pod and its cause is a `Target`. A target first gets a notice, which is an
+Event on the pod. It is due once this replica has seen it in every round for a whole grace period after that Event.
+
+**Cancelling.** There is no code for grants, corrections, higher budgets or `action: Warn`. All of them make the target
+disappear from the next round, and its notice is then forgotten. If the target comes back, it starts from the beginning.
+A renewal is part of the cause, so even a budget that is spent again within one round gives a new notice.
+
+**Nothing is stored or shared.** A notice lives in the memory of the replica that gave it, and is measured on that
+replica's monotonic clock. So no stored time, no other replica and no wrong wall clock can shorten it. A replica that
+restarts gives a new notice. Replicas need no leader, because the second one simply finds the pod stopping or gone. The
+time is copied into the pod's claim for people to read (`shown`), but nothing acts on that copy.
+
+**Outages.** While the budget can't be read, nothing is due. Nobody can grant more during an outage either, so the time
+mustn't count against the team: after a gap of more than `MAX_GAP_SECONDS`, the notice starts again.
+
+**The last check.** Rounds work from caches. Just before an eviction, `evictor` reads everything again from its source,
+and sends the pod's uid as a precondition. A grant that arrives in the milliseconds after that read comes too late.
+"""
+
+from collections.abc import Collection, Container, Mapping
+from dataclasses import replace
+from datetime import datetime, timedelta
+from enum import Enum, auto
+from typing import Final, NamedTuple
+
+from apis.meta.values import valueclass
+from quotaapi.kube.keys import Key
+from quotaapi.meter.claim_format import ShownEviction
+
+MAX_GAP_SECONDS: Final = 120.0
+"""The longest time without a reading that a notice survives. It covers a new leader of etcd, or an edit of a Meter."""
+
+MAX_STOP_SECONDS: Final = 300
+"""The longest time that an evicted pod gets to shut down."""
+
+_LATE_SECONDS: Final = 60
+"""How far behind its schedule an eviction may be before that counts as a sign of trouble."""
+
+
+class Cause(NamedTuple):
+    """The budget of one canonical metric in one period. `renews_at` is the period's end, and is empty for `Once`."""
+
+    quota: Key
+    metric: str
+    renews_at: str
+
+
+class Target(NamedTuple):
+    """A running pod that spends a budget which is exhausted."""
+
+    pod: Key
+    uid: str
+    cause: Cause
+
+
+@valueclass
+class Notice:
+    """What a replica knows about a target. `since` and `last_seen` are seconds on its monotonic clock.
+
+    `since` is the time at which the Event was written or, until then, at which the target was found.
+    `given_at` is the wall-clock time of the Event, and None until it is written. It is only for display.
+    """
+
+    grace_seconds: float
+    since: float
+    last_seen: float
+    given_at: datetime | None = None
+    is_carried_out: bool = False
+
+    def given(self, now: float, wall_time: datetime) -> "Notice":
+        """Returns the notice after its Event has been written, which starts the grace period."""
+        return replace(self, since=now, given_at=wall_time)
+
+    def carried_out(self) -> "Notice":
+        return replace(self, is_carried_out=True)
+
+    @property
+    def is_due(self) -> bool:
+        return self.given_at is not None and self.last_seen >= self.since + self.grace_seconds
+
+    @property
+    def is_overdue(self) -> bool:
+        """Whether the pod should have stopped by now, even if the Event or the eviction could not be sent."""
+        return self.last_seen > self.since + self.grace_seconds + MAX_STOP_SECONDS + _LATE_SECONDS
+
+
+class Step(Enum):
+    """The request that a pod needs next."""
+
+    NOTIFY = auto()
+    EVICT = auto()
+
+
+def follow(
+    notices: Mapping[Target, Notice],
+    seen: Mapping[Target, float],
+    unread: Container[Key],
+    now: float,
+) -> dict[Target, Notice]:
+    """Returns the notices after a round that began at the monotonic time `now`.
+
+    `seen` has the round's targets, each with its grace period in seconds. `unread` has the quotas about which the
+    round has learned nothing.
+    """
+    recent = {
+        target: notice
+        for target, notice in notices.items()
+        if now - notice.last_seen <= MAX_GAP_SECONDS
+    }
+    following = {target: recent[target] for target in recent if target.cause.quota in unread}
+    for target, grace_seconds in seen.items():
+        notice = recent.get(target) or Notice(grace_seconds, since=now, last_seen=now)
+        # A shorter grace period must not break the promise that the Event has made.
+        longest = max(notice.grace_seconds, grace_seconds)
+        following[target] = replace(notice, grace_seconds=longest, last_seen=now)
+    return following
+
+
+def next_step(notices: Mapping[Target, Notice]) -> tuple[Step, Target] | None:
+    """Returns what to do next for one pod, given the notices of its targets in this round."""
+    if any(notice.is_carried_out for notice in notices.values()):
+        return None
+    for target, notice in notices.items():
+        if notice.is_due:
+            return Step.EVICT, target
+    for target, notice in notices.items():
+        if notice.given_at is None:
+            return Step.NOTIFY, target
+    return None
+
+
+def shown(
+    notices: Mapping[Target, Notice],
+    stored: ShownEviction | None,
+    unread: Collection[Key],
+    now: datetime,
+    *,
+    is_terminating: bool,
+) -> ShownEviction | None:
+    """Returns what one pod's claim should say, given its notices and what the claim says at present.
+
+    All replicas write the same field, and the earliest notice counts. So a stored time is only replaced by a later one
+    when it has passed without an eviction, which means that the replica that wrote it is gone.
+    """
+    if stored and stored.quota in unread:
+        return stored
+    own = [
+        ShownEviction(_end(notice.given_at, notice), target.cause.quota, target.cause.metric)
+        for target, notice in notices.items()
+        if notice.given_at
+    ]
+    causes = {(target.cause.quota, target.cause.metric) for target in notices}
+    if stored and (stored.quota, stored.metric) in causes:
+        is_missed = now > stored.time + timedelta(seconds=_LATE_SECONDS) and not is_terminating
+        if not (own and is_missed):
+            own.append(stored)
+    return min(own, default=None)
+
+
+def stop_seconds(asked_seconds: int) -> int:
+    """Returns the grace period for evicting a pod that asks for so many seconds. 0 would delete it by force."""
+    return max(1, min(asked_seconds, MAX_STOP_SECONDS))
+
+
+def _end(given_at: datetime, notice: Notice) -> datetime:
+    return (given_at + timedelta(seconds=notice.grace_seconds)).replace(microsecond=0)

@@ -1,0 +1,101 @@
+"""The requests to the cluster that evictions need. All functions raise KubeError."""
+
+from datetime import datetime, timedelta
+from http import HTTPStatus
+from typing import Final
+from uuid import uuid4
+
+from apis.meta.unstructured import at, text_at
+from apis.meta.values import Object
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import Conflict, KubeError
+from quotaapi.kube.events import ClusterEvent
+from quotaapi.kube.keys import Key
+from quotaapi.meter.eviction.notices import stop_seconds
+from quotaapi.meter.keys import ApiResource
+
+NOTICE: Final = "BudgetEvictionScheduled"
+CANCELLED: Final = "BudgetEvictionCancelled"
+EVICTED: Final = "BudgetEviction"
+"""The reasons of the Events on a pod."""
+
+_PODS: Final = ApiResource("", "v1", "pods")
+_EVENTS: Final = _PODS._replace(plural="events")
+_ACCESS_REVIEWS: Final = ApiResource("authorization.k8s.io", "v1", "selfsubjectaccessreviews")
+_RIGHTS: Final = (
+    {"verb": "create", "resource": "pods", "subresource": "eviction"},
+    {"verb": "delete", "resource": "pods"},
+    {"verb": "create", "resource": "events"},
+)
+_DEFAULT_STOP_SECONDS: Final = 30
+_EVENT_LIFETIME: Final = timedelta(minutes=10)
+
+
+async def has_rights(cluster: KubeClient) -> bool:
+    """Asks the cluster whether the meter may give notices and evict pods in all namespaces."""
+    for attributes in _RIGHTS:
+        review = {
+            "apiVersion": "authorization.k8s.io/v1",
+            "kind": "SelfSubjectAccessReview",
+            "spec": {"resourceAttributes": attributes},
+        }
+        response = await cluster.request("POST", _ACCESS_REVIEWS.path(), review)
+        if not at(response.body, "status", "allowed"):
+            return False
+    return True
+
+
+def pod_event(pod: Key, uid: str, reason: str, message: str, now: datetime) -> ClusterEvent:
+    """Returns an Event on a pod. Its name is random, because tenants can create Events and could take a known name."""
+    involved = {"apiVersion": "v1", "kind": "Pod", "uid": uid, **pod._asdict()}
+    is_warning = reason != CANCELLED
+    return ClusterEvent(
+        involved, reason, message, now, now + _EVENT_LIFETIME, is_warning, occurrence=uuid4().hex
+    )
+
+
+async def create_event(cluster: KubeClient, event: ClusterEvent) -> None:
+    """Creates an Event. Unlike the EventRecorder, it only returns if the cluster has stored it."""
+    path = _EVENTS.path(event.involved["namespace"])
+    await cluster.request("POST", path, event.body(event.happened))
+
+
+async def evict(cluster: KubeClient, pod: Object) -> bool:
+    """Evicts a pod, or deletes it if a disruption budget objects. Returns False if it is stopping soon enough already."""
+    metadata = pod["metadata"]
+    asked = at(pod, "spec", "terminationGracePeriodSeconds")
+    seconds = stop_seconds(_DEFAULT_STOP_SECONDS if asked is None else asked)
+    if "deletionTimestamp" in metadata and metadata.get("deletionGracePeriodSeconds", 0) <= seconds:
+        return False
+    path = f"{_PODS.path(metadata['namespace'])}/{metadata['name']}"
+    options = {"gracePeriodSeconds": seconds, "preconditions": {"uid": metadata["uid"]}}
+    eviction = {
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": {"namespace": metadata["namespace"], "name": metadata["name"]},
+        "deleteOptions": options,
+    }
+    try:
+        await cluster.request("POST", f"{path}/eviction", eviction)
+    except KubeError as error:
+        if not _is_tenants_obstacle(error):
+            raise
+        await cluster.request("DELETE", path, options)
+    return True
+
+
+def _is_tenants_obstacle(error: KubeError) -> bool:
+    """Reports whether an eviction has failed for a reason that tenants control, such as a PodDisruptionBudget.
+
+    A webhook or a policy that refuses the eviction is the administrator's choice, and is respected.
+    """
+    if any(cause.get("reason") == "DisruptionBudget" for cause in error.causes):
+        return True
+    # Constant writes to the pod cause conflicts. If the uid is the cause instead, the delete fails in the same way.
+    if isinstance(error, Conflict) or text_at(error.details, "kind").startswith(
+        "poddisruptionbudget"
+    ):
+        return True
+    # A pod with two budgets gets a bare 500. So does one that is too large for the condition that an eviction adds.
+    is_bare = text_at(error.body, "kind") == "Status" and not text_at(error.body, "reason")
+    return error.status == HTTPStatus.INTERNAL_SERVER_ERROR and is_bare

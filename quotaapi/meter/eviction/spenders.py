@@ -1,0 +1,95 @@
+"""Finds the running pods that spend a metric, either themselves or through the ResourceClaims reserved for them."""
+
+from collections import defaultdict
+from collections.abc import Container, Iterator, Mapping
+from typing import NamedTuple
+
+from admission.quota.usage import Usage
+from apis.garden.v1beta1.meter import DENY, PODS, RESOURCE_CLAIMS
+from apis.meta.values import Object
+from quotaapi.kube.keys import Key
+from quotaapi.meter.evaluator import PricedObject
+from quotaapi.meter.eviction.notices import Target
+from quotaapi.meter.inventory import Inventory
+from quotaapi.meter.live_reads import read
+
+
+class Spender(NamedTuple):
+    """A running pod, and the canonical metrics that it spends."""
+
+    pod: Key
+    uid: str
+    metrics: frozenset[str]
+
+
+class Spenders:
+    """Looks at the objects of the Meters that refuse. Under `Warn`, `Observe` or the emergency switch, there are none."""
+
+    def __init__(self, inventories: Mapping[str, Inventory]) -> None:
+        denying = {name: found for name, found in inventories.items() if found.action == DENY}
+        self._pods = denying.get(PODS)
+        self._devices = denying.get(RESOURCE_CLAIMS)
+        self._reserved: defaultdict[str, list[Key]] = defaultdict(list)
+        for key, claim in self._devices.objects.values.items() if self._devices else ():
+            for uid in claim.reserved_for:
+                self._reserved[uid].append(key)
+
+    def cached(self, namespaces: Container[str]) -> Iterator[Spender]:
+        """Yields the running pods of some namespaces, as the caches have them."""
+        if self._pods is None:
+            return
+        for key, pod in self._pods.objects.values.items():
+            if key.namespace in namespaces and (own := _cached_spending(self._pods, key)):
+                metrics = set(own)
+                for claim in self._reserved.get(pod.version.uid, ()):
+                    metrics.update(_cached_spending(self._devices, claim))
+                yield Spender(key, pod.version.uid, frozenset(metrics))
+
+    async def confirm(self, target: Target) -> Object | None:
+        """Reads a target's pod from the cluster, and returns it if it still spends the metric. Raises KubeError."""
+        found = await _read_spending(self._pods, target.pod)
+        if found is None or found.priced.version.uid != target.uid:
+            return None
+        if target.cause.metric in found.spending:
+            return found.obj
+        for key in self._reserved.get(target.uid, ()):
+            claim = await _read_spending(self._devices, key)
+            is_reserved = claim is not None and target.uid in claim.priced.reserved_for
+            if claim and is_reserved and target.cause.metric in claim.spending:
+                return found.obj
+        return None
+
+
+class _Reading(NamedTuple):
+    obj: Object
+    priced: PricedObject
+    spending: Usage
+
+
+def _cached_spending(inventory: Inventory | None, key: Key) -> Usage:
+    if inventory is None or not inventory.is_selected(key):
+        return {}
+    return _spending(inventory, key, inventory.objects.values[key])
+
+
+async def _read_spending(inventory: Inventory | None, key: Key) -> _Reading | None:
+    """Returns None unless the object is running, its namespace is metered, and its Meter is as the cache has it."""
+    if inventory is None:
+        return None
+    context = inventory.context
+    if await context.read_meter(inventory.name) != inventory.meter:
+        return None
+    labels = await context.read_labels(key.namespace)
+    if not inventory.scope.selects(key.namespace, labels, has_claim=False):
+        return None
+    obj, now_seconds = await read(context.cluster, inventory.resource, key)
+    if obj is None:
+        return None
+    priced = await inventory.evaluator.confirmed(obj, now_seconds, trust_cache=False)
+    spending = _spending(inventory, key, priced)
+    return _Reading(obj, priced, spending) if spending else None
+
+
+def _spending(inventory: Inventory, key: Key, priced: PricedObject) -> Usage:
+    claim = inventory.claims.values.get(key)
+    return inventory.charges.running(priced, claim, inventory.context.limited)

@@ -1,0 +1,146 @@
+"""A meter in the test's own process, whose rounds of eviction the test starts and whose clocks it sets.
+
+The server is real. The cluster is the fake one, and `ClusterConnection` adds what it lacks: access reviews and evictions.
+`tests/node/test_eviction.py` shows those on a real cluster.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import aclosing
+from datetime import timedelta
+from typing import Any, cast
+
+from apis.meta.values import Object
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeUnavailable, error_of
+from quotaapi.kube.keys import Key
+from quotaapi.kube.kube_api import KubeResponse
+from quotaapi.meter.eviction.evictor import Evictor
+from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
+from quotaapi.meter.service import MeterService
+from quotaapi.meter.settings import MeterSettings
+from tests.fakes.clock import Clock
+from tests.harness.set_clock import SetClock
+from tests.waiting import until
+
+SWITCH_PATH = f"{CONFIGURATIONS}/{NAME}"
+STEP_SECONDS = 100
+"""The time between two rounds of `run_for`."""
+
+
+class Connection:
+    """A client that the test can disturb.
+
+    Requests fail while `is_down`, and watches deliver nothing while `watches_flow` is clear. `before` has actions that
+    run once, before the next request whose path contains their key. `paths` has the path of each request.
+    """
+
+    def __init__(self, client: KubeClient) -> None:
+        self._client = client
+        self.is_down = False
+        self.watches_flow = asyncio.Event()
+        self.watches_flow.set()
+        self.before: dict[str, Callable[[], Awaitable[object]]] = {}
+        self.paths: list[str] = []
+
+    async def request(
+        self, method: str, path: str, body: Any = None, **options: Any
+    ) -> KubeResponse:
+        self.paths.append(path)
+        for part in [part for part in self.before if part in path]:
+            await self.before.pop(part)()
+        if self.is_down:
+            raise KubeUnavailable("the test has cut the connection")
+        return await self._answer(method, path, body, **options)
+
+    async def _answer(self, method: str, path: str, body: Any, **options: Any) -> KubeResponse:
+        return await self._client.request(method, path, body, **options)
+
+    async def watch(self, path: str, **options: Any) -> AsyncIterator[Object]:
+        async with aclosing(self._client.watch(path, **options)) as events:
+            async for event in events:
+                await self.watches_flow.wait()
+                yield event
+
+
+class ClusterConnection(Connection):
+    """Records evictions and deletes of pods instead of sending them, so that a pod stays until the test removes it.
+
+    `denied` has the resources on which the meter has no right. `refusals` has a response by the end of a path.
+    """
+
+    def __init__(self, client: KubeClient) -> None:
+        super().__init__(client)
+        self.denied: set[str] = set()
+        self.refusals: dict[str, KubeResponse] = {}
+        self.evicted: dict[str, Object] = {}
+        self.deleted: dict[str, Object] = {}
+
+    async def _answer(self, method: str, path: str, body: Any, **options: Any) -> KubeResponse:
+        *_, parent, last = path.split("/")
+        if last in self.refusals:
+            raise error_of(self.refusals[last])
+        if path == "/apis":
+            return KubeResponse(200, {"groups": []})
+        if last == "selfsubjectaccessreviews":
+            asked = body["spec"]["resourceAttributes"]
+            is_allowed = asked.get("subresource", asked["resource"]) not in self.denied
+            return KubeResponse(201, {"status": {"allowed": is_allowed}})
+        if last == "eviction":
+            assert parent not in self.evicted, "the pod was evicted twice"
+            self.evicted[parent] = body["deleteOptions"]
+        elif (method, parent) == ("DELETE", "pods"):
+            self.deleted[last] = body
+        else:
+            return await super()._answer(method, path, body, **options)
+        return KubeResponse(200, {})
+
+
+class EvictingMeter:
+    """One replica. Its wall clock is `skew_seconds` ahead of the server's `clock`."""
+
+    def __init__(self, cluster: KubeClient, server: KubeClient, clock: SetClock) -> None:
+        self.cluster = ClusterConnection(cluster)
+        self.server = Connection(server)
+        self.clock = clock
+        self.skew_seconds = 0
+        self._monotonic = Clock()
+        settings = MeterSettings(
+            "test", unix_time=lambda: clock.now.timestamp() + self.skew_seconds
+        )
+        clients = cast("tuple[KubeClient, KubeClient]", (self.cluster, self.server))
+        self.service = MeterService(*clients, settings)
+        self.restart()
+
+    def restart(self) -> None:
+        """Forgets all notices, as a new process does."""
+        service = self.service
+        self._evictor = Evictor(service.context, service.inventories, SWITCH_PATH, self._monotonic)
+
+    async def until_cached(self, namespace: str, *names: str, meter: str = "pods") -> None:
+        """Waits until the meter has these objects in its cache, and knows a quota that evicts."""
+
+        def is_cached() -> bool:
+            inventory = self.service.inventories.get(meter)
+            if inventory is None or inventory.fault or not self.service.context.evicting_quotas():
+                return False
+            keys = [Key(namespace, name) for name in names]
+            return all(
+                key in inventory.objects.values and inventory.is_selected(key) for key in keys
+            )
+
+        await until(is_cached)
+
+    def pass_time(self, seconds: float) -> None:
+        """Moves all clocks without a round."""
+        self._monotonic.now += seconds
+        self.clock.set(self.clock.now + timedelta(seconds=seconds))
+
+    async def run_for(self, seconds: float) -> None:
+        """Runs a round now, and then one after each step until the time has passed."""
+        await self._evictor.run_round()
+        while seconds > 0:
+            step = min(seconds, STEP_SECONDS)
+            seconds -= step
+            self.pass_time(step)
+            await self._evictor.run_round()
