@@ -1,7 +1,7 @@
 """The columns of the tables of charged objects, and the columns of amounts that other tables share."""
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
@@ -16,6 +16,8 @@ T = TypeVar("T")
 
 _PENDING: Final = "pending:"
 _MAX_SHOWN_AMOUNTS: Final = 4
+_MAX_SHOWN_PENDING: Final = 2
+_MAX_USUAL_METRICS: Final = 7
 _MAX_EXPORTED_METRICS: Final = 64
 _COUNTS: Final = ("shoots", "quotaclaims", "pods", "services", "persistentvolumeclaims")
 
@@ -142,17 +144,28 @@ def pending_columns(
 ) -> list[TableColumn[T]]:
     """Returns the columns for amounts that are reserved but not running. There is none for the cost, since those cost nothing."""
     usual = {measure.key for measure in _MEASURES}
+    columns = [column for column in amount_columns(rows, amounts, "", total) if column.key != COST]
     return [
         replace(
             column,
             key=_PENDING + column.key,
             title=f"Pending {metric_noun(column.key)}",
-            shown=column.key in usual,
+            shown=column.key in usual and number < _MAX_SHOWN_PENDING,
             style="pending",
         )
-        for column in amount_columns(rows, amounts, "", total)
-        if column.key != COST
+        for number, column in enumerate(columns)
     ]
+
+
+def main_metrics(metrics: Collection[str], restricted: Collection[str]) -> list[str]:
+    """Returns the metrics that deserve a column, in the order of `amount_columns`.
+
+    The usual measures always have one. If there are only a few of those, metrics with a limit or a budget follow.
+    """
+    usual = [metric for measure in _MEASURES for metric in metrics if measure.covers(metric)]
+    others = [metric for metric in metrics if metric in restricted and metric not in usual]
+    wanted = [*usual, *others] or list(metrics)
+    return wanted[: max(_MAX_SHOWN_AMOUNTS, min(len(usual), _MAX_USUAL_METRICS))]
 
 
 def _own_metrics(amounts: Iterable[str]) -> list[str]:

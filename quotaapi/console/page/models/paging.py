@@ -9,6 +9,8 @@ from quotaapi.console.page.models.form_fields import integer
 T = TypeVar("T")
 
 PAGE_SIZE: Final = 24
+LONG_PAGE: Final = 50
+"""The page size of a table that has a view to itself. The days of a month fit on one page."""
 _MAX_WORDS: Final = 8
 """Further words of a search are ignored, because each costs a pass over all rows."""
 
@@ -29,15 +31,19 @@ class Excerpt(Generic[T]):
 
 
 def excerpt(
-    rows: Sequence[T], query: Mapping[str, str], key: str, text: Callable[[T], str]
+    rows: Sequence[T],
+    query: Mapping[str, str],
+    key: str,
+    text: Callable[[T], str],
+    size: int = PAGE_SIZE,
 ) -> Excerpt[T]:
     """Returns the requested page of the rows whose `text` contains all the words of the search."""
     empty = not rows
     rows = matching(rows, query.get(key, ""), text)
-    pages = max(1, -(-len(rows) // PAGE_SIZE))
+    pages = max(1, -(-len(rows) // size))
     asked = integer(query.get(f"{key}-page", ""))
     page = max(1, min(pages, asked)) if isinstance(asked, int) else 1
-    shown = rows[(page - 1) * PAGE_SIZE : page * PAGE_SIZE]
+    shown = rows[(page - 1) * size : page * size]
     return Excerpt(key, shown, len(rows), page, pages, empty)
 
 

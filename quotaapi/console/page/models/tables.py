@@ -19,7 +19,7 @@ from typing import Generic, Literal, TypeVar
 
 from apis.garden.v1beta1.amounts import PlainUnit, rounded_parts
 from quotaapi.console.display import visible
-from quotaapi.console.page.models.paging import Excerpt, excerpt, matching
+from quotaapi.console.page.models.paging import PAGE_SIZE, Excerpt, excerpt, matching
 
 T = TypeVar("T")
 
@@ -29,7 +29,7 @@ class Cell:
     """A value in a table. If there is a `number`, it is sorted and exported instead of the text.
 
     `note` is shown below the text, and `level` (`ok`, `near`, `full` or `over`) makes the text a badge.
-    `share` is the percentage of the column's total, which is shown with a bar.
+    `bar` is the length of a bar before the text, in percent.
     """
 
     text: str = ""
@@ -37,7 +37,7 @@ class Cell:
     link: str = ""
     note: str = ""
     level: str = ""
-    share: float | None = None
+    bar: float | None = None
 
 
 @dataclass(frozen=True)
@@ -117,6 +117,7 @@ def table(
     *,
     order: str = "",
     cut_off: str = "",
+    page_size: int = PAGE_SIZE,
 ) -> Table[T]:
     """Returns the table that the query asks for. The first column names the row.
 
@@ -133,7 +134,7 @@ def table(
     if order in by_order:
         found = _sorted(found, by_order[order], descending=order.startswith("-"))
     page = {f"{key}-page": query.get(f"{key}-page", "")}
-    part = replace(excerpt(found, page, key, str), empty=not rows)
+    part = replace(excerpt(found, page, key, str, page_size), empty=not rows)
     return Table(columns, found, part, order, cut_off, len(rows) - len(part.rows))
 
 
@@ -200,17 +201,19 @@ def summed_column(
     )
 
 
-def share_column(column: TableColumn[T]) -> list[TableColumn[T]]:
+def share_column(column: TableColumn[T], rows: Sequence[T]) -> list[TableColumn[T]]:
     """Returns a column with each row's share of another column's total, or no column if there is no total."""
     summed = column.sum
     if summed is None or summed.total <= 0:
         return []
+    largest = max(map(summed.amount, rows), default=0)
 
     def cell(row: T) -> Cell:
         percent = 100 * summed.amount(row) / summed.total
         if percent <= 0:
             return Cell()
         text = f"{percent:.0f}%" if percent >= 1 else "<1%"
-        return Cell(text, round(Decimal(percent), 2), share=round(percent, 1))
+        bar = round(100 * summed.amount(row) / largest, 1)
+        return Cell(text, round(Decimal(percent), 2), bar=bar)
 
     return [TableColumn("share", "Share", cell, "number", style="share")]

@@ -34,7 +34,7 @@ def group_columns(
     rows: Sequence[ObjectGroup], total: ObjectGroup, measure: str, currency: str
 ) -> list[TableColumn[ObjectGroup]]:
     """Returns the columns of amounts for workloads, creators or the values of a label."""
-    running = _count("running:count", "Objects", rows, total, lambda row: row.running_count * NANOS)
+    running = _count("count", "Objects", rows, total, lambda row: row.running_count * NANOS)
     pending = _count(
         "pending:count", "Pending objects", rows, total, lambda row: row.pending_count * NANOS
     )
@@ -54,7 +54,7 @@ def _columns(
     )
     pending = pending_columns(rows, attrgetter("pending"), total.pending if total else None)
     shares = [
-        share for column in running if column.key == measure for share in share_column(column)
+        share for column in running if column.key == measure for share in share_column(column, rows)
     ]
     return [*shares, *running, *running_counts, *pending, replace(pending_count, style="pending")]
 

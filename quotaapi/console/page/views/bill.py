@@ -19,7 +19,9 @@ from quotaapi.console.bills import BillQuery, read_bill, scope_of
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.display import day_text
 from quotaapi.console.page.models.breakdowns import PERIOD_PARAMETERS, Filters
+from quotaapi.console.page.models.columns import main_metrics
 from quotaapi.console.page.models.history import Chart, History, chart
+from quotaapi.console.page.models.paging import LONG_PAGE
 from quotaapi.console.page.models.tables import (
     Cell,
     Table,
@@ -35,8 +37,6 @@ from quotaapi.console.page.visit import Screen, Visit, download
 from quotaapi.console.periods import DayRange, period_of, presets
 
 _KEY: Final = "bill"
-_MAX_COLUMNS: Final = 6
-"""The table shows only the most important metrics, and the CSV has all."""
 _MAX_CHARTED_ROWS: Final = 10_000
 """A chart needs a row for each group and day. Beyond this number, it shows only each day's total."""
 
@@ -57,7 +57,7 @@ async def breakdown(visit: Visit) -> Screen:
         name = name.replace(" ", "-").replace("/", "-")
         raise await download(f"{name}.csv", replace(bill, period=period).exported())
     by = DAY if query.by_day else bill.group_by
-    metrics = _metrics(bill)
+    metrics = main_metrics(bill.units, bill.restricted)
     previous, following = period.neighbours()
     has_earlier = period.first > bill.today - timedelta(KEPT_DAYS)
     days = [filters.choice("Day", DAY, by)] if bill.namespace else []
@@ -102,11 +102,6 @@ async def _read(
     return found, query
 
 
-def _metrics(bill: Bill) -> list[str]:
-    """Returns the metrics that have a column."""
-    return list(bill.main_units)[:_MAX_COLUMNS]
-
-
 def _table(
     visit: Visit, found: Breakdown, metrics: Sequence[str], *, by_day: bool
 ) -> Table[BillRow]:
@@ -114,10 +109,12 @@ def _table(
     amounts = [_amount_column(bill, metric, metrics) for metric in metrics]
     if by_day:
         rows = sorted(bill.rows, key=lambda row: row.day or bill.today, reverse=True)
-        return table(_KEY, [_day_column(bill), *amounts], rows, visit.query)
+        return table(_KEY, [_day_column(bill), *amounts], rows, visit.query, page_size=LONG_PAGE)
     rows = _largest_first(bill.rows, metrics[0]) if metrics else []
-    shares = share_column(amounts[0]) if amounts else []
-    return table(_KEY, [_name_column(found), *shares, *amounts], rows, visit.query)
+    shares = share_column(amounts[0], rows) if amounts else []
+    return table(
+        _KEY, [_name_column(found), *shares, *amounts], rows, visit.query, page_size=LONG_PAGE
+    )
 
 
 def _largest_first(rows: Sequence[BillRow], metric: str) -> list[BillRow]:

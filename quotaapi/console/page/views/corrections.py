@@ -24,6 +24,7 @@ from quotaapi.console.bills import BillQuery, read_bill
 from quotaapi.console.calls import ConsoleError, if_allowed, path_of
 from quotaapi.console.corrections import CorrectionRequest
 from quotaapi.console.page import confirming
+from quotaapi.console.page.models.columns import main_metrics
 from quotaapi.console.page.visit import Screen, Visit
 from quotaapi.console.periods import DayRange
 from quotaapi.kube.errors import AlreadyExists
@@ -65,6 +66,7 @@ async def create(visit: Visit) -> Screen:
     return Screen(
         "correction",
         bill=bill,
+        metrics=main_metrics(bill.units, bill.restricted) if bill else [],
         effects=effects,
         confirmation=confirming.confirmation(visit),
     )

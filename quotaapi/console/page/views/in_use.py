@@ -31,6 +31,7 @@ from quotaapi.console.page.models.columns import (
     largest_by,
     main_measure,
 )
+from quotaapi.console.page.models.paging import LONG_PAGE
 from quotaapi.console.page.models.tables import Cell, Table, TableColumn, table
 from quotaapi.console.page.models.usage_columns import group_columns, ledger_columns
 from quotaapi.console.page.readers import breakdowns
@@ -151,7 +152,7 @@ def _ledgers(visit: Visit, found: Breakdown) -> Table[InUse]:
         TableColumn("name", found.title, name),
         *ledger_columns(rows, bill.in_use_total, measure, bill.currency),
     ]
-    return table("usage", columns, rows, visit.query, order=f"-{measure}")
+    return table("usage", columns, rows, visit.query, order=f"-{measure}", page_size=LONG_PAGE)
 
 
 async def _groups(visit: Visit, found: Breakdown, by: str) -> Table[ObjectGroup]:
@@ -170,7 +171,15 @@ async def _groups(visit: Visit, found: Breakdown, by: str) -> Table[ObjectGroup]
         "To see the others, sort by another amount or choose a namespace."
     )
     cut_off = "" if read.complete else cut_off
-    return table("usage", columns, rows, visit.query, order=f"-{measure}", cut_off=cut_off)
+    return table(
+        "usage",
+        columns,
+        rows,
+        visit.query,
+        order=f"-{measure}",
+        cut_off=cut_off,
+        page_size=LONG_PAGE,
+    )
 
 
 def _group_names(found: Breakdown, grouping: str) -> list[TableColumn[ObjectGroup]]:
