@@ -29,9 +29,8 @@ _PER_WORKLOAD = 100
 def _claim(name: str, cpu: int, workload: str) -> Object:
     ref = {"cluster": "east", "resource": "pods", "namespace": PROJECT, "name": name}
     metrics = {"requests.cpu": str(cpu), "requests.memory": "1Gi", "pods": "1", "count/pods": "1"}
-    return a_claim(
-        name, metrics, namespace=PROJECT, binding=None, objectRef=ref | {"workload": workload}
-    )
+    described = {"workload": workload, "labels": {"pod": name}}
+    return a_claim(name, metrics, namespace=PROJECT, binding=None, objectRef=ref | described)
 
 
 def fill(site: Installation, pods: int) -> None:

@@ -6,7 +6,7 @@ The server's clock stands at midnight on 11 December 2090. For ten days, each na
 import csv
 from collections.abc import Iterator
 from datetime import UTC, datetime
-from urllib.parse import urljoin
+from urllib.parse import parse_qsl, urljoin, urlsplit
 
 import pytest
 
@@ -163,3 +163,29 @@ def test_the_overview_sends_no_more_requests_if_there_are_more_quotas(site, monk
 
     assert overview() == before
     assert 0 < before.count("bills") + before.count("usage") <= 4
+
+
+def test_the_bill_has_gpu_hours_although_nothing_limits_them(site) -> None:
+    page = Reader(site.url, SPONSOR, "/bill?namespace=sandbox")
+
+    assert page.rows()[-1]["GPU hours"] == "240.00"
+
+
+def test_three_clicks_show_a_month_by_department(site) -> None:
+    page = Reader(site.url, SPONSOR)
+
+    for control in ("Bill", "By department", "Last month"):
+        page.press(control)
+
+    assert dict(parse_qsl(urlsplit(page.url).query)) == {
+        "by": "label:department",
+        "month": "2090-11",
+    }
+
+
+@pytest.mark.parametrize(
+    "query",
+    ["by=colour", "label=team", "within=ada", "quota=research", "label=team=a&by=workload", "workload=&by=quota"],
+)  # fmt: skip
+def test_a_filter_is_never_silently_ignored(site, query: str) -> None:
+    assert Reader(site.url, SPONSOR, f"/usage?{query}").status in (400, 404)

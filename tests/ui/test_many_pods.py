@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from quotaapi.console.object_groups import MAX_GROUPS
 from quotaapi.console.object_reader import MAX_PODS
 from tests.ui.installation import SPONSOR, Installation, installed
 from tests.ui.many_pods import (
@@ -16,6 +17,7 @@ from tests.ui.many_pods import (
     first_on_the_page,
 )
 from tests.ui.reader import Reader
+from tests.ui.totals import number_in, wrong_totals
 
 pytestmark = pytest.mark.integration
 
@@ -50,6 +52,15 @@ def test_a_quota_names_its_largest_workloads(site) -> None:
     first = page.rows()[0]
     assert first["Workload"].startswith("w0001")
     assert (first["Pending objects"], first["Pending CPUs"]) == ("100", "200")
+
+
+@pytest.mark.parametrize("scope", ["", f"&quota={QUOTA}"])
+def test_the_total_includes_the_groups_that_are_cut_off(site, scope: str) -> None:
+    page = Reader(site.url, SPONSOR, f"/usage?by=object-label:pod&usage-page=2{scope}")
+
+    assert page.count() == MAX_GROUPS
+    assert number_in(page.rows()[-1]["Pending objects"]) == MAX_PODS + 101
+    assert wrong_totals(page.page) == []
 
 
 @pytest.mark.parametrize("user", [SPONSOR, MEMBER, "operator@platform"])

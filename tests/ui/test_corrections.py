@@ -1,0 +1,130 @@
+"""The form that corrects the bill. The namespace vision has spent 3 EUR and 2 GiB per hour from 1 to 10 December 2090."""
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from uuid import uuid4
+
+import pytest
+
+from tests.builders import a_claim
+from tests.harness.api import Object
+from tests.harness.set_clock import SetClock
+from tests.ui.installation import SPONSOR, Installation, fetch, installed
+from tests.ui.reader import Reader, text_of
+from tests.ui.totals import number_in
+
+pytestmark = pytest.mark.integration
+
+REVIEW = "Review the correction"
+CONFIRM = "Add the correction"
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
+    directory = tmp_path_factory.mktemp("ui")
+    clock = SetClock(directory / "now", datetime(2090, 12, 1, tzinfo=UTC))
+    with installed(directory, program=clock.program(), arguments=["--currency=EUR"]) as site:
+        metrics = {"cost": "3", "requests.memory": "2Gi"}
+        site.have(a_claim("train", metrics, namespace="vision", binding=None))
+        clock.set(datetime(2090, 12, 11, tzinfo=UTC))
+        yield site
+
+
+@pytest.fixture
+def reason() -> str:
+    """A reason that tells this test's corrections from those of other tests."""
+    return uuid4().hex
+
+
+def stored(site: Installation, reason: str) -> list[Object]:
+    corrections = site.api("GET", "corrections").json()["items"]
+    return [item["spec"] for item in corrections if item["spec"]["reason"] == reason]
+
+
+def reviewed(site: Installation, day: int, reason: str, **fields: str) -> Reader:
+    """Fills in the form for a day, and sends it for review."""
+    page = Reader(site.url, SPONSOR, "/bill?namespace=vision")
+    page.press(f"Correct 2090-12-{day:02}")
+    page.fill({"Reason": reason, **fields})
+    page.press(REVIEW)
+    return page
+
+
+def test_three_clicks_credit_a_team_after_showing_the_spending_of_the_day(site, reason) -> None:
+    page = Reader(site.url, SPONSOR)
+
+    page.press("Bill")
+    page.fill({"Namespace to correct": "vision", "Amount": "20.50", "Reason": reason})
+    page.press(REVIEW)
+    amounts = [str(number_in(text_of(number))) for number in page.page.iter("strong")]
+    assert (amounts, stored(site, reason)) == (["72.00", "-20.50", "51.50"], [])
+    page.press(CONFIRM)
+
+    (spec,) = stored(site, reason)
+    assert (spec["namespace"], spec["date"], spec["metrics"]) == (
+        "vision",
+        "2090-12-10",
+        {"cost": "-20.50"},
+    )
+    assert [row["Cost"] for row in page.rows() if reason in row["Day"]] == ["-20.50"]
+    assert page.clicks == 3
+
+
+def test_a_size_is_entered_in_the_unit_of_the_bill(site, reason) -> None:
+    page = reviewed(site, 2, reason, Amount="1.5", Unit="requests.memory", Type="charge")
+
+    page.press(CONFIRM)
+
+    assert [row["Memory"] for row in page.rows() if reason in row["Day"]] == ["1.50"]
+
+
+def test_a_confirmation_that_is_sent_twice_credits_once_but_a_new_form_credits_again(
+    site, reason
+) -> None:
+    page = reviewed(site, 3, reason, Amount="1")
+    confirmation = page.page
+
+    page.press(CONFIRM)
+    page.page = confirmation
+    page.press(CONFIRM)
+    assert (page.status, len(stored(site, reason))) == (200, 1)
+
+    reviewed(site, 3, reason, Amount="1").press(CONFIRM)
+    assert len(stored(site, reason)) == 2
+
+
+def test_a_changed_amount_needs_a_new_confirmation(site, reason) -> None:
+    page = reviewed(site, 4, reason, Amount="1")
+
+    page.fill({"Amount": "10"})
+    page.press(CONFIRM)
+
+    assert stored(site, reason) == []
+    assert "-10.00" in page.text("effect")
+
+
+@pytest.mark.parametrize("amount", ["72.01", "-5", "0", "1e3", "5k"])
+def test_a_wrong_amount_is_marked_beside_the_spending_of_the_day(site, reason, amount: str) -> None:
+    page = reviewed(site, 5, reason, Amount=amount)
+
+    assert page.status == 422
+    assert page.control("Amount").get("aria-invalid") == "true"
+    assert "72.00" in page.text("day")
+
+
+def test_only_those_who_may_create_corrections_get_the_form(site) -> None:
+    member = site.user("edit@vision")
+    form = {
+        "spec.namespace": "vision",
+        "spec.date": "2090-12-06",
+        "spec.metrics": "1",
+        "spec.reason": "Please.",
+    }
+
+    bill = fetch("GET", f"{site.url}/bill?namespace=vision", member)
+    sent = fetch(
+        "POST", f"{site.url}/bill/correction", member, data=form, headers={"Origin": site.url}
+    )
+
+    assert (bill.status_code, sent.status_code) == (200, 403)
+    assert "/bill/correction" not in bill.text
