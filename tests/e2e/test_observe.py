@@ -154,19 +154,20 @@ def check_page(address: str, sums: Sums, total: Counter[str]) -> None:
     assert "%" not in start
     assert "enforced" not in start
 
-    page.press("Projects")
-    columns = ("CPUs", "GPUs", "Memory", "Storage", "Cost")
-    shown = [
-        (row["Project"], [sum(numbers(row[it])) for it in columns])
-        for row in page.rows()[: len(sums)]
-    ]
-    assert dict(shown) == {
-        name: [own["cpus"], own["gpus"], own["memory"], own["volumes"], rounded(hourly(own))]
-        for name, own in sums.items()
-    }
-    assert shown == sorted(shown, key=lambda each: -each[1][-1])
+    page.press("Usage")
+    columns = ("CPUs", "GPUs", "Pending GPUs", "Memory", "Pending storage")
+    rows = {row["Namespace"]: row for row in page.rows()[: len(sums)]}
+    for name, own in sums.items():
+        gpus = own["gpus"] - own["waiting"]
+        shown = [sum(numbers(rows[name][title])) for title in columns]
+        assert shown == [own["cpus"], gpus, own["waiting"], own["memory"], own["volumes"]]
+        # A row can be rounded either way, so that the rows add up to the total.
+        assert abs(sum(numbers(rows[name]["Cost"])) - running(own)) < Decimal("0.01")
+    costs = [numbers(row["Cost"]) for row in rows.values()]
+    assert costs == sorted(costs, reverse=True)
 
     page.press("speech-dev")
+    page.press("Namespace details")
     assert charged.format_map(sums["speech-dev"]) in page.text()
 
 

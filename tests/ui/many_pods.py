@@ -122,9 +122,9 @@ def main(pods: int) -> None:
         ):
             _time(site, f"top {arguments}", partial(first_in_the_plugin, site, user, arguments))
         for user, path in (
-            (SPONSOR, "/usage?by=object&objects-sort=-cpu"),
-            (SPONSOR, f"/quotas/{QUOTA}?objects-sort=-cpu"),
-            (member, f"/namespaces/{PROJECT}?claims-sort=-cpu"),
+            (SPONSOR, "/usage?by=object&objects-sort=-pending:cpu"),
+            (SPONSOR, f"/quotas/{QUOTA}?objects-sort=-pending:cpu"),
+            (member, f"/namespaces/{PROJECT}?claims-sort=-pending:cpu"),
         ):
             _time(site, path, partial(first_on_the_page, site, user, path))
 

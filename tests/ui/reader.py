@@ -75,7 +75,7 @@ class Reader:
         """Returns the rows of the first sortable table, by the headings of the columns."""
         table = next(each for each in self.page.iter("table") if each.get("class") == "sortable")
         headings, *rows = table.iter("tr")
-        names = [text_of(each[0]) for each in headings]
+        names = [text_of(cell[0] if len(cell) else cell) for cell in headings]
         return [dict(zip(names, map(text_of, row), strict=True)) for row in rows]
 
     def count(self) -> int:

@@ -35,9 +35,9 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
 @pytest.mark.parametrize(
     ("user", "path"),
     [
-        (SPONSOR, "/usage?by=object&objects-sort=-cpu"),
-        (SPONSOR, f"/quotas/{QUOTA}?objects-sort=-cpu"),
-        (MEMBER, f"/namespaces/{PROJECT}?claims-sort=-cpu"),
+        (SPONSOR, "/usage?by=object&objects-sort=-pending:cpu"),
+        (SPONSOR, f"/quotas/{QUOTA}?objects-sort=-pending:cpu"),
+        (MEMBER, f"/namespaces/{PROJECT}?claims-sort=-pending:cpu"),
     ],
 )
 def test_a_table_of_the_page_begins_with_the_largest_pod(site, user: str, path: str) -> None:

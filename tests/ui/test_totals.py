@@ -198,7 +198,7 @@ def test_the_details_of_a_row_add_up_to_that_row(site, address: str, steps: list
         (clicked,) = (
             row
             for row in page.rows()
-            if re.match(rf"{re.escape(name)}(Job|$)", next(iter(row.values())))
+            if re.match(rf"{re.escape(name)}( Job|$)", next(iter(row.values())))
         )
         page.press(name)
         details = [row for row in page.rows() if "Total" not in row.values()]

@@ -9,6 +9,7 @@ from xml.etree.ElementTree import Element
 from tests.ui.reader import text_of
 
 _NUMBER = re.compile(r"-?[0-9][0-9,]*(\.[0-9]+)?")
+_COST_IN_ALL = re.compile(r"Cost .* · ([0-9,.]+)")
 _TOTAL_COLUMN = re.compile("Total|All [a-z]+")
 
 
@@ -46,10 +47,21 @@ def comparisons(page: Element) -> Iterator[Comparison]:
         if _TOTAL_COLUMN.fullmatch(titles[-1]):
             for name, *parts, total in texts:
                 yield Comparison(f"row {name}", number_in(total), list(map(number_in, parts)))
+    yield from _chart_totals(page)
     for element in page.iter():
         title = element.get("data-total-of", "")
         if title in columns:
             yield Comparison(f"headline {title}", number_in(text_of(element)), columns[title])
+
+
+def _chart_totals(page: Element) -> Iterator[Comparison]:
+    """Yields the cost that a chart names as its total, with the cost of each of its periods."""
+    for table in page.iter("table"):
+        if found := _COST_IN_ALL.match(table.get("aria-label", "")):
+            _, *rows = table.iter("tr")
+            yield Comparison(
+                "chart", number_in(found[1]), [number_in(text_of(row[-1])) for row in rows]
+            )
 
 
 def wrong_totals(page: Element) -> list[Comparison]:

@@ -169,13 +169,15 @@ def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
     return [_in_unit(value, NANOS * base**step, suffixes[step]) for value in values]
 
 
-def rounded_parts(amounts: Sequence[int], step: int) -> list[int]:
+def rounded_parts(amounts: Sequence[int], step: int, total: int | None = None) -> list[int]:
     """Rounds signed amounts to multiples of `step`, so that they add up to their exact sum rounded half up.
 
     All amounts are rounded down first. The missing steps then go to those that lost the most.
+    If the sum has already been rounded up or down together with other sums, pass the result as `total`.
     """
     rounded = [amount - amount % step for amount in amounts]
-    missing = (sum(amounts) + step // 2) // step - sum(rounded) // step
+    wanted = sum(amounts) if total is None else total
+    missing = (wanted + step // 2) // step - sum(rounded) // step
     by_loss = sorted(range(len(amounts)), key=lambda index: rounded[index] - amounts[index])
     for index in by_loss[:missing]:
         rounded[index] += step

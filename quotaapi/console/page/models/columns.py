@@ -101,7 +101,8 @@ def largest_by(query: Mapping[str, str], key: str) -> str:
 
     Otherwise it is `gpu`, since few objects have GPUs, and the table would lack their column.
     """
-    return canonical_metric(query.get(f"{key}-sort", "").removeprefix("-")) or _GPUS.key
+    column = query.get(f"{key}-sort", "").removeprefix("-")
+    return canonical_metric(column.removeprefix(_PENDING)) or _GPUS.key
 
 
 def amount_columns(

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import Final
 
-from apis.garden.v1beta1.amounts import GIBI, PlainUnit, metric_title
+from apis.garden.v1beta1.amounts import GIBI, PlainUnit, metric_title, rounded_parts
 from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
@@ -124,7 +124,7 @@ class Chart:
         period = "day" if self.step == 1 else "week"
         if self.metric == COST:
             last = self.remark and f", the last one {self.remark}"
-            return f"Cost of each {period}{last} · {self.total:,.2f}{self.currency} in all"
+            return f"Cost of each {period}{last} · {self.text(self.total)}{self.currency} in all"
         unit, hours = (" in GiB", "GiB hours") if self.is_size else ("", "hours")
         total = self.text(round(self.total) if self.total >= 10 else self.total)
         return (
@@ -133,11 +133,31 @@ class Chart:
 
     @property
     def columns(self) -> Mapping[str, Sequence[float]]:
-        """The series, and their sum if they are stacked."""
-        if not self.stacked or len(self.series) < 2:
+        """The series, and their sum if they are stacked.
+
+        They are rounded so that a period's series add up to its sum, and the periods add up to the total.
+        """
+        if not self.stacked:
             return self.series
-        sums = [sum(values) for values in zip(*self.series.values(), strict=True)]
-        return {**self.series, "All projects": sums}
+        periods = [
+            [round(value * NANOS) for value in values]
+            for values in zip(*self.series.values(), strict=True)
+        ]
+        exact = list(map(sum, periods))
+        is_fine = self.metric != COST and max(exact, default=0) < NANOS
+        step = NANOS // (1000 if is_fine else 100)
+        sums = rounded_parts(exact, step)
+        parts = [
+            rounded_parts(amounts, step, total)
+            for amounts, total in zip(periods, sums, strict=True)
+        ]
+        series = {
+            name: [amounts[index] / NANOS for amounts in parts]
+            for index, name in enumerate(self.series)
+        }
+        if len(series) < 2:
+            return series
+        return {**series, "All projects": [nanos / NANOS for nanos in sums]}
 
     def period(self, index: int) -> str:
         day = self.periods[index]

@@ -168,7 +168,7 @@ async def _groups(visit: Visit, found: Breakdown, by: str) -> Table[ObjectGroup]
     ]
     cut_off = (
         f"The table lists the {len(rows):,} largest of {read.total.group_count:,}. The total includes all of them. "
-        "To see the others, sort by another amount or choose a namespace."
+        "To see the others, sort by another running amount or choose a namespace."
     )
     cut_off = "" if read.complete else cut_off
     return table(
@@ -213,7 +213,7 @@ async def _objects(visit: Visit, found: Breakdown) -> dict[str, Any]:
     expiring = [row for row in read.objects if row.expires_before(end)]
     rows = expiring if visit.query.get("expires") else read.objects
     rows = [row for row in rows if visit.query.get("type", "") in ("", row.type)]
-    advice = "Sort by an amount to see the largest, or search for a whole name."
+    advice = "Sort by a running amount to see the largest, or search for a whole name."
     cut_off = read.cut_off and f"{read.cut_off} {advice}"
     columns = charged_columns(rows, visit.currency, project=not found.bill.namespace)
     order = first_order(replace(read, objects=rows))
