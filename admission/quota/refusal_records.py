@@ -66,6 +66,22 @@ class Subject:
         lineages = sorted({cause.lineage for cause in self.causes})
         return replace(self, causes=tuple(map(RecordedCause, lineages)), workload="")
 
+    def encode(self) -> Object:
+        causes = [
+            {
+                "lineage": list(map(list, cause.lineage)),
+                "metric": cause.metric,
+                "reason": cause.reason,
+            }
+            for cause in self.causes
+        ]
+        return {
+            "action": self.action.value,
+            "namespaceUID": self.namespace_uid,
+            "workload": self.workload,
+            "causes": causes,
+        }
+
 
 class Tally(NamedTuple):
     """A number of requests, and the time of the latest."""
@@ -116,18 +132,7 @@ class DayRefusals:
 
 
 def _encode_row(subject: Subject, tally: Tally) -> Object:
-    causes = [
-        {"lineage": list(map(list, cause.lineage)), "metric": cause.metric, "reason": cause.reason}
-        for cause in subject.causes
-    ]
-    return {
-        "action": subject.action.value,
-        "namespaceUID": subject.namespace_uid,
-        "workload": subject.workload,
-        "causes": causes,
-        "count": tally.requests,
-        "lastTime": format_rfc3339(tally.last_time),
-    }
+    return subject.encode() | {"count": tally.requests, "lastTime": format_rfc3339(tally.last_time)}
 
 
 def _decode_row(row: Object) -> tuple[Subject, Tally]:

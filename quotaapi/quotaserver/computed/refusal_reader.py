@@ -18,6 +18,7 @@ from apis.garden.storage_keys import refusals_key
 from apis.garden.v1beta1.bill import BY_NAMESPACE
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.refusal import KEPT_DAYS
+from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import text_at
@@ -144,7 +145,7 @@ def _groups(query: RefusalQuery, row: _Row) -> set[str]:
 def _item(day: date, row: _Row) -> Object:
     first, *others = list(_cause_fields(row.subject.causes)) or [_NO_CAUSE]
     return {
-        "metadata": {"name": f"{day}.{_digest(row.subject)}", "namespace": row.namespace},
+        "metadata": {"name": f"{day}.{_digest(row.subject.encode())}", "namespace": row.namespace},
         "date": day.isoformat(),
         "workload": row.subject.workload,
         **first,
@@ -159,7 +160,7 @@ def _cause_fields(causes: Sequence[RecordedCause]) -> Iterator[Object]:
 
 
 def _sum_item(query: RefusalQuery, group: str, action: Action, tally: Tally) -> Object:
-    metadata = {"name": f"sum.{_digest((group, action.value))}"}
+    metadata = {"name": f"sum.{_digest([group, action.value])}"}
     if query.group_by == BY_NAMESPACE:
         return {"metadata": metadata | {"namespace": group}, **_tally_fields(action, tally)}
     if query.namespace:
@@ -177,4 +178,4 @@ def _tally_fields(action: Action, tally: Tally) -> Object:
 
 def _digest(identity: object) -> str:
     """Returns the part of an item's name that tells it from others, and that stays the same while its count grows."""
-    return hashlib.sha256(repr(identity).encode()).hexdigest()[:8]
+    return hashlib.sha256(codec.encode(identity)).hexdigest()[:8]
