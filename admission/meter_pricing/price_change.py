@@ -16,7 +16,7 @@ from admission.meter_pricing.price_list import MeterPrices, cost_of
 from admission.quota.usage import Usage, decode
 from apis.garden.v1beta1.claim_owners import resource_of
 from apis.garden.v1beta1.meter import NODES, PODS
-from apis.garden.v1beta1.metric_names import COST, is_fixed_name
+from apis.garden.v1beta1.metric_names import COST, canonical_metric, is_fixed_name
 from apis.garden.v1beta1.quotaclaim import running_of
 from apis.meta.unstructured import at, list_at
 from apis.meta.values import Object
@@ -33,6 +33,9 @@ class PriceChange:
         self._new = MeterPrices(spec | {"prices": list(prices)})
         self._unseen = {name for name in self._new.metrics if not is_fixed_name(name)}
         self._unseen -= self._old.metrics
+        self._by_node = {
+            canonical_metric(price["metric"]) for price in prices if price.get("nodeLabels")
+        }
         self._on_unknown_nodes = 0
         self.objects = 0
         self.before = 0
@@ -54,7 +57,9 @@ class PriceChange:
             # Expressions can charge a cost of their own, which no price changes.
             self.after += max(0, cost - _cost_at(self._old, running, labels))
         self._unseen -= running.keys()
-        self._on_unknown_nodes += not labels.keys() >= set(self._new.keys)
+        if not labels.keys() >= set(self._new.keys):
+            # The labels only matter to pods that use a metric whose price depends on them.
+            self._on_unknown_nodes += not self._by_node.isdisjoint(running)
 
     def warnings(self) -> Iterator[str]:
         """Yields the reasons why the real cost may differ from `after`."""

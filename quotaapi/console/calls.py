@@ -15,7 +15,9 @@ T = TypeVar("T")
 
 GROUP_PATH: Final = f"/apis/{GROUP}/{VERSION}"
 
-NAME_RULE: Final = "may have only lower-case letters, digits and “-”, with no “-” at either end"
+NAME_RULE: Final = (
+    "may contain only lower-case letters, digits and “-”, and can't start or end with “-”"
+)
 
 _STORED: Final = re.compile(
     rf"{re.escape(GROUP_PATH)}/(meters/|corrections|namespaces/[^/]+/(?!quotareviews))"
@@ -94,7 +96,9 @@ def path_of(plural: str, namespace: str = "", name: str = "") -> str:
     """
     for part in filter(None, (namespace, name)):
         if dns1123_subdomain(part):
-            raise ConsoleError(f'"{part}" is not a name: use lower-case letters, digits and "-"')
+            raise ConsoleError(
+                f'"{part}" is not a valid name: use lower-case letters, digits and "-"'
+            )
     place = f"namespaces/{namespace}" if namespace else ""
     return "/".join(filter(None, (GROUP_PATH, place, plural, name)))
 

@@ -26,12 +26,12 @@ from quotaapi.kube.errors import (
 
 _LABELS: Final = {
     "additionalLifetimeDays": "Days of lifetime",
-    "autoScalerMax": "Most machines",
-    "autoScalerMin": "Fewest machines",
+    "autoScalerMax": "Maximum machines",
+    "autoScalerMin": "Minimum machines",
     "clusterLifetimeDays": "Lifetime in days",
     "metrics": "Amounts",
     "namespaceSelector": "Labels",
-    "parentRef": "Part of",
+    "parentRef": "Parent quota",
     "perHour": "Price",
     "quotaRef": "Quota",
     "secretBindingRef": "Binding",
@@ -76,7 +76,9 @@ def faults(error: KubeError, server: str, form: Mapping[str, str]) -> list[Fault
         field = "metadata.name" if form.get("metadata.name") == name else ""
         return [Fault(f'The name "{name}" is taken.', field)]
     if isinstance(error, Conflict) and name:
-        return [Fault(f'"{name}" was changed or replaced meanwhile. Read it and try again.')]
+        return [
+            Fault(f'"{name}" was changed or replaced in the meantime. Review it and try again.')
+        ]
     if isinstance(error, NotFound) and text_at(error.details, "kind") == "namespaces":
         field = next((each for each in _NAMESPACE_FIELDS if form.get(each) == name), "")
         return [Fault(f'There is no namespace "{name}".', field)]
@@ -121,7 +123,7 @@ def _outage(error: KubeUnavailable) -> str:
         why = getattr(cause.certificate_error, "verify_message", "it cannot be verified")
         return f"has a certificate that is not trusted: {why}."
     if isinstance(cause, aiohttp.ClientSSLError):
-        return "offers no trusted connection. Check its certificate, and yours."
+        return "could not set up a trusted connection. Check its certificate and your own."
     if isinstance(cause, aiohttp.ClientConnectionError):
         return "cannot be reached."
-    return f"cannot answer now: {error.message}"
+    return f"cannot answer right now: {error.message}"

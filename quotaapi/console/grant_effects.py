@@ -161,7 +161,7 @@ def _room(other: AppliedLimit, growth: int) -> Room:
     name = f"{'the shared total' if other.shared else 'the quota'} {other.quota_name}"
     if growth <= other.left_nanos:
         return Room(f"At present, {name} has {left} of {hard} left.", enough=True)
-    text = f"Not enough room: the project could use {wanted} more, but {name} has {left} of {hard} left."
+    text = f"Not enough quota: the namespace could use {wanted} more, but {name} has {left} of {hard} left."
     return Room(text, enough=False)
 
 
@@ -169,7 +169,7 @@ def _shorter_lifetimes(others: Sequence[Object], days: int) -> Iterator[Room]:
     for quota in others:
         if (most := quota["status"].get("clusterLifetimeDays", days)) < days:
             name = quota_name_of(quota)
-            yield Room(f"The quota {name} still ends clusters after {most} days.", enough=False)
+            yield Room(f"The quota {name} still deletes clusters after {most} days.", enough=False)
 
 
 def _nanos(terms: Object, path: Sequence[str]) -> dict[str, int]:

@@ -4,7 +4,7 @@ Whatever else has usage is first given the form of an AppliedQuota: a Quota by `
 UsageReport by `usage_reports.applied_in`.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final, Literal
@@ -12,8 +12,15 @@ from typing import Final, Literal
 from admission.quota.applied_quotas import applied_spec
 from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit
 from apis.garden.v1beta1.appliedquota import currency_of, with_currency
-from apis.garden.v1beta1.budget import WhenSpent, budget_metrics, period_of, when_spent_of
+from apis.garden.v1beta1.budget import (
+    DEFAULT_GRACE_PERIOD,
+    WhenSpent,
+    budget_metrics,
+    period_of,
+    when_spent_of,
+)
 from apis.garden.v1beta1.budget_use import BudgetUse, uses_at
+from apis.garden.v1beta1.common import Action, action_of
 from apis.garden.v1beta1.metric_names import COST, format_of_limit
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
@@ -105,6 +112,10 @@ class AppliedLimit(_Restriction):
             return "over"
         return "full" if self.percent == 100 else "near" if self.percent >= self.warn_at else "ok"
 
+    def pending_share(self, pending: Mapping[str, int]) -> float:
+        """Returns the share of the usage that is pending, from 0 to 1. `pending` has the nanos of each metric."""
+        return min(1, pending.get(self.metric, 0) / self.used_nanos) if self.used_nanos else 0
+
     def texts(self, *more: int) -> list[str]:
         """Formats the limit, the usage, what is left, and further nanos for the same line."""
         return in_one_unit(self.name, self.limit, self.used_nanos, self.left_nanos, *more)
@@ -181,6 +192,10 @@ class AppliedBudget(_Restriction):
     def deletes_clusters(self) -> bool:
         return when_spent_of(self.quota) is WhenSpent.EXPIRE
 
+    def spent_by(self, moment: datetime) -> int:
+        """Returns the nanos that will have been spent at a later time of this period, if the rate stays the same."""
+        return self.use.spent + self.use.rate * int((moment - self.now).total_seconds()) // 3600
+
     def urgency(self) -> tuple[datetime, int, int]:
         """Returns the sort key that puts the first to run out first."""
         end = self.now if self.use.is_exhausted else self.use.runs_out or _NEVER
@@ -194,6 +209,20 @@ class AppliedBudget(_Restriction):
 
     def _text(self, nanos: int) -> str:
         return self.use.unit.text(self._floor(nanos))
+
+
+def when_spent_text(quota: Object) -> str:
+    """Returns a sentence about what happens once the budget of a Quota or an AppliedQuota is spent."""
+    if action_of(quota) is Action.WARN:
+        return "Once the budget is spent, new workloads get a warning, but nothing is refused."
+    match when_spent_of(quota):
+        case WhenSpent.REFUSE:
+            return "Once the budget is spent, new workloads are refused, and running ones keep spending."
+        case WhenSpent.EXPIRE:
+            return "Once the budget is spent, the clusters that spend it will be deleted."
+        case WhenSpent.EVICT:
+            grace = text_at(quota, "spec", "budget", "gracePeriod") or DEFAULT_GRACE_PERIOD
+            return f"Once the budget is spent, the pods that spend it are evicted after a notice of {grace}."
 
 
 def is_shared(quota: Object) -> bool:

@@ -68,7 +68,7 @@ def period_of(given: Mapping[str, str | None], today: date) -> DayRange:
     """
     month, quarter, first, last = map(given.get, ("month", "quarter", "from", "to"))
     if sum(map(bool, (month, quarter, first or last))) > 1:
-        raise ConsoleError("Choose either a month, or a quarter, or a range of days.", 400)
+        raise ConsoleError("Choose either a month, a quarter or a range of days.", 400)
     if month:
         return DayRange.month(_day(f"{month}-01", f"a month such as {today:%Y-%m}"))
     if quarter:

@@ -60,8 +60,8 @@ class ProjectQuotas:
         if self.complete:
             return ""
         if self.applied:
-            return "The project may have further quotas that you may not see."
-        return "You may not see the project's quotas, so check yourself whether the shared total has room."
+            return "Other quotas that you can't see may also apply to this namespace."
+        return "You can't see the namespace's quotas, so check separately that the shared total allows this increase."
 
 
 async def has_profiles(asker: Asker) -> bool:

@@ -221,7 +221,7 @@ async def test_the_password_of_a_proxy_that_refuses_is_not_printed(api, capsys) 
 
     assert await asyncio.to_thread(kubectl_quota.main, [config]) == 1
     assert capsys.readouterr().err.endswith(
-        f"{api.port} cannot answer now: the proxy responded with 407 Who\n"
+        f"{api.port} cannot answer right now: the proxy responded with 407 Who\n"
     )
 
 

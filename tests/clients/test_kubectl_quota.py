@@ -302,7 +302,7 @@ def test_a_request_that_is_replaced_while_the_sponsor_reads_is_not_granted(
     monkeypatch.setattr(sys, "stdin", Mock(readline=replace_and_agree))
 
     assert (main(small), phase(examples)) == (1, "Pending")
-    assert "changed or replaced meanwhile" in capsys.readouterr().err
+    assert "changed or replaced" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("manifest", ["metadata: text", "metadata: {namespace: 7}"])

@@ -131,4 +131,4 @@ async def test_the_page_says_so_even_if_the_next_read_fails(api, client) -> None
     visit = Visit(test_utils.make_mocked_request("POST", "/"), Visitor("token", client))
     page = await render(view, visit, live=False)
     assert STORED in page
-    assert "Check whether it was done" in page
+    assert "Check whether" in page

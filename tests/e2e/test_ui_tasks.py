@@ -143,7 +143,7 @@ def test_a_sponsor_attaches_a_project_to_an_account_and_its_total(sponsor, clust
     sponsor.click("Quotas")
     sponsor.click("research/lab")
     sponsor.click(sponsor.text("main a[href$='/bind']"))
-    sponsor.fill({"Project": "newcomers"})
+    sponsor.fill({"Bind to namespace": "newcomers"})
     sponsor.click("Bind")
 
     (binding,) = cluster.get("secretbindings,crosssecretbindings", "-n", "newcomers")["items"]
@@ -170,11 +170,11 @@ def test_a_sponsor_finds_what_expires_this_week(sponsor) -> None:
 def test_a_sponsor_sees_the_usage_of_last_week(sponsor, institute) -> None:
     sponsor.click("research/total")
     sponsor.click("Week", shows=("Week", "[aria-label=Range] [aria-current]"))
-    sponsor.click("GPUs", shows=("GPUs, average of each day", "figcaption"))
-    sponsor.click("Show the numbers", shows=("All projects", "#history details"))
+    sponsor.click("GPUs", shows=("GPUs, average per day", "figcaption"))
+    sponsor.click("Show the numbers", shows=("All namespaces", "#history details"))
 
     _today, *past = sponsor.table("#history table")
-    days = {row["Day"][:3]: (row["robotics"], row["All projects"]) for row in past}
+    days = {row["Day"][:3]: (row["robotics"], row["All namespaces"]) for row in past}
     # Four more GPUs ran for half of that day.
     assert days.pop(f"{institute.now - timedelta(days=3):%a}") == ("6", "13")
     assert list(days.values()) == [("4", "11")] * 5
@@ -239,7 +239,7 @@ def test_a_sponsor_ends_the_access_of_a_project(sponsor, cluster) -> None:
         "deletionTimestamp"
         in cluster.get("crosssecretbinding", "aws", "-n", "visitors")["metadata"]
     )
-    sponsor.sees("The access to the account research/aws-account has ended")
+    sponsor.sees("Access to the account research/aws-account has ended")
     assert not sponsor.offers("Ask for more of research/course")
     assert "being deleted" in refused_cluster(cluster, "visitors", "small", 1)
 
@@ -251,15 +251,15 @@ def test_a_sponsor_with_rights_in_one_namespace_is_not_told_of_missing_rights(
 
     task.sees("11 of 16")
     task.sees("workshop", "[aria-label='Expires this week']")
-    assert "need the right" not in task.text().lower()
+    assert "need permission" not in task.text().lower()
 
 
 def test_a_member_sees_what_is_left(member) -> None:
     tiles = [member.text(f".tiles li:nth-child({number})").split() for number in (1, 2)]
 
     assert [" ".join(words) for words in tiles] == [
-        "CPUs 14 left 6 of 20 used Set by research/course",
-        "GPUs 1 left 0 of 1 used Set by research/course",
+        "CPUs 14 left 6 of 20 in use Set by research/course",
+        "GPUs 1 left 0 of 1 in use Set by research/course",
     ]
     member.sees("7 more days of lifetime on top of research/course")
     assert not any(map(member.offers, ("New quota", "End access")))
@@ -269,7 +269,7 @@ def test_a_member_gets_from_a_refusal_to_a_sent_request(member, cluster) -> None
     assert "exceeded quota: course" in refused_cluster(cluster, "students", "gpu", 3)
 
     member.click("Would it fit?")
-    member.fill({"Machine type": "aws/aws/gpu", "Most machines": "3"})
+    member.fill({"Machine type": "aws/aws/gpu", "Maximum machines": "3"})
     member.click("Check")
     member.sees("It does not fit")
     member.click("Send the request")
@@ -330,14 +330,14 @@ def test_a_department_admin_divides_her_quota(start, institute, cluster) -> None
     admin = in_namespace(start(institute.department_admin), "ml-leads")
 
     admin.click("New quota")
-    admin.fill({"Name": "training", "Part of": "platform/ml", "Labels of the namespaces": "*"})
+    admin.fill({"Name": "training", "Parent quota": "platform/ml", "Labels of the namespaces": "*"})
     admin.fill({"GPUs": "20"})
     admin.click("Continue")
-    admin.sees("The whole has 8")
     admin.sees("but the parent has only 8")
+    admin.sees("The parent has 8")
     admin.click("Create this quota")
 
-    admin.sees("20 given away", ".tree")
+    admin.sees("20 allocated", ".tree")
     admin.sees("Overcommitted by 12", ".tree")
     assert admin.offers("Divide platform/ml")
     spec = cluster.get("quotas.garden.sapcloud.io", "training", "-n", "ml-leads")["spec"]

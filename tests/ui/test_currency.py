@@ -34,7 +34,7 @@ def test_clients_learn_the_currency_from_the_api(
             text = Reader(site.url, SPONSOR, path).text()
             assert "Cost in EUR per hour" in text
             assert "5,000.00 EUR" in text
-            assert " EUR in all" in text
+            assert " EUR in total" in text
 
         text = Reader(site.url, SPONSOR, "/quotas/garden-trial/total").text()
         assert "5,000.00 EUR a month" in text

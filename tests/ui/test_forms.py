@@ -151,7 +151,7 @@ def test_a_sponsor_sees_that_the_total_lacks_room_and_grants_half(site, home, pr
 
     assert f"Requested by {SPONSOR}" in before
     assert re.search(
-        "cpu 8 more: 20 to 28 .*At present.* gpu 4 more: 4 to 8 .*Not enough room.* 1 of 1 left",
+        "cpu 8 more: 20 to 28 .*At present.* gpu 4 more: 4 to 8 .*Not enough quota.* 1 of 1 left",
         before,
     )
     assert "4 more: 20 to 24" in page.text()
@@ -203,7 +203,7 @@ def test_a_sponsor_without_rights_in_the_project_reads_the_same_in_page_and_plug
     for text in (page.text(), capsys.readouterr().err):
         assert "4 more: 4 to 8" in text
         assert f"could use 8 more, but the shared total {home}/total has 1 of 1 left" in text
-        assert "further quotas that you may not see" in text
+        assert "Other quotas that you can" in text
 
 
 def test_half_of_a_request_is_also_half_of_its_budget(site, home, project) -> None:
@@ -231,24 +231,24 @@ def test_a_spent_budget_leaves_nothing_whatever_the_limit_has_left(site, home, p
     page = member(site, project)
     assert "CPUs 0 left" in page.text()
 
-    for link, fields in (("Would it fit?", {}), ("Check plain amounts", {"cpu": "1"})):
+    for link, fields in (("Would it fit?", {}), ("Check amounts instead", {"cpu": "1"})):
         page.press(link)
         page.fill(fields)
         page.press("Check")
         assert page.text("verdict").startswith(f"It does not fit {spent}")
-    page.press("Ask for more budget")
+    page.press("Request more budget")
 
 
 def test_a_cluster_that_does_not_fit_leads_to_a_request_that_makes_it_fit(site, project) -> None:
     page = member(site, project)
     page.press("Would it fit?")
-    page.fill({"Machine type": "aws/aws/large", "Most machines": "5"})
+    page.fill({"Machine type": "aws/aws/large", "Maximum machines": "5"})
     page.press("Check")
     refusal = page.text()
 
     page.press("Send the request")
 
-    assert re.search(r"machine types would fit.*small 2 CPUs, 8Gi Ask for 8 more CPUs", refusal)
+    assert re.search(r"machine types would fit.*small 2 CPUs, 8Gi Request 8 more CPUs", refusal)
     assert "gpu (4 CPUs, 61Gi, 1 GPU)" in refusal
     (request,) = items(site, project, "quotarequests")
     assert re.fullmatch("cpu-[0-9a-f]+", request["metadata"]["name"])
@@ -264,7 +264,7 @@ def test_a_type_is_named_only_if_the_api_would_admit_it(site, home, project) -> 
     )
     page = Reader(site.url, site.user(f"edit@{project}"), f"/namespaces/{project}/fit")
 
-    page.fill({"Machine type": f"{home}/aws/gpu", "Most machines": "2"})
+    page.fill({"Machine type": f"{home}/aws/gpu", "Maximum machines": "2"})
     page.press("Check")
 
     assert re.search(
@@ -304,10 +304,10 @@ def test_a_new_project_gets_the_accounts_total_unless_it_is_cleared(
     site.cluster.add_namespace(new := f"n{home}")
     page = sponsor(site, home)
     page.press(f"{home}/share")
-    page.press("Bind to a project")
-    assert new in page.choices("Project")
+    page.press("Bind to a namespace")
+    assert new in page.choices("Bind to namespace")
 
-    page.fill({"Project": new, **ticked})
+    page.fill({"Bind to namespace": new, **ticked})
     page.press("Bind")
 
     (binding,) = items(site, new, "secretbindings")
@@ -327,7 +327,7 @@ def test_pickers_are_text_fields_for_someone_who_may_not_list_their_choices(
         ["account", "unused"],
     )
     assert (without.control("Account").tag, without.choices("Account")) == ("input", ["account"])
-    assert without.choices("Project") == []
+    assert without.choices("Bind to namespace") == []
 
 
 def test_ending_access_deletes_all_bindings_to_that_account_and_keeps_the_clusters(
@@ -340,7 +340,7 @@ def test_ending_access_deletes_all_bindings_to_that_account_and_keeps_the_cluste
     page = sponsor(site, home)
     page.press(f"{home}/share")
     page.press("End access")
-    assert "What exists (1 cluster) stays" in page.text()
+    assert "(1 cluster)" in page.text()
 
     page.press("End the access")
 
@@ -350,7 +350,7 @@ def test_ending_access_deletes_all_bindings_to_that_account_and_keeps_the_cluste
     }
     assert left == {"binding": True, "other": False}
     assert len(items(site, project, "shoots")) == 1
-    assert f"The access to the account {home}/account has ended" in page.text()
+    assert f"Access to the account {home}/account has ended" in page.text()
     assert page.clicks <= MAX_CLICKS
 
 
@@ -376,10 +376,10 @@ def test_a_misspelt_label_is_pointed_out_before_and_after_it_is_saved(site, home
     page.fill({LABELS: f"taem={team}"})
 
     page.press("Save")
-    assert f"It selects no namespace. No longer limited: {team}." in page.text()
+    assert f"No longer limited: {team}." in page.text()
     assert "No namespace has the label taem. Did you mean team?" in page.text()
     page.press("Save anyway")
-    assert "This quota selects no namespace" in page.text()
+    assert "select any namespace" in page.text()
 
 
 def test_machine_types_are_ticked_and_unknown_ones_are_kept(site, home, project) -> None:
@@ -411,13 +411,13 @@ def test_machine_types_are_ticked_and_unknown_ones_are_kept(site, home, project)
         ("new", "Limit 1", "some", "an amount such as"),
         ("team", LABELS, "team in blue", "Write labels as team=blue"),
         ("team", LABELS, "", "Enter a label"),
-        ("team", "Part of", "total", "as namespace/name"),
-        ("bind", "Project", "nowhere", 'There is no namespace "nowhere"'),
+        ("team", "Parent quota", "total", "as namespace/name"),
+        ("bind", "Bind to namespace", "nowhere", 'There is no namespace "nowhere"'),
         ("bind", "Account", "absent", "there is no Secret of this name"),
         ("ask", "cpu", "lots", "an amount such as"),
         ("ask", "Reason", "", "This is required"),
         ("ask", "Last day", "tomorrow", "Enter a date"),
-        ("ask", "Last day", "2001-01-01", "This day has passed"),
+        ("ask", "Last day", "2001-01-01", "This date is in the past"),
         ("decide", "cpu", "9", "must not be more than requested"),
         ("decide", "Last day", "2001-01-01", "must be in the future"),
         ("fit", "Manifest", "a: [", "This is not YAML or JSON"),
@@ -430,7 +430,7 @@ def test_bad_input_gets_a_sentence_at_its_field(site, unchanged, form, label, te
     path, valid, button = {
         "new": ("/quotas/new-for-account", quota, "Create"),
         "team": ("/quotas/new", quota | {LABELS: "*"}, "Continue"),
-        "bind": (f"/quotas/{home}/share/bind", {"Project": home}, "Bind"),
+        "bind": (f"/quotas/{home}/share/bind", {"Bind to namespace": home}, "Bind"),
         "ask": (
             f"/namespaces/{project}/ask?quota={home}/share",
             {"cpu": "1", "Reason": "x"},
@@ -459,7 +459,7 @@ def test_a_request_that_is_sent_twice_is_stored_once(site, home, project) -> Non
     page.press("Send the request")
 
     [stored] = site.api("GET", f"namespaces/{project}/quotarequests").json()["items"]
-    assert f"This form was sent already, as {stored['metadata']['name']}." in page.text()
+    assert f"already sent this request as {stored['metadata']['name']}." in page.text()
 
 
 @pytest.mark.parametrize(
@@ -469,4 +469,4 @@ def test_a_wrong_address_gets_a_page_with_a_way_back(site, path) -> None:
     page = Reader(site.url, SPONSOR, path)
 
     assert (page.status, RAW.search(page.text())) == (404, None)
-    page.press("Go to the start page")
+    page.press("Go to the overview")

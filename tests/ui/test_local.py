@@ -119,7 +119,7 @@ def test_a_page_says_that_the_server_is_dead_and_recovers(server, address, brows
         assert browser.run(STRUCK_OUT)
         if page == "reloaded":
             browser.driver.refresh()
-            browser.sees("The API server does not answer")
+            browser.sees("The API server is not responding")
         assert browser.violations() == []
     finally:
         server.start()

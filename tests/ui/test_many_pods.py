@@ -47,7 +47,7 @@ def test_a_table_of_the_page_begins_with_the_largest_pod(site, user: str, path: 
 def test_a_quota_names_its_largest_workloads(site) -> None:
     page = Reader(site.url, SPONSOR, f"/quotas/{QUOTA}")
 
-    page.press("Add it up by workload, label or creator")
+    page.press("Group them by workload, label or creator")
 
     first = page.rows()[0]
     assert first["Workload"].startswith("w0001")

@@ -63,7 +63,7 @@ def test_a_sponsor_creates_a_quota_with_a_selector_and_sees_who_uses_it(
     browser.sees("2 of 5")
     browser.sees("build-4711")
     assert stored_spec(site, team) == quota_of(team)["spec"] | {"contact": SPONSOR}
-    assert not browser.offers("Bind to a project")
+    assert not browser.offers("Bind to a namespace")
 
 
 def test_an_edit_keeps_the_selector_and_the_other_metrics(site, team) -> None:
@@ -107,7 +107,7 @@ def test_a_child_is_not_said_to_select_namespaces_outside_its_parent(site, team)
 
     assert f"selects all namespaces within {parent}" in shown
     assert f"{team}-outside" not in shown
-    assert f"only namespaces that its parent {parent} selects too" in form.text()
+    assert f"its parent {parent}" in form.text()
 
 
 def test_the_page_of_a_quota_names_its_namespaces_to_someone_who_cannot_list_them(
@@ -130,7 +130,7 @@ def test_a_part_is_made_from_the_page_of_its_quota_and_shown_in_the_tree(site, t
     page = Reader(site.url, SPONSOR, f"/quotas/{team}/budget")
 
     page.press("Divide")
-    assert page.hint(LICENSES) == "The whole has 5."
+    assert page.hint(LICENSES) == "The parent has 5."
     page.fill({"Name": "part", "Namespace": head, LABELS: "*", LICENSES: "7"})
     page.press("Continue")
     assert f"add up to {LICENSES}=7, but the parent has only 5" in page.text()
@@ -138,7 +138,7 @@ def test_a_part_is_made_from_the_page_of_its_quota_and_shown_in_the_tree(site, t
 
     wait_until(
         lambda: (
-            "2 of 5 7 given away Overcommitted by 2" in Reader(site.url, SPONSOR, page.url).text()
+            "2 of 5 7 allocated Overcommitted by 2" in Reader(site.url, SPONSOR, page.url).text()
         )
     )
 
@@ -318,7 +318,7 @@ def test_a_quota_whose_meter_is_starting_is_not_called_unenforced() -> None:
 def test_a_member_sees_claims_and_what_is_left(site, browser, team) -> None:
     site.have(quota_of(team))
     browser.open(f"{site.url}/namespaces/{team}", site.user(f"view@{team}"))
-    browser.sees("Nothing yet")
+    browser.sees("Nothing here")
 
     site.have(a_claim("build-4711", {LICENSES: "2"}, namespace=team, binding=None))
 

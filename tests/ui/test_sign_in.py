@@ -157,4 +157,4 @@ def test_a_member_signs_in_with_a_large_token_until_it_expires_and_signs_out(sit
         assert browser.violations() == []
         browser.press("Sign out")
         browser.open(page)
-        browser.sees("Use a token of this cluster")
+        browser.sees("Sign in with a token")

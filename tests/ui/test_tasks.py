@@ -57,7 +57,7 @@ def test_an_open_page_shows_a_quota_that_is_created_bound_and_raised(site, brows
     page.press("New quota")
     page.press("For a cloud account")
     page.fill({"Namespace": home, "Name": "trial", "cpu": "3000", "memory": "200G"})
-    page.fill({"Project": "newcomer", "Account": "account"})
+    page.fill({"Bind to namespace": "newcomer", "Account": "account"})
     page.press("Create")
     browser.sees("0 of 3000")
     page.press("Edit")
@@ -102,7 +102,7 @@ def test_a_lower_limit_is_saved_only_as_it_was_confirmed(site, home, project) ->
     page = Reader(site.url, SPONSOR, f"/quotas/{home}/share/edit")
     page.fill({"cpu": "6"})
     page.press("Save")
-    assert f"{project} would be over the limit: cpu 8 of 6" in page.text()
+    assert f"{project} (8 of 6)" in page.text()
     page.fill({"cpu": "4"})
     page.press("Save anyway")
     assert "cpu 8 of 4" in page.text()
@@ -125,7 +125,7 @@ def test_an_edit_conflicts_with_another_edit_but_not_with_usage(site, home, proj
     page = Reader(site.url, SPONSOR, f"/quotas/{home}/total/edit")
     site.have(a_shoot(name="another", namespace=project))
     page.press("Preview")
-    assert "Nothing is saved yet" in page.text()
+    assert "Nothing has been saved" in page.text()
 
     site.api("PATCH", f"namespaces/{home}/quotas/total", {"spec": {"metrics": {"gpu": "0"}}})
     page.press("Save")
@@ -160,8 +160,8 @@ def test_a_deleted_quota_and_a_deleted_binding_say_why_they_stay(site, home, pro
 
     assert "This quota is being deleted" in quota
     assert "Access ended" in quota
-    assert "Bind to a project" not in quota
-    assert "What uses the binding binding stays, but cannot grow" in of_project
+    assert "Bind to a namespace" not in quota
+    assert "that use the binding binding" in of_project
 
 
 def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:
@@ -172,8 +172,8 @@ def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:
     browser.press("For a cloud account")
     browser.fill({"Name": "q", "Scope": "One", "cpu": "9"})
     browser.press("Create")
-    browser.press("Bind to a project")
-    browser.fill({"Project": home, "Account": "account"})
+    browser.press("Bind to a namespace")
+    browser.fill({"Bind to namespace": home, "Account": "account"})
     browser.press("Bind")
     browser.press("Bind anyway")
     browser.sees("One total")
@@ -200,7 +200,7 @@ def test_access_is_ended_by_keyboard(site, browser, home, project) -> None:
     browser.press("End access")
     browser.press("End the access")
 
-    browser.sees(f"The access to the account {home}/account has ended")
+    browser.sees(f"Access to the account {home}/account has ended")
 
 
 def test_a_binding_that_waits_for_its_quota_is_pointed_out(site, home) -> None:
@@ -211,7 +211,7 @@ def test_a_binding_that_waits_for_its_quota_is_pointed_out(site, home) -> None:
     page = Reader(site.url, site.user(f"view@{home}"), f"/namespaces/{home}")
 
     assert (
-        f"The binding {home}/early admits nothing until the quota {home}/later exists."
+        f"The binding {home}/early can't be used until the quota {home}/later exists."
         in page.text()
     )
 
@@ -222,9 +222,9 @@ def test_the_life_of_a_request_by_keyboard(site, browser, home, project) -> None
     browser.fill({"Namespace": project})
     browser.press("Open")
     browser.press("Would it fit?")
-    browser.fill({"Machine type": "large", "Most machines": "5"})
+    browser.fill({"Machine type": "large", "Maximum machines": "5"})
     browser.press("Check")
-    browser.sees("room for up to 3 machines")
+    browser.sees("up to 3 machines")
     browser.press("Send the request")
     (request,) = site.api("GET", f"namespaces/{project}/quotarequests").json()["items"]
     name = f"{project}/{request['metadata']['name']}"

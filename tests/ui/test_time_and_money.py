@@ -85,13 +85,13 @@ def test_a_sponsor_sees_last_weeks_usage_in_three_clicks(site) -> None:
     for name in ("garden-trial/total", "Week", "CPUs"):
         page.press(name)
 
-    header, today, yesterday, *earlier = rows_of(page, "CPUs, average of each day")
-    assert header == "Day red blue All projects"
+    header, today, yesterday, *earlier = rows_of(page, "CPUs, average per day")
+    assert header == "Day red blue All namespaces"
     assert (today, yesterday) == ("Sun 10 Dec, so far 8 4 12", "Sat 9 Dec 8 4 12")
     assert len(earlier) == 5
     assert "Limit: 50" in page.text("history")
     assert list(csv.reader(download(page, "Export CSV of the history").splitlines()))[:2] == [
-        ["date", "project", "cpu hours"],
+        ["date", "namespace", "cpu hours"],
         ["2090-12-04", "blue", "96"],
     ]
 
@@ -126,7 +126,7 @@ def test_a_chart_covers_last_month_or_any_days(site) -> None:
     page = Reader(site.url, SPONSOR, TOTAL)
 
     page.press("Last month")
-    _, last, *earlier = rows_of(page, "Cost of each day · 2,160.00 in all")
+    _, last, *earlier = rows_of(page, "Cost per day · 2,160.00 in total")
     assert (last, len(earlier)) == ("Thu 30 Nov 48.00 24.00 72.00", 29)
     assert download(page, "Export CSV of the history").count("2090-11-") == 2 * 30
 
@@ -157,7 +157,7 @@ def test_a_member_sees_the_budget_that_ends_first_and_only_the_own_costs(site) -
     assert "Cost budget 172.00 left" in page.text()
     assert "Runs out on 17 Dec, renews on 1 Jan Set by garden-trial/share" in page.text()
     assert "Cost in November: 720.00 · in December so far: 228.00" in page.text()
-    assert rows_of(page, "Cost of each day")[:3:2] == ["Day blue", "Sat 9 Dec 24.00"]
+    assert rows_of(page, "Cost per day")[:3:2] == ["Day blue", "Sat 9 Dec 24.00"]
     page.press("November")
     assert "Cost 720.00" in page.text()
     assert '"red"' not in download(page, "Export CSV", MEMBER)
@@ -176,7 +176,7 @@ def test_a_spent_budget_refuses_pods_and_leads_to_a_request_for_the_rest_of_the_
     verdict = fetch("POST", url, SPONSOR, data={"metrics[requests.cpu]": "1"}, headers=headers)
     page = Reader(site.url, SPONSOR, "/namespaces/red")
 
-    page.press("Ask for more budget")
+    page.press("Request more budget")
 
     assert "It does not fit" in verdict.text
     # 56.00 are overdrawn, and 516 hours at 2.00 are left.
@@ -185,7 +185,7 @@ def test_a_spent_budget_refuses_pods_and_leads_to_a_request_for_the_rest_of_the_
 
 
 def test_shares_are_not_added_up_and_a_year_is_shown_by_week(site) -> None:
-    rows = rows_of(Reader(site.url, SPONSOR, f"{SHARE}?range=year"), "Cost of each week")
+    rows = rows_of(Reader(site.url, SPONSOR, f"{SHARE}?range=year"), "Cost per week")
 
     assert (rows[0], rows[2], len(rows)) == ("Week red blue", "Week from 27 Nov 336.00 168.00", 53)
 
@@ -219,7 +219,7 @@ def test_of_very_many_projects_the_page_reads_little_and_says_what_it_leaves_out
     )
 
     assert rows_of(month, "CPUs")[2].endswith(f" {CROWD / 10:g}")
-    assert f"{CROWD - 6} smaller projects are left out" in year.text("history")
+    assert f"{CROWD - 6} smaller namespaces are left out" in year.text("history")
     assert download(year, "Export CSV of the history").count("2090-11-15") == CROWD
 
 
@@ -238,7 +238,7 @@ def test_hostile_choices_are_ignored_or_refused(site) -> None:
     chosen = Reader(site.url, MEMBER, f"/namespaces/blue?metric={text}&range={text}&under={text}")
     month = Reader(site.url, SPONSOR, f"/bill?month={text}")
 
-    assert "Cost of each day" in chosen.text("history")
+    assert "Cost per day" in chosen.text("history")
     assert len(list(chosen.page.iter("script"))) == 1
     assert (month.status, "Enter a month such as" in month.text()) == (400, True)
 
@@ -268,12 +268,12 @@ def test_the_form_keeps_a_budget_and_extends_it(site, own) -> None:
     edited(site, own, {"cpu": "30"})
     assert budget_of(site, own) == before
 
-    more = {"Metric of the budget": "pods", "Amount times hours": "5", "Renews": "Month"}
+    more = {"Metric of the budget": "pods", "Amount times hours": "5", "Period": "Month"}
     page = edited(site, own, {"Budget in money": "1099.5", **more})
     assert "spec.budget.metrics[pods]: has no limit" in page.text()
     page.press("Save anyway")
 
-    assert "Cost budget 0.00 of 1,099.50" in page.text()
+    assert "1,099.50 a month" in page.text()
     assert budget_of(site, own) == {
         "metrics": {"cost": "1099.5", "gpus": "9", "memory": "100Gi", "pods": "5"},
         "period": "Month",

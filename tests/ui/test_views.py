@@ -62,6 +62,7 @@ VIEWS = {
     "new": (SPONSOR, "/quotas/new?namespace=platform"),
     "edit": (SPONSOR, f"{QUOTA}/edit"),
     "delete": (SPONSOR, f"{QUOTA}/delete"),
+    "action": (SPONSOR, f"{QUOTA}/action"),
     "bind": (SPONSOR, f"{QUOTA}/bind"),
     "unbind": (SPONSOR, UNBIND),
     "end-access": (SPONSOR, f"{PROJECT}/end-access?account=garden-trial/account"),
@@ -83,7 +84,7 @@ SUBMITTED = {
         {"Name": "ci", "Labels of the namespaces": "team in (ci,cj)", "pods": "50"},
         "Continue",
     ),
-    "fit": ({"Machine type": "aws/aws/large", "Most machines": "2"}, "Check"),
+    "fit": ({"Machine type": "aws/aws/large", "Maximum machines": "2"}, "Check"),
     "fit-amounts": ({"cpu": "12"}, "Check"),
 }
 PICTURES = {
@@ -186,7 +187,7 @@ def test_members_are_offered_what_they_may_do_and_see_no_other_project(site) -> 
         *(f"{GRANT}/withdraw", f"{CLUSTER}/extend", "/clusters/garden-blue/demo/extend"),
         *(VIEWS[view][1] for view in ("fit", "fit-amounts", "ask", "withdraw")),
     }
-    assert "A sponsor decides" in member[REQUEST]
+    assert "needs a decision" in member[REQUEST]
     assert "<button" not in member[REQUEST]
     assert not re.search("garden-(green|red|gold)", "".join(member.values()))
 
@@ -206,7 +207,7 @@ def test_a_page_that_is_forbidden_names_the_missing_right(site, path) -> None:
     answer = fetch("GET", site.url + path, MEMBER)
 
     assert answer.status_code == 403
-    assert re.search("You need the right to| cannot [a-z]+ resource", answer.text)
+    assert re.search("You need permission to| cannot [a-z]+ resource", answer.text)
 
 
 @pytest.mark.parametrize("path", [REQUEST, "/quotas/new-for-account"])
@@ -216,7 +217,7 @@ def test_the_api_refuses_a_form_that_was_not_offered(site, path) -> None:
     answer = fetch("POST", site.url + path, MEMBER, data=form, headers={"Origin": site.url})
 
     assert answer.status_code == 403
-    assert re.search("You need the right to| cannot [a-z]+ resource", answer.text)
+    assert re.search("You need permission to| cannot [a-z]+ resource", answer.text)
 
 
 def test_a_member_with_a_kubeconfig_starts_in_its_namespace(site, tmp_path, capsys) -> None:
@@ -244,7 +245,7 @@ def test_what_is_kept_for_one_person_is_not_shown_to_another(site) -> None:
             return bytes(next(line for line in events.iter_lines() if line.startswith(b"data:")))
 
     assert b"staging" in first_update(SPONSOR)
-    assert b"You may not do this" in first_update(MEMBER)
+    assert b"Access denied" in first_update(MEMBER)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs a second loopback address")

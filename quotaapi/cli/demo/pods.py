@@ -33,7 +33,7 @@ class Pods:
         """Yields the requests for a workload's running and pending pods."""
         start, end = self._lifetime(workload)
         for index in range(workload.replicas):
-            yield from writes.run(start, end, self._claim(workload, index))
+            yield from writes.run(start, end, self._claim(workload, index), _node_labels(workload))
         for index in range(workload.replicas, workload.replicas + workload.pending):
             yield from writes.admit(self._now - _HOUR, None, self._claim(workload, index))
 
@@ -54,7 +54,7 @@ class Pods:
             if quarters != previous:
                 size = job._replace(cpus=job.cpus * quarters // 4, gpus=job.gpus * quarters // 4)
                 yield writes.set_running(
-                    day, claim, encode(self._usage(size)) if quarters else None
+                    day, claim, encode(self._usage(size)) if quarters else None, _node_labels(job)
                 )
             previous = quarters
 
@@ -95,8 +95,12 @@ class Pods:
         cpus = workload.cpus
         requests = {"pods": "1", "requests.cpu": str(cpus), "requests.memory": f"{4 * cpus}Gi"}
         usage = decode(requests | ({GPU: str(workload.gpus)} if workload.gpus else {}))
-        rates = self._prices.on_node({"nvidia.com/gpu.product": workload.gpu_type})
+        rates = self._prices.on_node(_node_labels(workload))
         return {**usage, COST: cost_of(usage, rates)}
+
+
+def _node_labels(workload: Workload) -> dict[str, str]:
+    return {"nvidia.com/gpu.product": workload.gpu_type}
 
 
 def _load(job: Workload, day: datetime) -> int:

@@ -108,16 +108,30 @@ def refuse(at: datetime, claim: Object) -> StoryRequest:
     return replace(create(at, _METER_USER, claim), is_refused=True)
 
 
-def set_running(at: datetime, claim: Object, metrics: Mapping[str, str] | None) -> StoryRequest:
+def set_running(
+    at: datetime,
+    claim: Object,
+    metrics: Mapping[str, str] | None,
+    node_labels: Mapping[str, str] | None = None,
+) -> StoryRequest:
     """Returns the status which says how much a claim's object spends. None stops the spending."""
-    status = {"status": {"running": metrics}}
-    return StoryRequest(at, _METER_USER, "PATCH", f"{_path_of(claim)}/status", status)
+    status: Object = {"running": metrics}
+    if node_labels:
+        status["node"] = {
+            "labels": [{"key": key, "value": value} for key, value in node_labels.items()]
+        }
+    return StoryRequest(at, _METER_USER, "PATCH", f"{_path_of(claim)}/status", {"status": status})
 
 
-def run(start: datetime, end: datetime | None, claim: Object) -> Iterator[StoryRequest]:
+def run(
+    start: datetime,
+    end: datetime | None,
+    claim: Object,
+    node_labels: Mapping[str, str] | None = None,
+) -> Iterator[StoryRequest]:
     """Yields the requests for a metered claim whose object runs from `start` to `end`."""
     yield from admit(start, end, claim)
-    yield set_running(start, claim, claim["spec"]["metrics"])
+    yield set_running(start, claim, claim["spec"]["metrics"], node_labels)
 
 
 def report(at: datetime, since: datetime, meter: str, objects: int) -> StoryRequest:

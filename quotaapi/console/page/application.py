@@ -58,6 +58,7 @@ FORM_VIEWS: Final[dict[str, ViewFunction]] = {
     "/quotas/new-for-account": quota_forms.create_for_account,
     f"/meters/{_NAME}/prices": meters.prices,
     f"/quotas/{_OBJECT}/edit": quota_forms.edit,
+    f"/quotas/{_OBJECT}/action": quota_forms.switch_action,
     f"/quotas/{_OBJECT}/delete": quota_forms.delete,
     f"/quotas/{_OBJECT}/bind": binding_forms.bind,
     f"/quotas/{_OBJECT}/unbind": binding_forms.unbind,
@@ -129,7 +130,7 @@ async def _export(view: ViewFunction, visit: Visit) -> Screen:
         if isinstance(each, Table) and each.part.key == visit.query["export"]:
             name = f"{each.part.key}{'-incomplete' if each.cut_off else ''}.csv"
             raise await download(name, each.exported())
-    raise ConsoleError("This page has no such table.", 404)
+    raise ConsoleError("There is no such table to export.", 404)
 
 
 async def _not_found(visit: Visit) -> Screen:

@@ -23,7 +23,7 @@ def require_unchanged(visit: Visit, obj: Object) -> None:
     if visit.form.get("version") != version(obj)["version"]:
         noun = "quota" if visit.namespace else "Meter"
         raise ConsoleError(
-            f"Someone has changed this {noun} meanwhile. Cancel and edit it again.", 409
+            f"Someone has changed this {noun} since you opened it. Cancel, and then try again.", 409
         )
 
 

@@ -42,7 +42,7 @@ class StreamLimit:
     def slot(self, visitor: Visitor) -> Iterator[None]:
         """Holds a slot for the block. Raises 429 if none is free; the browser then tries again."""
         if len(self._open) >= MAX_STREAMS or self._open.count(visitor) >= MAX_STREAMS_PER_VISITOR:
-            raise web.HTTPTooManyRequests(text="Too many pages are open. Close some of them.")
+            raise web.HTTPTooManyRequests(text="Too many tabs are open. Close some of them.")
         self._open.append(visitor)
         try:
             yield

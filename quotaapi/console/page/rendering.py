@@ -2,7 +2,7 @@
 
 import logging
 import shlex
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Final, TypeVar
@@ -10,6 +10,7 @@ from typing import Final, TypeVar
 from aiohttp import web
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
+from admission.quota.usage import encode
 from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
 from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.common import enforced_condition, some_names
@@ -20,9 +21,16 @@ from apis.garden.v1beta1.secretbindings import secret_of
 from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.console import reader
+from quotaapi.console.bill_values import InUse
 from quotaapi.console.bills import PRESENT, BillQuery, read_bill
 from quotaapi.console.calls import ConsoleError, WriteUnconfirmed, if_allowed, if_readable
-from quotaapi.console.display import amounts_words, relative_time, visible, why_not_enforced
+from quotaapi.console.display import (
+    amounts_words,
+    day_text,
+    relative_time,
+    visible,
+    why_not_enforced,
+)
 from quotaapi.console.faults import faults
 from quotaapi.console.grant_effects import more_text
 from quotaapi.console.limits import (
@@ -30,9 +38,11 @@ from quotaapi.console.limits import (
     declared_budgets,
     first_to_run_out,
     is_requestable,
+    when_spent_text,
 )
-from quotaapi.console.names import full_name, quota_name_of
+from quotaapi.console.names import canonical, full_name, quota_name_of
 from quotaapi.console.page.home import find_home
+from quotaapi.console.page.models.detail_columns import state_badge
 from quotaapi.console.page.models.fitting import machine_facts
 from quotaapi.console.page.models.form_fields import selector_text
 from quotaapi.console.page.models.object_columns import enforcement
@@ -69,7 +79,9 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
         raise
     except Exception:  # noqa: BLE001 -- a bug must not leave a person with a bare 500
         _LOG.exception("Cannot show %s", visit.request.rel_url.raw_path)
-        visit.error = ConsoleError("This page has a fault. Its log has the details.", 500)
+        visit.error = ConsoleError(
+            "An internal error occurred. The web UI's log has the details.", 500
+        )
     return screen_html(Screen("error"), visit, user, live=live)
 
 
@@ -124,6 +136,16 @@ def usual_first(items: Iterable[T], attribute: str = "") -> list[T]:
     return [it for _, it in sorted(named, key=lambda pair: metric_title(pair[0]) == pair[0])]
 
 
+def highest_usage(rows: Iterable[InUse], metric: str) -> InUse | None:
+    """Returns the row that has the most of a metric in use, or None if there are no rows."""
+    return max(rows, key=lambda row: row.charged.get(canonical(metric), 0), default=None)
+
+
+def only_metrics(usage: Mapping[str, int], names: Iterable[str]) -> dict[str, str]:
+    """Returns the amounts of the named metrics as quantities. Those that are zero are left out."""
+    return encode({metric: usage.get(metric, 0) for metric in map(canonical, names)})
+
+
 def _finalize(value: object) -> object:
     """Spells out invisible characters, except in the HTML of macros, which is a subclass of str."""
     return visible(value) if type(value) is str else value
@@ -142,13 +164,17 @@ _TEMPLATES.filters.update(
     amounts=amounts_words,
     budgets=lambda quotas, now: first_to_run_out(applied_budgets(quotas, now)),
     budget_unit=unit_of,
+    canonical=canonical,
+    day=day_text,
     declared_budgets=declared_budgets,
     approver_command=approver_command,
+    highest_usage=highest_usage,
     machine_facts=machine_facts,
     minute=lambda text: f"{parse_rfc3339(text).astimezone(UTC):%Y-%m-%d %H:%M} UTC",
     money=PlainUnit.of(COST).text,
     node_labels=labels_text,
     noun=metric_noun,
+    only=only_metrics,
     plain_unit=PlainUnit.of,
     qualified=full_name,
     quota=quota_name_of,
@@ -157,10 +183,12 @@ _TEMPLATES.filters.update(
     secret=lambda binding: "/".join(secret_of(binding)),
     selector=selector_text,
     some_names=partial(some_names, most=MAX_NAMED),
+    state_badge=state_badge,
     terms=more_text,
     titled=metric_title,
     urgency=urgency,
     usual_first=usual_first,
+    when_spent=when_spent_text,
     why_not_enforced=why_not_enforced,
     enforced_condition=enforced_condition,
     enforcement=enforcement,

@@ -146,7 +146,7 @@ class Visit:
         """Refuses to show a form that the visitor may not send. Posted forms are left to the API."""
         if not self.posted and not await self.may(verb, resource, namespace, name):
             place = f"the namespace {namespace}" if namespace else "all namespaces"
-            raise ConsoleError(f"You need the right to {verb} {resource} in {place}.", 403)
+            raise ConsoleError(f"You need permission to {verb} {resource} in {place}.", 403)
 
     async def user(self) -> str:
         """Returns the visitor's name, like `kubectl auth whoami`. It is empty before Kubernetes 1.28."""

@@ -49,9 +49,9 @@ class Login(ABC):
 
     def _check_sender(self, request: web.Request) -> None:
         if request.headers.get("Host") != urlsplit(self._origin).netloc:
-            raise web.HTTPMisdirectedRequest(text=f"This page is served only at {self._origin}.")
+            raise web.HTTPMisdirectedRequest(text=f"The web UI is only served at {self._origin}.")
         if request.method != "GET" and request.headers.get("Origin") != self._origin:
-            raise web.HTTPForbidden(text=f"Only pages of {self._origin} may send forms.")
+            raise web.HTTPForbidden(text=f"Forms can only be sent from {self._origin}.")
 
     @abstractmethod
     def _identify(self, request: web.Request) -> Visitor: ...
@@ -72,7 +72,7 @@ class LocalLogin(Login):
         token = request.query.get("token", request.cookies.get(self._cookie, ""))
         if not (token.isascii() and secrets.compare_digest(token, self._owner.token)):
             raise web.HTTPUnauthorized(
-                text="Open the address with the token, which is in your terminal."
+                text="Open the address that is printed in your terminal. It includes a token."
             )
         if "token" in request.query:
             redirect = web.HTTPSeeOther("/")
@@ -97,6 +97,7 @@ class ProxyLogin(Login):
         scheme, _, token = request.headers.get("Authorization", "").partition(" ")
         if scheme.lower() != "bearer" or not token or not token.isascii():
             raise web.HTTPUnauthorized(
-                text="The proxy has sent no bearer token.", headers={"WWW-Authenticate": "Bearer"}
+                text="The proxy did not send a bearer token.",
+                headers={"WWW-Authenticate": "Bearer"},
             )
         return Visitor(token, self.client.with_token(token))

@@ -11,7 +11,7 @@ from quotaapi.console.calls import ConsoleError
 from quotaapi.console.names import canonical
 
 _AMOUNTS: Final = "spec.budget.metrics["
-_CHOICES: Final = ("period", "whenSpent")
+_SETTINGS: Final = ("period", "whenSpent", "gracePeriod")
 OTHER_BUDGET: Final = ("spec.budget.other.metric", "spec.budget.other.amount")
 """The pair of fields for a metric that has no field of its own."""
 
@@ -19,13 +19,13 @@ OTHER_BUDGET: Final = ("spec.budget.other.metric", "spec.budget.other.amount")
 def budget_form(spec: Object) -> dict[str, str]:
     """Returns the fields for the budget of a quota's spec."""
     amounts = {f"{_AMOUNTS}{name}]": amount for name, amount in budget_metrics(spec).items()}
-    return amounts | {f"spec.budget.{name}": text_at(spec, "budget", name) for name in _CHOICES}
+    return amounts | {f"spec.budget.{name}": text_at(spec, "budget", name) for name in _SETTINGS}
 
 
 def with_budget(spec: Object, form: Mapping[str, str]) -> Object:
     """Returns the spec with the form's budget. Raises ConsoleError.
 
-    Only an empty field removes an amount. Those for which the form has no field are kept.
+    An empty field removes its amount or setting. Those for which the form has no field are kept.
     """
     amounts = dict(budget_metrics(spec))
     amounts |= {it[len(_AMOUNTS) : -1]: form[it] for it in form if it.startswith(_AMOUNTS)}
@@ -34,10 +34,13 @@ def with_budget(spec: Object, form: Mapping[str, str]) -> Object:
         empty = OTHER_BUDGET[bool(name)]
         raise ConsoleError.at(empty, "Enter both a metric and its budget, or neither")
     if amounts.get(name):
-        raise ConsoleError.at(OTHER_BUDGET[0], f"{name} has a budget already")
+        raise ConsoleError.at(OTHER_BUDGET[0], f"{name} already has a budget")
     amounts = {metric: text for metric, text in (amounts | {name: amount}).items() if text}
-    chosen = {name: text for name in _CHOICES if (text := form.get(f"spec.budget.{name}"))}
-    budget = {**dict_at(spec, "budget"), **chosen, "metrics": amounts}
+    posted = {name: form[field] for name in _SETTINGS if (field := f"spec.budget.{name}") in form}
+    settings = {
+        name: value for name, value in {**dict_at(spec, "budget"), **posted}.items() if value
+    }
+    budget = settings | {"metrics": amounts}
     rest = {name: value for name, value in spec.items() if name != "budget"}
     return rest | {"budget": budget} if amounts else rest
 
@@ -51,7 +54,7 @@ def budget_hints(spec: Object, *, selects: bool) -> dict[str, str]:
 
 def _hint(metric: str) -> str:
     if metric == COST:
-        return "Money, at the prices that are set."
+        return "Uses the prices of the Meters."
     if format_of(metric) == "BinarySI":
-        return "Size times hours: 240Gi is 10Gi for a day."
-    return "In hours: 240 is 10 for a day."
+        return "Size times hours. For example, 10Gi for a day is 240Gi."
+    return "In hours. For example, 10 for a day is 240."

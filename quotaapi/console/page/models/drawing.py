@@ -44,6 +44,11 @@ def draw(series: Sequence[Sequence[float]], levels: Sequence[float], *, stacked:
     )
 
 
+def ticks_up_to(highest: float) -> list[float]:
+    """Returns round, evenly spaced values for an axis, from 0 to at least `highest`."""
+    return [float(tick) for tick in Linear(0, highest).ticks()]
+
+
 def sparkline(values: Sequence[float]) -> str:
     """Draws at least two values as a line, with 0 at the bottom and the highest value at the top."""
     top = max(values) or 1

@@ -35,13 +35,13 @@ _MAX_DIGITS: Final = 18
 MORE_METRICS: Final = tuple((f"more.{row}.metric", f"more.{row}.limit") for row in (1, 2, 3))
 """The pairs of fields for limits that have no field of their own."""
 TEAM_METRICS: Final = {
-    "requests.cpu": "What pods request.",
-    "requests.memory": "What pods request, such as 200Gi.",
-    "requests.nvidia.com/gpu": "What pods request of nvidia.com/gpu.",
-    "requests.storage": "All volume claims, such as 1Ti.",
-    "pods": "Those that have not finished.",
-    "services.loadbalancers": "Services of that type.",
-    COST: "How fast money may be spent.",
+    "requests.cpu": "The CPU requests of all pods.",
+    "requests.memory": "The memory requests of all pods, such as 200Gi.",
+    "requests.nvidia.com/gpu": "Requests for nvidia.com/gpu.",
+    "requests.storage": "The size of all volume claims, such as 1Ti.",
+    "pods": "Finished pods don't count.",
+    "services.loadbalancers": "Services of type LoadBalancer.",
+    COST: "The hourly cost of all workloads.",
 }
 """The metrics that the form of a quota with a selector offers, each with its meaning."""
 
@@ -104,7 +104,7 @@ def _selector(text: str) -> Object:
     try:
         return {} if text == _ALL_NAMESPACES else label_selector_object(text)
     except ValueError as error:
-        advice = "Write labels as team=blue, or as team in (blue,green), with commas between them"
+        advice = "Write labels as team=blue, or as team in (blue,green), separated by commas"
         raise ConsoleError.at(_SELECTOR, advice) from error
 
 
@@ -115,7 +115,7 @@ def _quota_metrics(form: Form) -> dict[str, str]:
         name = form.get(name_field, "")
         limit = form.get(limit_field, "")
         if name in metrics:
-            raise ConsoleError.at(name_field, f"{name} has a limit already")
+            raise ConsoleError.at(name_field, f"{name} already has a limit")
         if name and limit:
             metrics[name] = limit
         elif name or limit:

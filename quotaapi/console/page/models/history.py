@@ -124,12 +124,10 @@ class Chart:
         period = "day" if self.step == 1 else "week"
         if self.metric == COST:
             last = self.remark and f", the last one {self.remark}"
-            return f"Cost of each {period}{last} · {self.text(self.total)}{self.currency} in all"
+            return f"Cost per {period}{last} · {self.text(self.total)}{self.currency} in total"
         unit, hours = (" in GiB", "GiB hours") if self.is_size else ("", "hours")
         total = self.text(round(self.total) if self.total >= 10 else self.total)
-        return (
-            f"{metric_title(self.metric)}{unit}, average of each {period} · {total} {hours} in all"
-        )
+        return f"{metric_title(self.metric)}{unit}, average per {period} · {total} {hours} in total"
 
     @property
     def columns(self) -> Mapping[str, Sequence[float]]:
@@ -157,7 +155,7 @@ class Chart:
         }
         if len(series) < 2:
             return series
-        return {**series, "All projects": [nanos / NANOS for nanos in sums]}
+        return {**series, "All namespaces": [nanos / NANOS for nanos in sums]}
 
     def period(self, index: int) -> str:
         day = self.periods[index]

@@ -65,7 +65,7 @@ def enforcement(quota: Object) -> Cell:
 def _applies_to(row: Fullness) -> Cell:
     labels = selector_text(row.source["spec"])
     parent = parent_of(row.source)
-    text = {"": "its projects", "*": "all namespaces"}.get(labels, labels)
+    text = {"": "its bound namespaces", "*": "all namespaces"}.get(labels, labels)
     text = text if is_shared(row.source) else f"each of {text}"
     return Cell(text, note=f"within {'/'.join(parent)}" if parent else "")
 
@@ -85,12 +85,12 @@ def request_columns(currency: str) -> Sequence[TableColumn[Object]]:
         TableColumn("name", "Request", _request_name),
         _exported("Requested by", "status", "requestedBy"),
         TableColumn(
-            "created", "Asked", lambda it: Cell(it["metadata"]["creationTimestamp"]), "time"
+            "created", "Created", lambda it: Cell(it["metadata"]["creationTimestamp"]), "time"
         ),
         TableColumn("quota", "Quota", lambda it: Cell(quota_name_of(it)), shown=False),
         TableColumn(
             "terms",
-            "Asks for",
+            "Requested",
             lambda it: Cell(_terms(it["spec"], currency), note=quota_name_of(it)),
         ),
         TableColumn("reason", "Reason", lambda it: Cell(it["spec"]["reason"]), "prose"),
@@ -103,7 +103,7 @@ def request_columns(currency: str) -> Sequence[TableColumn[Object]]:
 
 
 BINDING_COLUMNS: Final[Sequence[TableColumn[Object]]] = (
-    TableColumn("project", "Project", lambda it: project_cell(own_namespace(it))),
+    TableColumn("project", "Namespace", lambda it: project_cell(own_namespace(it))),
     TableColumn("name", "Binding", _binding_name),
     TableColumn("account", "Account", lambda it: Cell("/".join(secret_of(it)))),
     _exported("Access ended", "metadata", "deletionTimestamp"),
@@ -111,7 +111,7 @@ BINDING_COLUMNS: Final[Sequence[TableColumn[Object]]] = (
 QUOTA_COLUMNS: Final[Sequence[TableColumn[Fullness]]] = (
     TableColumn("name", "Quota", lambda it: Cell(it.name, link=f"/quotas/{it.name}")),
     TableColumn("selects", "Applies to", _applies_to),
-    TableColumn("fullest", "Fullest", _fullest, "number"),
+    TableColumn("fullest", "Highest usage", _fullest, "number"),
     TableColumn("enforced", "Enforcement", lambda it: enforcement(it.source)),
-    TableColumn("contact", "Whom to ask", lambda it: Cell(it.source["spec"].get("contact", ""))),
+    TableColumn("contact", "Contact", lambda it: Cell(it.source["spec"].get("contact", ""))),
 )

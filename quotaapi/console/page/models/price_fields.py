@@ -95,7 +95,7 @@ def cost_change_text(before: int, after: int, currency: str) -> str:
     """Returns the sentence that asks the visitor to confirm a new hourly cost. Both costs are in nanos."""
     unit = PlainUnit.of(COST, currency=currency)
     return (
-        f"The cost of everything that is running would {'rise' if after > before else 'fall'} "
+        f"The cost of the running objects would {'rise' if after > before else 'fall'} "
         f"from {unit.text(before)} to {unit.text(after)} {unit.name}."
     )
 
@@ -107,7 +107,7 @@ def increase_text(price: Object, currency: str) -> str:
     nodes = f" on nodes with {labels_text(price)}" if "nodeLabels" in price else ""
     return (
         f"The price of {metric_word(price['metric'])}{nodes} would rise more than tenfold, to {amount} "
-        f"per hour{unit}. It would apply at once to everything that is running."
+        f"per hour{unit}. It would apply immediately to everything that is running."
     )
 
 
@@ -120,6 +120,6 @@ def _price(row: PriceRow, path: str) -> Object:
     pairs = [each.partition("=") for each in row["nodeLabels"].split(",")]
     labels = {key.strip(): value.strip() for key, equals, value in pairs if equals}
     if len(labels) < len(pairs):
-        advice = "Write labels as key=value, with commas between them, and each key once"
+        advice = "Write labels as key=value, separated by commas, and use each key only once"
         raise ConsoleError.at(f"{path}.nodeLabels", advice)
     return {**row, "nodeLabels": labels}

@@ -29,15 +29,20 @@ def preview(selector: Object, before: Object | None, namespaces: Namespaces | No
     if namespaces is None:
         labels = str(LabelSelector.of_object(selector))
         which = f"the namespaces with the labels {labels}" if labels else "all namespaces"
-        return [f"It selects {which}. Once it is saved, its page names them."]
+        return [f"It selects {which}. You can see which ones after you save it."]
     now = selected(selector, namespaces)
     count = f"{len(now)} namespace{'s' * (len(now) != 1)}"
     found = [
-        f"It selects {count}: {some_names(now, MAX_NAMED)}." if now else "It selects no namespace."
+        f"It selects {count}: {some_names(now, MAX_NAMED)}."
+        if now
+        else "It doesn't select any namespace."
     ]
     if before is not None:
         old = set(selected(before, namespaces))
-        for verb, names in (("New", set(now) - old), ("No longer limited", old - set(now))):
+        for verb, names in (
+            ("Newly selected", set(now) - old),
+            ("No longer limited", old - set(now)),
+        ):
             if names:
                 found.append(f"{verb}: {some_names(names, MAX_NAMED)}.")
     return [*found, *unknown_labels(selector, namespaces)]

@@ -85,7 +85,7 @@ async def of_quota(visit: Visit, quota: Object) -> HistoryPanel | None:
     shared = spec["scope"] != Scope.PROJECT
     metrics, metric = _metrics(visit, [spec], recent)
     history, left_out = await _in_range(visit, scope_of(bill), metric, recent)
-    whose = "" if shared else " per project, without grants"
+    whose = "" if shared else " per namespace, without grants"
     status = as_whole(quota)["status"]
     budgets = {name: budget["hard"] for name, budget in budget_metrics(status).items()}
     levels = _levels(metric, spec, status["hard"], budgets or budget_metrics(spec), whose)
@@ -209,7 +209,7 @@ def _lowest_levels(metric: str, applied: Sequence[Object]) -> list[ChartLine]:
     for quota in applied:
         spec = quota["spec"]
         budgets = {name: use["hard"] for name, use in budget_metrics(quota["status"]).items()}
-        whose = "" if spec["scope"] == Scope.PROJECT else " of all projects"
+        whose = "" if spec["scope"] == Scope.PROJECT else " of all namespaces"
         choices.append(_levels(metric, spec, dict_at(quota, "status", "hard"), budgets, whose))
     return min(
         filter(None, choices), key=lambda lines: min(line.nanos for line in lines), default=[]
@@ -241,7 +241,7 @@ def _days(pages: Sequence[Bill], metric: str) -> Iterator[Sequence[str]]:
     """Yields a header, and the exact amount of each day and project after its corrections."""
     default = PlainUnit.of(metric, currency=pages[0].currency)
     unit = next((page.units[metric] for page in pages if metric in page.units), default)
-    yield "date", "project", f"{metric} {unit.name_over_time}".strip()
+    yield "date", "namespace", f"{metric} {unit.name_over_time}".strip()
     for row in (row for page in pages for row in page.rows):
         if row.day and not row.correction:
             yield row.day.isoformat(), row.name, f"{unit.number(row.net.get(metric, 0)):f}"

@@ -64,7 +64,7 @@ function connect() {
   events.addEventListener("current", current);
   events.addEventListener("problem", ({ data }) => failed(JSON.parse(data)));
   events.addEventListener("expired", () => location.reload());
-  events.addEventListener("error", () => failed("The connection is lost. Trying again… If this stays, reload the page."));
+  events.addEventListener("error", () => failed("The connection is lost. Trying again… If the problem persists, reload."));
 }
 
 // Changes only what differs, so that focus, typed text, opened details and a screen reader's position stay.

@@ -159,7 +159,7 @@ async def end_access(visit: Visit) -> Screen:
         if "/".join(secret_of(it)) == account
     ]
     if not (bindings := [each for each in found if not _is_terminating(each)]):
-        raise ConsoleError(f"The project {project} has no access to the account {account}.", 404)
+        raise ConsoleError(f"The namespace {project} has no access to the account {account}.", 404)
     for each in bindings:
         await visit.require("delete", BINDING_PLURALS[each["kind"]], *key_of(each))
     confirmation = fingerprint([each["metadata"]["uid"] for each in bindings])
@@ -173,7 +173,7 @@ async def end_access(visit: Visit) -> Screen:
             raise web.HTTPSeeOther(f"/namespaces/{project}?done=ended")
     elif visit.posted:
         visit.error = ConsoleError(
-            "The project's bindings have changed meanwhile. Read this again.", 409
+            "The namespace's bindings have changed in the meantime. Review them and try again.", 409
         )
     names = {each["metadata"]["name"] for each in bindings}
     return Screen(
@@ -193,7 +193,7 @@ async def unbind(visit: Visit) -> Screen:
         (own_namespace(each), each["kind"], each["metadata"]["name"]): each for each in found
     }
     if (binding := by_name.get((project, kind, name))) is None:
-        raise ConsoleError(f"No binding {project}/{name} names this quota.", 404)
+        raise ConsoleError(f"There is no binding {project}/{name} that refers to this quota.", 404)
     await visit.require("patch", BINDING_PLURALS[kind], project, name)
     rest = [each for each in quotas_of(binding) if each != quota]
     if visit.form.get("confirm") == fingerprint(rest):

@@ -36,7 +36,7 @@ _COMPARED: Final = (
     ("GPUs", "gpu", NODE, "nodes.gpu"),
     ("Memory", "memory", NODE, "nodes.memory"),
     ("Load balancers", "loadbalancer", SERVICE, "services.loadbalancers"),
-    ("Disks of the machines", "storage.", "", ""),
+    ("Machine disks", "storage.", "", ""),
     ("Volumes", "", VOLUME, "requests.storage"),
     ("Cost", "cost", "", ""),
 )
@@ -169,7 +169,8 @@ async def _extend(visit: Visit, shoot: Object, until: datetime) -> None:
     """Stores the expiration and redirects, if this is still the cluster that the visitor has seen."""
     if visit.form.get("uid") != shoot["metadata"]["uid"]:
         raise ConsoleError(
-            "The cluster was replaced by a new one of this name. Check its expiration above.", 409
+            "The cluster was replaced by a new one with the same name. Check its expiration above.",
+            409,
         )
     # Without the precondition, this could undo a longer extension that was stored since the read.
     unchanged = {"resourceVersion": shoot["metadata"]["resourceVersion"]}

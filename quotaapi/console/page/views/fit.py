@@ -85,7 +85,7 @@ async def plain_amounts(visit: Visit) -> Screen:
         with visit.attempt():
             if binding not in ("", *names):
                 raise ConsoleError.at(
-                    "binding", "This binding has changed or is gone. Choose again"
+                    "binding", "This binding has been changed or deleted. Choose one again"
                 )
             wanted = amounts(visit.form)
             review = await _review(visit, _question(wanted, binding, bindings))

@@ -1,25 +1,32 @@
 """The forms that create, change and delete a quota.
 
-A change must be confirmed if it selects other namespaces, restricts a project, or causes a warning.
+A change must be confirmed if it selects other namespaces, starts to stop workloads, or causes a warning.
 """
 
 from collections import Counter
+from collections.abc import Sequence
 from functools import partial
 
 from aiohttp import web
 
+from apis.garden.v1beta1.budget import DEFAULT_GRACE_PERIOD, EVICT
+from apis.garden.v1beta1.common import Action, action_of
 from apis.garden.v1beta1.quota import Scope, parent_of, selector_of
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import new_object, path_of
 from quotaapi.console.division import read_tree
-from quotaapi.console.fullness import in_use
+from quotaapi.console.fullness import in_use, of_quota
+from quotaapi.console.limits import AppliedBudget
 from quotaapi.console.names import key_of
 from quotaapi.console.page import confirming
 from quotaapi.console.page.models import selections
 from quotaapi.console.page.models.budget_fields import OTHER_BUDGET, budget_hints
-from quotaapi.console.page.models.consequences import budget_consequences, limit_consequences
+from quotaapi.console.page.models.consequences import (
+    consequences,
+    when_spent_consequences,
+)
 from quotaapi.console.page.models.form_fields import (
     MORE_METRICS,
     PARENT,
@@ -30,19 +37,21 @@ from quotaapi.console.page.models.form_fields import (
     quota_form,
     quota_spec,
 )
-from quotaapi.console.page.readers import pickers
+from quotaapi.console.page.readers import pickers, present_usage
 from quotaapi.console.page.views import binding_forms
 from quotaapi.console.page.visit import Screen, Visit
 
 
 async def create(visit: Visit) -> Screen:
-    """Creates a quota with a selector. With a parent it is a part of that, and needs no right in all namespaces."""
+    """Creates a quota with a selector. A child quota needs no permission in all namespaces."""
     visit.form.setdefault("spec.scope", "shared")
     if not visit.posted:
         quotas = [it for it in await reader.own_quotas(visit) if selector_of(it) is not None]
         parents = {"/".join(key) for it in quotas if (key := parent_of(it))}
-        is_head = len(parents) == 1 and not await visit.may("update", "quotas")
-        parent = visit.form[PARENT] = visit.query.get("parent", min(parents) if is_head else "")
+        is_department_admin = len(parents) == 1 and not await visit.may("update", "quotas")
+        parent = visit.form[PARENT] = visit.query.get(
+            "parent", min(parents) if is_department_admin else ""
+        )
         siblings = (it for it in quotas if "/".join(parent_of(it) or ()) == parent)
         usual = Counter(map(own_namespace, siblings))
         visit.form["metadata.namespace"] = max(usual, key=usual.__getitem__, default="")
@@ -69,7 +78,11 @@ async def _create(visit: Visit, *, selects: bool) -> Screen:
         quota = new_object("Quota", name=name, spec=quota_spec(form, {}))
         write = partial(visit.call, "POST", path_of("quotas", namespace), quota)
         trial = await write(query=confirming.DRY_RUN)
-        effects = [*await _selection(visit, {}, trial.body), *confirming.warnings(trial)]
+        effects = [
+            *await _selection(visit, {}, trial.body),
+            *when_spent_consequences({"spec": {}}, trial.body),
+            *confirming.warnings(trial),
+        ]
         if confirming.goes_ahead(visit, effects):
             created = (await write()).body
             if form.get("project") or form.get("secretRef.name"):
@@ -102,8 +115,7 @@ async def _change(visit: Visit, quota: Object) -> list[str]:
     usages = projects and in_use(projects)
     effects = [
         *await _selection(visit, quota, trial.body),
-        *limit_consequences(quota, trial.body["spec"], usages),
-        *budget_consequences(quota, trial.body["spec"], usages, visit.clock()),
+        *consequences(quota, trial.body, usages),
         *confirming.warnings(trial),
     ]
     if confirming.goes_ahead(visit, effects):
@@ -119,7 +131,7 @@ async def _selection(visit: Visit, old: Object, new: Object) -> list[str]:
     if selector is None or (selector == before and "preview" not in visit.form):
         return []
     if parent := parent_of(new):
-        return [f"It selects only namespaces that its parent {'/'.join(parent)} selects too."]
+        return [f"It only applies to namespaces that its parent {'/'.join(parent)} also selects."]
     return selections.preview(selector, before, await pickers.namespaces(visit))
 
 
@@ -162,13 +174,43 @@ async def _screen(
         parent_limits=parent_limits,
         accounts=await binding_forms.accounts(visit, namespace) if may_bind else None,
         may_select=await visit.may("update", "quotas"),
+        spending=await _spending(visit) if visit.name else (),
+        usage=await present_usage.for_form(visit),
+        may_evict=await visit.may(EVICT, "quotas", visit.namespace or namespace, visit.name),
+        default_grace_period=DEFAULT_GRACE_PERIOD,
         effects=effects,
         confirmation=confirming.confirmation(visit),
     )
 
 
+async def _spending(visit: Visit) -> Sequence[AppliedBudget]:
+    """Returns the stored budgets of the quota in the address, with their spending so far."""
+    quota = await visit.named("quotas")
+    usages = (await reader.projects_of(visit, [quota])).get(key_of(quota))
+    return of_quota(quota, usages, visit.clock(), visit.currency).budgets
+
+
 def _machine_types(offers: dict[str, Object]) -> dict[str, Object]:
     return {each["name"]: each for offer in offers.values() for each in offer["machineTypes"]}
+
+
+async def switch_action(visit: Visit) -> Screen:
+    """Shows the server's warnings from a dry run, and switches the quota between Warn and Deny once the visitor confirms."""
+    await visit.require("patch", "quotas", visit.namespace, visit.name)
+    quota = await visit.named("quotas")
+    action = Action.DENY if action_of(quota) is Action.WARN else Action.WARN
+    spec = quota["spec"] | {"action": action.value}
+    write = confirming.spec_writer(visit, "quotas", quota["spec"], spec)
+    effects: list[str] = []
+    with visit.attempt():
+        if visit.posted:
+            confirming.require_unchanged(visit, quota)
+            await write()
+            done = "warning" if action is Action.WARN else "denying"
+            raise web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done={done}")
+        trial = await write(query=confirming.DRY_RUN)
+        effects = [*when_spent_consequences(quota, trial.body), *confirming.warnings(trial)]
+    return Screen("quota_action", action=action.value, effects=effects, **confirming.version(quota))
 
 
 async def delete(visit: Visit) -> Screen:

@@ -74,7 +74,7 @@ def _request(visit: Visit, quota: Object) -> Object:
     if not any(asked[term] for term in asked if term != "until"):
         raise ConsoleError("Enter how much more you need.", 422)
     if "until" in asked and parse_rfc3339(asked["until"]) <= visit.clock():
-        raise ConsoleError.at("spec.until", "This day has passed")
+        raise ConsoleError.at("spec.until", "This date is in the past")
     spec = {"quotaRef": quota["spec"]["quotaRef"], "reason": form["spec.reason"]}
     return new_object("QuotaRequest", name=f"{_topic(asked)}-{form['suffix']}", spec=spec | asked)
 
@@ -90,8 +90,10 @@ async def _send(visit: Visit, request: Object) -> list[str]:
     except AlreadyExists as error:
         # The form carries the random end of the name, which the visitor has never seen.
         name = request["metadata"]["name"]
-        advice = "To change it, withdraw it on the project's page and ask again."
-        raise ConsoleError(f"This form was sent already, as {name}. {advice}", 409) from error
+        advice = "To change it, withdraw it and send a new request."
+        raise ConsoleError(
+            f"You have already sent this request as {name}. {advice}", 409
+        ) from error
     raise web.HTTPSeeOther(f"/namespaces/{visit.namespace}?done=asked")
 
 
@@ -146,7 +148,10 @@ async def decide(visit: Visit) -> Screen:
 async def _decide(visit: Visit, request: Object, decision: Object, version: str) -> list[str]:
     """Stores the decision and redirects, or returns the effects that must be confirmed first."""
     if "decidedBy" in request["status"] and visit.form.get("version") != version:
-        raise ConsoleError("The decision has changed meanwhile. Read it above first.", 409)
+        raise ConsoleError(
+            "Someone has changed the decision in the meantime. Review it above, and then try again.",
+            409,
+        )
     path = _approval_path(visit)
     if visit.form.get("confirm") != fingerprint(decision):
         warnings = confirming.warnings(
@@ -157,7 +162,7 @@ async def _decide(visit: Visit, request: Object, decision: Object, version: str)
             action = "replaces" if decision["decision"] == GRANT else "takes back"
             effects += [
                 f"This {action} what {visit.namespace} was granted: {more_text(_offered(request))}.",
-                "What exists stays, but cannot grow beyond a lower limit.",
+                "Existing workloads keep running, but new ones must fit the lower limit.",
             ]
         if effects:
             return effects

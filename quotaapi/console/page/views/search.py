@@ -91,7 +91,7 @@ def _found(
 _NAMESPACE_COLUMNS = (TableColumn[str]("name", "Namespace", project_cell),)
 _QUOTA_COLUMNS = (
     TableColumn[Cell]("name", "Quota", lambda it: Cell(it.text, link=it.link)),
-    TableColumn[Cell]("contact", "Whom to ask", lambda it: Cell(it.note)),
+    TableColumn[Cell]("contact", "Contact", lambda it: Cell(it.note)),
 )
 _OWNER_COLUMNS = (
     TableColumn[tuple[str, int]](

@@ -1,4 +1,4 @@
-"""The pages of one quota and of one project."""
+"""The views of one quota and of one namespace."""
 
 from collections.abc import Sequence
 
@@ -11,20 +11,31 @@ from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import object_reader, reader
 from quotaapi.console.allowances import allowances, grants_of
+from quotaapi.console.bill_values import Bill
 from quotaapi.console.charged import ChargedObject
 from quotaapi.console.display import missing_quotas
 from quotaapi.console.division import read_trees
 from quotaapi.console.fullness import Fullness, in_use, of_project, of_quota
+from quotaapi.console.limits import applied_budgets, first_to_run_out, is_shared
 from quotaapi.console.names import key_of
 from quotaapi.console.object_reader import ChargedObjects
 from quotaapi.console.page.models.columns import charged_columns, first_order, largest_by
+from quotaapi.console.page.models.detail_columns import namespace_columns
 from quotaapi.console.page.models.object_columns import BINDING_COLUMNS
-from quotaapi.console.page.models.paging import excerpt
 from quotaapi.console.page.models.selections import Namespaces, selected, unknown_labels
 from quotaapi.console.page.models.tables import Table, table
-from quotaapi.console.page.readers import charts, consumers, listings, pickers
+from quotaapi.console.page.readers import (
+    budget_charts,
+    charts,
+    consumers,
+    enforcement,
+    listings,
+    pickers,
+    present_usage,
+)
 from quotaapi.console.page.views import quotas
 from quotaapi.console.page.visit import Screen, Visit
+from quotaapi.console.refusals import RefusalQuery
 
 
 async def quota_detail(visit: Visit) -> Screen:
@@ -35,16 +46,15 @@ async def quota_detail(visit: Visit) -> Screen:
     bindings = None if selects else await reader.bindings_for(visit, quota)
     requests = await reader.requests_for(visit, [quota])
     reportable = await visit.may("get", "quotas/usage", visit.namespace, visit.name)
-    users = sorted((of_project(it, now) for it in in_use(usages or ())), key=Fullness.urgency)
-    shown = excerpt(users, visit.query, "projects", lambda user: user.name)
-    project = next((it.name for it in users if it.name == visit.query.get("project")), "")
+    fullness = of_quota(quota, usages, now, visit.currency)
+    present = await present_usage.of_quota(visit, key_of(quota))
     charged = await object_reader.charged(
         visit,
-        project=project,
         quotas=[quota] if reportable else [],
         largest_by=largest_by(visit.query, "objects"),
     )
     namespaces = await pickers.namespaces(visit) if selects else None
+    trees = await read_trees(visit, [quota])
     return Screen(
         "quota",
         selected=_selected(quota, namespaces, usages),
@@ -52,13 +62,17 @@ async def quota_detail(visit: Visit) -> Screen:
         if namespaces
         else [],
         meters=await quotas.meters_of(visit, quota) if selects else None,
-        trees=[await quotas.shown(visit, it) for it in await read_trees(visit, [quota])],
+        trees=[await quotas.shown(visit, tree) for tree in trees],
+        in_use_by_quota=await present_usage.of_trees(visit, trees),
         may_divide=await quotas.may_divide(visit, quota),
-        quota=of_quota(quota, usages, now),
+        quota=fullness,
+        in_use=present.in_use_total if present and is_shared(quota) else None,
+        budget_charts=await budget_charts.of_budgets(visit, fullness.budgets),
+        refusals=await enforcement.refusals(visit, RefusalQuery(quota=key_of(quota))),
+        evictions=await enforcement.evictions(visit, [quota], namespace=True),
         history=await charts.of_quota(visit, quota),
-        projects=None if usages is None else shown,
-        project=project,
-        objects=_table(visit, "objects", charged, project=not project) if reportable else None,
+        namespaces=None if usages is None else _namespaces(visit, fullness, usages, present),
+        objects=_table(visit, "objects", charged, project=True) if reportable else None,
         bindings=None
         if bindings is None
         else table("bindings", BINDING_COLUMNS, bindings, visit.query, order="project"),
@@ -67,6 +81,16 @@ async def quota_detail(visit: Visit) -> Screen:
         may_delete=await visit.may("delete", "quotas", visit.namespace, visit.name),
         may_bind=not selects and await visit.may("create", "secretbindings"),
     )
+
+
+def _namespaces(
+    visit: Visit, quota: Fullness, applied: Sequence[Object], present: Bill | None
+) -> Table[Fullness]:
+    """Returns the table of the namespaces that use a quota, with the highest usage first."""
+    rows = [of_project(usage, visit.clock()) for usage in in_use(applied)]
+    by_name = {row.name: row for row in present.in_use} if present else {}
+    columns = namespace_columns(quota, by_name, shared=is_shared(quota.source))
+    return table("namespaces", columns, sorted(rows, key=Fullness.urgency), visit.query)
 
 
 async def project_detail(visit: Visit, namespace: str = "") -> Screen:
@@ -91,10 +115,16 @@ async def project_detail(visit: Visit, namespace: str = "") -> Screen:
         largest_by=largest_by(visit.query, "claims"),
     )
     sponsors = {quota_of(quota)[0] for quota in applied}
+    budgets = first_to_run_out(applied_budgets(applied, visit.clock()))
+    present = await present_usage.of_namespace(visit, namespace) if applied else None
     return Screen(
         "project",
         namespace=namespace,
         quotas=applied,
+        in_use=present.in_use_total if present else None,
+        budget_charts=await budget_charts.of_budgets(visit, budgets, namespace),
+        refusals=await enforcement.refusals(visit, RefusalQuery(namespace=namespace)),
+        evictions=await enforcement.evictions(visit, applied, namespace=False),
         observed=await _observed(visit, namespace, applied) if complete and not bindings else None,
         history=await charts.of_project(visit, namespace, applied),
         allowances=[

@@ -25,7 +25,7 @@ def test_the_unused_part_of_the_share_needs_room_too() -> None:
 
     (effect,) = increases(decided(REQUEST), {"metrics": {"gpu": "1"}}, quotas)
 
-    assert effect.rooms[0].text.startswith("Not enough room: the project could use 5 more, but")
+    assert effect.rooms[0].text.startswith("Not enough quota: the namespace could use 5 more, but")
 
 
 def test_the_total_of_another_account_does_not_count() -> None:

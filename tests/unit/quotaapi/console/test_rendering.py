@@ -32,5 +32,5 @@ async def test_a_template_that_fails_leaves_an_error_page_and_a_log_entry(caplog
 
     page = await render(without_variables, visit, live=True)
 
-    assert "This page has a fault" in page
+    assert "internal error" in page
     assert "UndefinedError" in caplog.text

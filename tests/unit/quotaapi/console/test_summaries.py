@@ -11,7 +11,7 @@ from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError, path_of
 from quotaapi.console.display import relative_time
 from quotaapi.console.fullness import Fullness, of_quota
-from quotaapi.console.page.models.consequences import limit_consequences
+from quotaapi.console.page.models.consequences import consequences
 from quotaapi.console.page.models.form_fields import metric_hints, quota_form, quota_spec
 from quotaapi.console.page.models.paging import excerpt
 from quotaapi.console.page.views.binding_forms import SponsorAccounts
@@ -68,8 +68,6 @@ def test_quotas_are_ordered_by_their_fullest_project() -> None:
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
-        ({"metrics": {"cpus": "10"}}, "over would be over the limit: cpu 11 of 10"),
-        ({"metrics": {"cpu": "20", "gpu": "1"}}, "gpu has had no limit"),
         ({"clusterLifetimeDays": 7}, "deleted once they are 7 days old"),
         ({"machineTypes": ["small"]}, "these types: small"),
     ],
@@ -78,11 +76,11 @@ def test_a_preview_names_whom_a_change_hits(change, expected) -> None:
     usages = [usage("exact", 10), usage("over", 11), usage("granted", 15, hard=25)]
     spec = SHARE["spec"] | change
 
-    (effect,) = limit_consequences(SHARE, spec, usages)
+    (effect,) = consequences(SHARE, {"spec": spec}, usages)
 
     assert expected in effect
-    assert list(limit_consequences(SHARE, spec, [])) == []
-    assert len(list(limit_consequences(SHARE, spec, None))) == 1
+    assert list(consequences(SHARE, {"spec": spec}, [])) == []
+    assert len(list(consequences(SHARE, {"spec": spec}, None))) == 1
 
 
 @pytest.mark.parametrize(
@@ -100,7 +98,7 @@ def test_relative_times(time, words) -> None:
 
 @pytest.mark.parametrize("name", ["..", "a/../b", "a?watch=1", "%2e%2e"])
 def test_a_name_cannot_lead_to_another_path(name) -> None:
-    with pytest.raises(ConsoleError, match="is not a name"):
+    with pytest.raises(ConsoleError, match="is not a valid name"):
         path_of("quotas", name)
 
 

@@ -1,0 +1,142 @@
+"""Lays out the chart of a budget: the spending so far, which climbs towards the budget, and the forecast.
+
+Two answers of the server meet here. The budget's status has the exact amount that is spent now, and the rate. The bill
+has the amount of each day. They can differ, for example after a namespace has joined the quota, and it is the status
+that decides when requests are refused. So the line ends at the status, and the days are subtracted from there.
+
+A team member may read the bill of their own namespace only. If other namespaces share the budget, the line shows the
+own namespace's spending, and only today's point and the forecast are those of the whole budget.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, date, datetime, time, timedelta
+from typing import Final
+
+from quotaapi.console.display import day_text
+from quotaapi.console.limits import AppliedBudget
+from quotaapi.console.page.models.drawing import ticks_up_to
+
+_DAY: Final = timedelta(days=1)
+_HOUR: Final = timedelta(hours=1)
+_X_LABELS: Final = 4
+_MAX_FORECAST_FACTOR: Final = 2
+"""A higher forecast leaves the chart at the top, so that the budget and the spending stay readable."""
+
+Point = tuple[datetime, int]
+"""A time, and the nanos that were spent until then."""
+
+
+@dataclass(frozen=True, slots=True)
+class BudgetChart:
+    """A budget from `start` to `end`. `spending` ends at the present, and is empty if the bill may not be read.
+
+    If `namespace` is set, `spending` is only that namespace's share of the budget. `ticks` are the values of the y axis,
+    in nanos. Positions are per cent of the width and the height, measured from the top left corner.
+    """
+
+    budget: AppliedBudget
+    start: datetime
+    end: datetime
+    spending: Sequence[Point]
+    namespace: str
+    ticks: Sequence[int]
+
+    @property
+    def present(self) -> Point:
+        return self.budget.now, self.budget.use.spent
+
+    @property
+    def forecast(self) -> Sequence[Point]:
+        """The ends of the line that continues at the present rate, as far as it stays inside the chart."""
+        now, spent = self.present
+        top = self.ticks[-1]
+        if (last := self.budget.spent_by(self.end)) <= top:
+            return self.present, (self.end, last)
+        return self.present, (now + _HOUR * ((top - spent) / self.budget.use.rate), top)
+
+    @property
+    def runs_out(self) -> Point | None:
+        """The point at which the forecast reaches the budget, if that is inside the chart."""
+        use = self.budget.use
+        if use.is_exhausted or use.runs_out is None or use.runs_out > self.end:
+            return None
+        return use.runs_out, use.hard
+
+    def x(self, moment: datetime) -> float:
+        return round(100 * (moment - self.start) / (self.end - self.start), 2)
+
+    def y(self, nanos: int) -> float:
+        return round(100 - 100 * nanos / self.ticks[-1], 2)
+
+    def path(self, points: Sequence[Point]) -> str:
+        """Returns the attribute `points` of an SVG polyline."""
+        return " ".join(f"{self.x(moment)},{self.y(nanos)}" for moment, nanos in points)
+
+    def x_labels(self) -> dict[float, str]:
+        """Returns labels by their position. There are so few that they fit on a phone."""
+        days = (self.end - self.start).days
+        if days <= 1:
+            hours = (self.start + _HOUR * hour for hour in range(4, 24, 4))
+            return {self.x(moment): f"{moment:%H:%M}" for moment in hours}
+        if days <= 7:
+            noons = (self.start + _DAY * (day + 0.5) for day in range(days))
+            return {self.x(moment): f"{moment:%a}" for moment in noons}
+        offsets = ((2 * number + 1) * days // (2 * _X_LABELS) for number in range(_X_LABELS))
+        noons = (self.start + _DAY * (offset + 0.5) for offset in offsets)
+        return {self.x(moment): day_text(moment, moment) for moment in noons}
+
+    def tick_text(self, nanos: int) -> str:
+        return self.budget.use.unit.text(nanos).removesuffix(".00")
+
+
+def budget_chart(
+    budget: AppliedBudget, days: Mapping[date, int] | None, namespace: str = ""
+) -> BudgetChart:
+    """Returns the chart for the budget's present period.
+
+    `days` has the nanos that were spent on each day, or is None if they are not known. If they are only the share of
+    one of several namespaces, `namespace` names it.
+    """
+    start, end = budget.period.bounds(budget.now) or _span_without_period(budget, days or {})
+    spent = budget.use.spent
+    share = sum((days or {}).values())
+    if share * 100 >= spent * 99:
+        namespace = ""  # The others have spent next to nothing.
+    spending = (
+        [] if days is None else _line(days, start, (budget.now, share if namespace else spent))
+    )
+    highest = max([budget.use.hard, spent, *(nanos for _, nanos in spending)])
+    highest = max(highest, min(budget.spent_by(end), _MAX_FORECAST_FACTOR * highest))
+    unit = budget.use.unit.nanos
+    ticks = [round(tick * unit) for tick in ticks_up_to(highest / unit)]
+    return BudgetChart(budget, start, end, spending, namespace, ticks)
+
+
+def _line(days: Mapping[date, int], start: datetime, last: Point) -> list[Point]:
+    """Returns a point for each midnight since `start`, and then `last`."""
+    points = [last]
+    moment = _midnight(last[0].date())
+    nanos = last[1]
+    while moment > start:
+        nanos = max(0, nanos - days.get(moment.date(), 0))
+        points.append((moment, nanos))
+        moment -= _DAY
+    points.append((start, 0))
+    return points[::-1]
+
+
+def _span_without_period(
+    budget: AppliedBudget, days: Mapping[date, int]
+) -> tuple[datetime, datetime]:
+    """Returns the time from the first spending until shortly after the budget runs out, unless that is far ahead."""
+    today = _midnight(budget.now.date())
+    start = min([today, *(_midnight(day) for day, nanos in days.items() if nanos)])
+    elapsed = today + _DAY - start
+    ahead = (budget.use.runs_out or today) - today
+    ahead = min(max(ahead * 1.2, elapsed / 4), 3 * elapsed + 7 * _DAY)
+    return start, today + _DAY * (ahead.days + 2)
+
+
+def _midnight(day: date) -> datetime:
+    return datetime.combine(day, time(), UTC)

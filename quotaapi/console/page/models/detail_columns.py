@@ -1,0 +1,139 @@
+"""The columns of the tables on the views of one quota and one namespace: namespaces, refusals and evictions."""
+
+from collections.abc import Mapping, Sequence
+from datetime import date, timedelta
+from decimal import Decimal
+from functools import partial
+
+from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
+from apis.garden.v1beta1.common import Action
+from apis.meta.types.times import format_rfc3339
+from quotaapi.console.bill_values import InUse
+from quotaapi.console.display import day_text
+from quotaapi.console.evictions import Eviction
+from quotaapi.console.fullness import Fullness
+from quotaapi.console.page.models.tables import Cell, TableColumn
+from quotaapi.console.refusals import OTHER_WORKLOADS, Refusal
+
+_STATES = {"near": "Near limit", "full": "At limit", "over": "Over limit"}
+_BUDGET_STATES = {"near": "Budget low", "full": "Budget spent", "over": "Over budget"}
+
+
+def state_badge(fullness: Fullness) -> Cell:
+    """Returns the badge for a quota or namespace that is close to a limit or budget. Otherwise it is empty."""
+    states = _BUDGET_STATES if fullness.is_about_budget else _STATES
+    return (
+        Cell(states[fullness.level], level=fullness.level) if fullness.level in states else Cell()
+    )
+
+
+def namespace_columns(
+    quota: Fullness, in_use: Mapping[str, InUse], *, shared: bool
+) -> list[TableColumn[Fullness]]:
+    """Returns the columns for the namespaces of a quota. `in_use` has their running and pending amounts, by name.
+
+    If the quota is not `shared`, each namespace has its own limits and budgets, so the cells include them.
+    """
+    names = [limit.name for limit in quota.limits]
+    columns = [TableColumn[Fullness]("name", "Namespace", lambda row: _namespace_cell(row.name))]
+    if not shared:
+        columns.append(TableColumn("state", "Status", state_badge))
+    for limit in quota.limits:
+        cell = partial(_limit_cell, limit.metric, in_use, shared)
+        title = metric_title(limit.name, names)
+        columns.append(TableColumn(limit.metric, title, cell, "number", limit.unit.strip()))
+    for budget in () if shared else quota.budgets:
+        cell = partial(_budget_cell, budget.metric)
+        title = metric_title(budget.name, before="budget")
+        columns.append(
+            TableColumn(f"budget-{budget.metric}", title, cell, "number", budget.unit.strip())
+        )
+    return columns
+
+
+def _limit_cell(metric: str, in_use: Mapping[str, InUse], shared: bool, row: Fullness) -> Cell:
+    limit = next((one for one in row.limits if one.metric == metric), None)
+    if limit is None:
+        return Cell()
+    present = in_use.get(row.name)
+    pending = present.pending.get(metric, 0) if present else 0
+    running = present.running.get(metric, 0) if present and pending else limit.used_nanos
+    hard, _, _, running_text, pending_text = limit.texts(running, pending)
+    return Cell(
+        running_text if shared else f"{running_text} of {hard}",
+        PlainUnit.of(metric).number(running),
+        note=f"+ {pending_text} pending" if pending else "",
+    )
+
+
+def _budget_cell(metric: str, row: Fullness) -> Cell:
+    budget = next((one for one in row.budgets if one.metric == metric), None)
+    if budget is None:
+        return Cell()
+    note = budget.forecast if budget.falls_short else ""
+    return Cell(
+        f"{budget.spent} of {budget.hard}", budget.use.unit.number(budget.use.spent), note=note
+    )
+
+
+def refusal_columns(today: date, *, namespace: bool) -> Sequence[TableColumn[Refusal]]:
+    """Returns the columns for refusals. The column with the `namespace` is optional, but is always exported."""
+    return (
+        TableColumn("workload", "Workload", lambda row: Cell(row.workload or OTHER_WORKLOADS)),
+        TableColumn(
+            "namespace", "Namespace", lambda row: _namespace_cell(row.namespace), shown=namespace
+        ),
+        TableColumn("last", "When", partial(_time_cell, today), "time"),
+        TableColumn("exceeded", "Exceeded", _exceeded_cell),
+        TableColumn("quota", "Quota", lambda row: Cell(row.quota), shown=False),
+        TableColumn("outcome", "Outcome", _outcome_cell),
+        TableColumn(
+            "count", "Attempts", lambda row: Cell(f"{row.count:,}", Decimal(row.count)), "number"
+        ),
+    )
+
+
+def _time_cell(today: date, row: Refusal) -> Cell:
+    recent = {today: "Today", today - timedelta(1): "Yesterday"}
+    day = recent.get(row.date) or day_text(row.date, today)
+    return Cell(format_rfc3339(row.last_time), note=f"{day}, {row.last_time:%H:%M} UTC")
+
+
+def _exceeded_cell(row: Refusal) -> Cell:
+    nouns = (
+        metric_noun(cause.metric, before="budget" if cause.is_budget else "limit")
+        for cause in row.exceeded
+        if cause.metric
+    )
+    quotas = (cause.quota for cause in row.exceeded)
+    return Cell(", ".join(dict.fromkeys(nouns)) or "various", note=", ".join(dict.fromkeys(quotas)))
+
+
+def _outcome_cell(row: Refusal) -> Cell:
+    return (
+        Cell("Warned", level="near") if row.action is Action.WARN else Cell("Refused", level="over")
+    )
+
+
+def eviction_columns(*, namespace: bool) -> Sequence[TableColumn[Eviction]]:
+    """Returns the columns for pods with an eviction notice. The column with the `namespace` is optional."""
+    return (
+        TableColumn("pod", "Pod", lambda row: Cell(row.pod, note=row.workload)),
+        TableColumn(
+            "namespace", "Namespace", lambda row: _namespace_cell(row.namespace), shown=namespace
+        ),
+        TableColumn(
+            "budget",
+            "Spent budget",
+            lambda row: Cell(metric_title(row.metric, before="budget"), note=row.quota),
+        ),
+        TableColumn("time", "Eviction", _eviction_cell, "expiry"),
+    )
+
+
+def _eviction_cell(row: Eviction) -> Cell:
+    return Cell(format_rfc3339(row.time), note=f"{row.time:%Y-%m-%d %H:%M} UTC")
+
+
+def _namespace_cell(name: str) -> Cell:
+    return Cell(name, link=f"/namespaces/{name}")

@@ -1,0 +1,39 @@
+"""Reads the daily spending for the charts of budgets."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+from datetime import timedelta
+
+from admission.quota.history import KEPT_DAYS
+from apis.garden.v1beta1.common import quota_of
+from quotaapi.console.bills import BillQuery, read_bill
+from quotaapi.console.calls import if_readable
+from quotaapi.console.limits import AppliedBudget
+from quotaapi.console.page.models.budget_chart import BudgetChart, budget_chart
+from quotaapi.console.page.visit import Visit
+from quotaapi.console.periods import DayRange
+
+
+async def of_budgets(
+    visit: Visit, budgets: Iterable[AppliedBudget], namespace: str = ""
+) -> list[BudgetChart]:
+    """Returns a chart for each budget. Those who may not read a quota's whole bill get the share of `namespace`."""
+    return [await _chart(visit, budget, namespace) for budget in budgets]
+
+
+async def _chart(visit: Visit, budget: AppliedBudget, namespace: str) -> BudgetChart:
+    today = budget.now.date()
+    period = budget.period.around(today)
+    query = BillQuery(
+        DayRange(period[0] if period else today - timedelta(KEPT_DAYS), today),
+        quota=quota_of(budget.quota),
+        namespace=budget.project,
+        metrics=(budget.metric,),
+    )
+    bill = await if_readable(read_bill(visit, query, past=True))
+    if namespace and (bill is None or bill.namespace not in ("", namespace)):
+        bill = await if_readable(read_bill(visit, replace(query, namespace=namespace), past=True))
+    if bill is None:
+        return budget_chart(budget, None)
+    days = {day: amounts.get(budget.metric, 0) for day, amounts in bill.days.items()}
+    return budget_chart(budget, days, bill.namespace if budget.shared else "")

@@ -1,0 +1,42 @@
+"""Reads what quotas have done to workloads: the recent refusals, and the upcoming evictions."""
+
+from collections.abc import Iterable
+from typing import Final
+
+from apis.meta.values import Object
+from quotaapi.console.calls import if_readable
+from quotaapi.console.evictions import MAX_PODS, Eviction, read_evictions
+from quotaapi.console.page.models.detail_columns import eviction_columns, refusal_columns
+from quotaapi.console.page.models.tables import Table, table
+from quotaapi.console.page.visit import Visit
+from quotaapi.console.refusals import Refusal, RefusalQuery, read_refusals
+
+_MAX_REFUSALS: Final = 1000
+
+
+async def refusals(visit: Visit, query: RefusalQuery) -> Table[Refusal] | None:
+    """Returns the refusals of the last seven days, newest first, or None if the visitor may not read them."""
+    rows = await if_readable(read_refusals(visit, query, limit=_MAX_REFUSALS + 1))
+    if rows is None:
+        return None
+    cut_off = f"Only the latest {_MAX_REFUSALS:,} rows are shown. To list all of them, run kubectl quota refusals."
+    return table(
+        "refusals",
+        refusal_columns(visit.clock().date(), namespace=not query.namespace),
+        rows[:_MAX_REFUSALS],
+        visit.query,
+        order="-last",
+        cut_off=cut_off if len(rows) > _MAX_REFUSALS else "",
+    )
+
+
+async def evictions(visit: Visit, quotas: Iterable[Object], *, namespace: bool) -> Table[Eviction]:
+    """Returns the pods that Quotas or AppliedQuotas will evict, earliest first, with or without their `namespace`."""
+    found = await read_evictions(visit, quotas)
+    cut_off = (
+        ""
+        if found.complete
+        else f"More pods will be evicted. Only {MAX_PODS} are shown for each quota."
+    )
+    columns = eviction_columns(namespace=namespace)
+    return table("evictions", columns, found.pods, visit.query, order="time", cut_off=cut_off)

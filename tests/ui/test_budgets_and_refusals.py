@@ -1,0 +1,231 @@
+"""The budget, the refusals and the evictions of a quota and of a namespace, and the forms that enforce a quota.
+
+The server's clock stands at noon on Wednesday, 13 December 2090. Each team has a weekly budget of 500, and two
+namespaces. Since before that week, a pod with 2 GPUs has cost 3.00 an hour in `TEAM-a`, and one with 1 GPU has cost 1.00 in
+`TEAM-b`. A pod with 4 GPUs is pending in `TEAM-a`.
+"""
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from xml.etree.ElementTree import Element
+
+import pytest
+
+from tests.builders import a_claim, a_quota
+from tests.harness.api import Object
+from tests.harness.set_clock import SetClock
+from tests.ui.installation import SPONSOR, Installation, installed
+from tests.ui.reader import Reader, text_of
+from tests.waiting import wait_until
+
+pytestmark = pytest.mark.integration
+
+GPU = "requests.nvidia.com/gpu"
+TEAMS = {"steady": "Deny", "trial": "Warn", "edited": "Deny", "evicted": "Deny"}
+
+
+def a_pod(namespace: str, name: str, gpus: int, cost: int) -> Object:
+    reference = {"cluster": "east", "resource": "pods", "name": name, "workload": f"Job/{name}"}
+    amounts = {GPU: str(gpus), "cost": str(cost)}
+    return a_claim(name, amounts, namespace=namespace, binding=None, objectRef=reference)
+
+
+def set_status(site: Installation, namespace: str, name: str, **status: object) -> None:
+    path = f"namespaces/{namespace}/quotaclaims/{name}/status"
+    site.api("PATCH", path, {"status": status}).raise_for_status()
+
+
+def spec_of(site: Installation, team: str) -> Object:
+    spec: Object = site.api("GET", f"namespaces/platform/quotas/{team}").json()["spec"]
+    return spec
+
+
+def add_team(site: Installation, team: str, action: str) -> None:
+    quota = a_quota(
+        name=team,
+        namespace="platform",
+        scope="shared",
+        metrics={GPU: "8", "cost": "100"},
+        selects={"team": team},
+    )
+    quota["spec"] |= {"action": action, "budget": {"metrics": {"cost": "500"}, "period": "Week"}}
+    running = (a_pod(f"{team}-a", "train", 2, 3), a_pod(f"{team}-b", "serve", 1, 1))
+    for namespace in (f"{team}-a", f"{team}-b"):
+        site.cluster.add_namespace(namespace, labels={"team": team})
+    site.have(quota, *running, a_pod(f"{team}-a", "waiting", 4, 6))
+    for pod in running:
+        metadata = pod["metadata"]
+        set_status(site, metadata["namespace"], metadata["name"], running=pod["spec"]["metrics"])
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
+    directory = tmp_path_factory.mktemp("ui")
+    clock = SetClock(directory / "now", datetime(2090, 12, 9, tzinfo=UTC))
+    with installed(directory, program=clock.program()) as site:
+        for team, action in TEAMS.items():
+            add_team(site, team, action)
+        clock.set(datetime(2090, 12, 13, 12, tzinfo=UTC))
+        for namespace, status in (("steady-a", 403), ("steady-b", 403), ("trial-a", 201)):
+            pod = a_pod(namespace, "greedy", 5, 1)
+            assert (
+                site.api("POST", f"namespaces/{namespace}/quotaclaims", pod).status_code == status
+            )
+        wait_until(lambda: len(site.api("GET", "refusals").json()["items"]) == 3)
+        yield site
+
+
+def element(page: Reader, path: str) -> Element:
+    found = page.page.find(f".//{path}")
+    assert found is not None, page.text()
+    return found
+
+
+def budget_figures(page: Reader) -> list[str]:
+    return [text_of(tile) for tile in element(page, "section[@aria-label='Budget']").iter("strong")]
+
+
+def spending_by_day(page: Reader) -> list[str]:
+    """Returns the amounts in the tooltips of the budget's chart."""
+    titles = element(page, "section[@aria-label='Budget']").iter("title")
+    return [text_of(title).split()[-1] for title in titles]
+
+
+def rows_in(page: Reader, element_id: str) -> list[list[str]]:
+    body = element(page, f"*[@id='{element_id}']//tbody")
+    return [[text_of(cell) for cell in row] for row in body]
+
+
+@pytest.mark.parametrize("path", ["/quotas/platform/steady", "/namespaces/steady-a"])
+def test_spending_climbs_through_the_period_and_the_forecast_leaves_out_pending_pods(
+    site, path
+) -> None:
+    page = Reader(site.url, SPONSOR, path)
+
+    assert spending_by_day(page) == ["96.00", "192.00", "240.00"]
+    assert budget_figures(page) == ["240.00", f"{4 * 24 * 7}.00", "4.00 per hour"]
+
+
+def test_a_team_member_sees_the_whole_budget_but_only_their_own_days(site) -> None:
+    page = Reader(site.url, site.user("view@steady-a"), "/namespaces/steady-a")
+
+    assert spending_by_day(page) == ["72.00", "144.00", "180.00"]
+    assert budget_figures(page)[0] == "240.00"
+    assert "steady-b" not in page.text()
+
+
+def test_running_and_pending_are_shown_apart(site) -> None:
+    quota = Reader(site.url, SPONSOR, "/quotas/platform/steady")
+    namespace = Reader(site.url, SPONSOR, "/namespaces/steady-a")
+    form = Reader(site.url, SPONSOR, "/quotas/platform/steady/edit")
+
+    assert "3 running, 4 pending" in quota.text("usage")
+    assert rows_in(quota, "namespaces") == [
+        ["steady-a", "3.00 + 6.00 pending", "2 + 4 pending"],
+        ["steady-b", "1.00", "1"],
+    ]
+    assert "2 running, 4 pending" in namespace.text()
+    assert "3 running, 4 pending" in form.hint("GPUs")
+    assert "240.00" in form.hint("Budget in money")
+
+
+def test_the_form_for_a_new_quota_shows_the_usage_of_the_team_that_it_selects(site) -> None:
+    page = Reader(site.url, SPONSOR, "/quotas/new?namespace=platform")
+    page.fill({"Name": "second", "Labels of the namespaces": "team=steady", "GPUs": "2"})
+
+    page.press("Continue")
+
+    assert "3 running, 4 pending" in page.hint("GPUs")
+    assert "7 of 2" in text_of(element(page, "div[@role='alert']"))
+
+
+def test_a_quota_has_the_refusals_of_all_its_namespaces_and_a_namespace_only_its_own(site) -> None:
+    of_quota = rows_in(Reader(site.url, SPONSOR, "/quotas/platform/steady"), "refusals")
+    member = site.user("view@steady-a")
+    (of_namespace,) = rows_in(Reader(site.url, member, "/namespaces/steady-a"), "refusals")
+
+    assert sorted(row[1] for row in of_quota) == ["steady-a", "steady-b"]
+    assert (of_namespace[0], *of_namespace[-2:]) == ("Job/greedy", "Refused", "1")
+    assert "platform/steady" in of_namespace[2]
+
+
+def test_a_quota_is_switched_to_deny_and_back(site) -> None:
+    page = Reader(site.url, SPONSOR, "/quotas/platform/trial")
+    before = spec_of(site, "trial")
+    assert rows_in(page, "refusals")[0][-2] == "Warned"
+
+    page.press("Switch to Deny")
+    assert "12 of 8" in page.text()
+    assert spec_of(site, "trial") == before
+    page.press("Switch to Deny")
+    assert spec_of(site, "trial") == before | {"action": "Deny"}
+
+    page.press("Switch to Warn")
+    stale = Reader(site.url, SPONSOR, "/quotas/platform/trial/action")
+    page.press("Switch to Warn")
+    stale.press("Switch to Warn")
+    assert (stale.status, spec_of(site, "trial")) == (409, before)
+
+
+def test_eviction_needs_a_confirmation_and_its_grace_period_can_be_reset(site) -> None:
+    path = "/quotas/platform/edited/edit"
+    page = Reader(site.url, SPONSOR, path)
+    page.fill({"When it is spent": "Evict", "Grace period": "1m", "Period": "Quarter"})
+    page.press("Save")
+    assert "5m" in page.hint("Grace period")
+
+    page.fill({"Grace period": "2h"})
+    page.press("Save")
+    assert spec_of(site, "edited")["budget"]["whenSpent"] == "Refuse"
+    page.press("Save anyway")
+    budget = {"metrics": {"cost": "500"}, "period": "Quarter", "whenSpent": "Evict"}
+    assert spec_of(site, "edited")["budget"] == budget | {"gracePeriod": "2h"}
+
+    page.open(path)
+    page.fill({"Grace period": ""})
+    page.press("Save")
+    page.press("Save anyway")  # No meter runs here, so the server warns that nothing is evicted.
+    assert spec_of(site, "edited")["budget"] == budget
+
+
+@pytest.fixture(scope="module")
+def _notices(site: Installation) -> None:
+    budget = {"metrics": {"cost": "100"}, "whenSpent": "Evict"}
+    path = "namespaces/platform/quotas/evicted"
+    site.api("PATCH", path, {"spec": {"budget": budget}}).raise_for_status()
+    for namespace, name, hour in (("evicted-a", "train", 14), ("evicted-b", "serve", 13)):
+        notice = {
+            "quota": "platform/evicted",
+            "metric": "cost",
+            "time": f"2090-12-13T{hour}:00:00Z",
+        }
+        set_status(site, namespace, name, eviction=notice)
+
+
+@pytest.mark.usefixtures("_notices")
+def test_the_pods_with_a_notice_are_listed_with_the_earliest_first(site) -> None:
+    def evictions(user: str, path: str) -> list[tuple[str, str]]:
+        rows = rows_in(Reader(site.url, site.user(user), path), "evictions")
+        return [(row[0].partition("Job/")[0], row[-1].split()[-2]) for row in rows]
+
+    assert evictions(SPONSOR, "/quotas/platform/evicted") == [
+        ("serve", "13:00"),
+        ("train", "14:00"),
+    ]
+    assert evictions("view@evicted-a", "/namespaces/evicted-a") == [("train", "14:00")]
+    assert (
+        Reader(site.url, SPONSOR, "/quotas/platform/steady").page.find(".//*[@id='evictions']")
+        is None
+    )
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("_notices")
+@pytest.mark.parametrize("path", ["/quotas/platform/evicted", "/namespaces/steady-a"])
+def test_the_views_are_accessible_in_light_and_dark_and_on_a_phone(site, browser, path) -> None:
+    browser.open(site.url + path, SPONSOR)
+
+    for scheme, width in (("light", 1280), ("dark", 390)):
+        browser.emulate(scheme, width)
+        assert browser.violations() == []
+        assert not browser.overflows()
