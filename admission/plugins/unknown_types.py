@@ -30,7 +30,7 @@ _MACHINE_TYPE: Final = "machine type"
 _VOLUME_TYPE: Final = "volume type"
 _PRICE: Final = "price"
 _NOT_FOR_PODS: Final = (
-    "counts only the volumes of Gardener's trial clusters, and there is no CloudProfile yet: to "
+    "counts only the volumes of trial clusters, and none are offered yet: to "
     "limit PersistentVolumeClaims, use requests.storage"
 )
 

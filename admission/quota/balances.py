@@ -135,7 +135,7 @@ class QuotaAccount:
             nanos = asked.get(limit.metric, 0)
             raised = used.get(limit.metric, 0) + nanos
             if nanos > 0 and raised * 100 >= percent * limit.nanos:
-                metrics.append(NearMetric(limit, raised))
+                metrics.append(NearMetric(limit, raised, self.currency))
         if not metrics:
             return None
         return f"quota {self.quota.namespace}/{self.quota.name}: used {describe(metrics)}"

@@ -9,9 +9,10 @@ from datetime import datetime
 from typing import Final
 
 from admission.quota.usage import QuotaLimit, Usage
-from apis.garden.v1beta1.amounts import shown_amount
+from apis.garden.v1beta1.amounts import money_text, shown_amount
 from apis.garden.v1beta1.budget_use import BudgetUse
 from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
+from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import dict_at, find_condition
 from apis.meta.values import Object, valueclass
@@ -25,6 +26,7 @@ class NearMetric:
 
     limit: QuotaLimit
     used: int
+    currency: str = ""
 
     @property
     def is_exhausted(self) -> bool:
@@ -35,6 +37,9 @@ class NearMetric:
         metric = self.limit.metric
         most = self.limit.nanos
         used, limited = (shown_amount(metric, n, self.limit.format) for n in (self.used, most))
+        if metric == COST:
+            used = money_text(self.used, "")
+            limited = money_text(most, self.currency, per_hour=True)
         text = f"{self.limit.shown} {used} of {limited}"
         return f"{text} ({self.used * 100 // most}%)" if most else text
 

@@ -25,14 +25,22 @@ class Subresource:
 
 @dataclass(frozen=True, slots=True)
 class ApiGroup:
-    """The kinds of one group and version, in the order of discovery. `subresources` is keyed by plural."""
+    """The kinds of one group and version, in the order of discovery.
+
+    `subresources` is keyed by plural. So is `tables`, which replaces the declaration of a kind when it is shown as a Table.
+    That lets columns depend on the server's configuration.
+    """
 
     resources: Sequence[Resource]
     subresources: Mapping[str, Sequence[Subresource]] = field(default_factory=dict)
+    tables: Mapping[str, Resource] = field(default_factory=dict)
 
     @property
     def group_version(self) -> GroupVersion:
         return self.resources[0].group_version
+
+    def for_tables(self, resource: Resource) -> Resource:
+        return self.tables.get(resource.plural, resource)
 
     def subresources_of(self, resource: Resource) -> Sequence[Subresource]:
         return self.subresources.get(resource.plural, ())

@@ -23,7 +23,7 @@ from quotaapi.console.corrections import CorrectionRequest
 from quotaapi.console.display import time_words
 from quotaapi.console.faults import faults
 from quotaapi.console.limits import applied_limits
-from quotaapi.console.names import full_name
+from quotaapi.console.names import full_name, quota_name_of
 from quotaapi.console.periods import period_of
 from quotaapi.console.plugin import (
     correction,
@@ -36,9 +36,9 @@ from quotaapi.console.plugin import (
     requests,
     top,
 )
-from quotaapi.console.plugin.overview import elsewhere, place
+from quotaapi.console.plugin.overview import elsewhere, no_access, place
 from quotaapi.console.plugin.remaining import binding_warnings, print_each_limit
-from quotaapi.console.plugin.request_view import outcome, print_requests
+from quotaapi.console.plugin.request_view import currency_for, outcome, print_requests
 from quotaapi.console.plugin.scope import choice_words, chosen_quotas
 from quotaapi.console.plugin.session import Session, connect
 from quotaapi.console.plugin.view import View, note
@@ -74,7 +74,10 @@ async def _run(options: Options, clock: Clock) -> int:
         try:
             return await _COMMANDS[options.command](session, options)
         except KubeError as error:
-            note("Error: " + "\n  ".join(it.with_path for it in faults(error, session.server, {})))
+            note(
+                "Error: "
+                + "\n  ".join(fault.with_path for fault in faults(error, session.server, {}))
+            )
             return 1
 
 
@@ -93,19 +96,16 @@ async def _show(session: Session, options: Options) -> int:
 
 
 async def _top(session: Session, options: Options) -> int:
-    read = top.read_largest if options.by else top.read_rankings
-    largest = top.Largest(options.by or top.OBJECT, options.sort_by, options.limit)
-    rankings = await read(session, options.quota, largest)
-    metric = options.sort_by and ranking.sort_metric(options.sort_by, rankings)
-    rankings = [ranking.ordered(each, metric) for each in rankings]
+    query = top.TopQuery(options.by or "", options.sort_by, options.limit)
+    rankings, metric = await top.read_rankings(session, options.quota, query)
     if options.output:
-        _print(options.output, {"items": [it.value for each in rankings for it in each.consumers]})
+        _print(
+            options.output, {"items": [row.value for table in rankings for row in table.consumers]}
+        )
     elif rankings:
         ranking.print_rankings(_view(options), rankings, metric)
-        top.note_missing_label(options.by or "", rankings)
-        top.note_currency(rankings)
     else:
-        _found_nothing("Nothing is charged", session, options)
+        _found_nothing("Nothing is in use", session, options)
     return 0
 
 
@@ -114,7 +114,7 @@ async def _expiring(session: Session, options: Options) -> int:
     before = options.until or end_of_life(now, options.days)
     found = await expiry.read_endings(session, options.quota, before)
     if options.output:
-        _print(options.output, {"items": [each.value() for each in found]})
+        _print(options.output, {"items": [ending.value() for ending in found]})
     elif found:
         expiry.print_endings(_view(options), found, now)
     else:
@@ -217,8 +217,8 @@ async def _review(session: Session, obj: Object) -> Object:
 async def _request(session: Session, options: Options) -> int:
     made = await requests.ask(session, options.name, options.quota, _terms(options), options.reason)
     if not _printed(options, [made], single=True):
-        View().line(f"The request {full_name(made)} was sent.")
-        View().line(f"`kubectl quota requests -n {session.namespace}` shows the decision.")
+        View().line(f"Created the request {full_name(made)} for {quota_name_of(made)}.")
+        View().line(f"To see the decision, run `kubectl quota requests -n {session.namespace}`.")
     return 0
 
 
@@ -226,9 +226,9 @@ async def _requests(session: Session, options: Options) -> int:
     quotas = await chosen_quotas(session, options.quota)
     found = await requests.read_requests(session, quotas, here=not options.quota)
     if found is None:
-        raise ConsoleError(f"You may not see requests in {place(session)}. {elsewhere(session)}")
+        raise no_access("quota requests", session)
     if not _printed(options, found):
-        print_requests(_view(options), found)
+        print_requests(_view(options), found, await currency_for(session, found))
         if not found:
             _found_nothing("There are no requests", session, options)
     return 0
@@ -251,7 +251,8 @@ async def _decide(session: Session, options: Options) -> int:
     else:
         decided = await requests.deny(session, name, uid=uid, message=message)
     if not _printed(options, [decided], single=True):
-        View().line(f"The request {full_name(decided)} is {outcome(decided)}.")
+        currency = await currency_for(session, [decided])
+        View().line(f"The request {full_name(decided)} is {outcome(decided, currency)}.")
     return 0
 
 
@@ -299,11 +300,15 @@ def _found_nothing(what: str, session: Session, options: Options) -> None:
 def _read(filename: str) -> list[Object]:
     data = sys.stdin.buffer.read() if filename == "-" else Path(filename).read_bytes()
     try:
-        values = [each.value for each in codec.decode_yaml_stream(data) if each.value is not None]
+        values = [
+            document.value
+            for document in codec.decode_yaml_stream(data)
+            if document.value is not None
+        ]
     except codec.DecodeError as error:
         raise ConsoleError(f"{filename}: {error}") from error
     if not values or not all(text_at(value, "kind") for value in values):
-        raise ConsoleError(f"{filename}: must hold objects with a kind, such as a Deployment")
+        raise ConsoleError(f"{filename}: must contain objects with a kind, such as a Deployment")
     return values
 
 
@@ -319,5 +324,7 @@ def _printed(options: Options, objects: Sequence[Object], *, single: bool = Fals
 def _print(output: str, value: Object) -> None:
     text = codec.encode_yaml(value) if output == "yaml" else codec.encode(value) + b"\n"
     # JSON need not escape the C1 controls, but terminals obey them. YAML has escaped them already.
-    sys.stdout.buffer.write(re.sub(rb"\xc2([\x80-\x9f])", lambda it: b"\\u%04x" % ord(it[1]), text))
+    sys.stdout.buffer.write(
+        re.sub(rb"\xc2([\x80-\x9f])", lambda match: b"\\u%04x" % ord(match[1]), text)
+    )
     sys.stdout.buffer.flush()

@@ -1,4 +1,4 @@
-"""The commands and options of `kubectl quota`. Shell completion tells from a metavar what to offer."""
+"""The commands and options of `kubectl quota`. Shell completion uses an option's metavar to decide what to offer."""
 
 import argparse
 import re
@@ -24,8 +24,8 @@ QUOTA: Final = "NAMESPACE/NAME"
 AMOUNT: Final = "METRIC=AMOUNT"
 BILL_GROUP: Final = "GROUPING"
 _BILL_GROUPINGS: Final = "namespace, label:KEY or quota"
-_GROUPINGS: Final = "workload, label:KEY, creator or object"
-_DATE: Final = "such as 2027-03-31, which includes that day in UTC, or a time in RFC 3339"
+_GROUPINGS: Final = "namespace, workload, label:KEY, creator or object"
+_DATE: Final = "a date such as 2027-03-31 (the end of that day in UTC), or an RFC 3339 time"
 
 
 def parse(argv: Sequence[str] | None) -> argparse.Namespace:
@@ -54,7 +54,7 @@ def parse(argv: Sequence[str] | None) -> argparse.Namespace:
 
 def _fault(options: argparse.Namespace) -> str:
     if options.output in ("csv", "focus") and options.command != "report":
-        return f"only report has -o {options.output}"
+        return f"-o {options.output} only works with report"
     if options.output == "focus" and options.by != BY_NAMESPACE:
         return "-o focus has one row for each namespace and day: leave out --by"
     if options.command == "report" and options.currency and options.output != "focus":
@@ -63,11 +63,11 @@ def _fault(options: argparse.Namespace) -> str:
     if options.command == "correct" and not options.namespace:
         return "name the namespace whose spending was wrong, with -n NAMESPACE"
     if options.all_namespaces and options.command not in _LISTS:
-        return f"{options.command} works in one namespace: -n instead of -A"
+        return f"{options.command} works in one namespace: use -n instead of -A"
     if options.selector and (options.quota or options.which or options.command not in _LISTS):
-        return "-l chooses the quotas of a list, in place of a quota's name"
+        return "-l only works with commands that print a list, and not together with a quota's name"
     if options.command == "request" and not (options.metric or options.budget or options.days):
-        return "say what you ask for, with --metric, --budget or --days"
+        return "say what you need, with --metric, --budget or --days"
     return ""
 
 
@@ -77,7 +77,7 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     layout: Any = {
         "usage": argparse.SUPPRESS,
         "formatter_class": argparse.RawDescriptionHelpFormatter,
-        "epilog": "`kubectl quota options` lists the flags for connecting, which every command takes.",
+        "epilog": "Use `kubectl quota options` for the connection flags, which all commands accept.",
     }
     parser = CommandParser("kubectl quota", description=OVERVIEW, **layout)
     added = parser.add_subparsers(
@@ -90,7 +90,9 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
         for name, about in COMMANDS.items()
     }
     commands["show"].add_argument("which", nargs="?", type=_name, metavar="[NAMESPACE/]NAME")
-    commands["version"].add_argument("--client", action="store_true", help="do not ask the server")
+    commands["version"].add_argument(
+        "--client", action="store_true", help="print only the plugin's version"
+    )
     for name in ("extend", "request", "approve", "deny"):
         commands[name].add_argument("name", type=_name, metavar="[NAMESPACE/]NAME")
     _add_list_flags(commands)
@@ -102,7 +104,11 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     _add_expiry_flags(commands["expiring"], commands["extend"])
     _add_request_flags(commands["request"], commands["approve"], commands["deny"])
     commands["why"].add_argument(
-        "-f", "--filename", required=True, metavar="FILE", help="YAML or JSON; -: stdin"
+        "-f",
+        "--filename",
+        required=True,
+        metavar="FILE",
+        help="a YAML or JSON manifest, or - for standard input",
     )
     for name, command in commands.items():
         add_common(command, name)
@@ -112,18 +118,24 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
 
 def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
     """Adds the options that kubectl has too. Each `command` gets them again, so they may precede or follow it."""
-    group = parser.add_argument_group("options as in kubectl")
+    group = parser.add_argument_group("common options")
 
     def add(*flags: str, unset: object, **options: Any) -> None:
         group.add_argument(*flags, default=argparse.SUPPRESS if command else unset, **options)
 
-    add("-n", "--namespace", unset=None, metavar="NAMESPACE", help="default: that of the context")
+    add(
+        "-n",
+        "--namespace",
+        unset=None,
+        metavar="NAMESPACE",
+        help="the namespace; defaults to that of your context",
+    )
     add(
         "-o",
         "--output",
         unset="",
         choices=("wide", "json", "yaml", "csv", "focus"),
-        help="wide: hide nothing; csv and focus: for report",
+        help="wide shows all columns; csv and focus are for report",
     )
     if not command or command in _LISTS:
         add(
@@ -134,7 +146,11 @@ def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
             help="look in all namespaces",
         )
         add(
-            "-l", "--selector", unset=None, type=_selector, help="only the quotas with these labels"
+            "-l",
+            "--selector",
+            unset=None,
+            type=_selector,
+            help="include only the quotas that match this label selector",
         )
         add("--no-headers", unset=False, action="store_true", help="print tables without headings")
     add_connection_flags(parser, again=bool(command), listed=command == "options")
@@ -142,18 +158,20 @@ def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
 
 def _add_list_flags(commands: Mapping[str, argparse.ArgumentParser]) -> None:
     for name in _LISTS[1:]:
-        commands[name].add_argument("--quota", type=_quota, metavar=QUOTA, help="only this quota")
+        commands[name].add_argument(
+            "--quota", type=_quota, metavar=QUOTA, help="include only this quota"
+        )
     add = commands["top"].add_argument
     add(
         "--sort-by",
         default="",
         metavar="METRIC",
-        help="such as gpu, or name; default: the first metric",
+        help="a metric such as gpu, or name; defaults to cost if there are prices",
     )
-    add("--by", type=_grouping, metavar="GROUP", help=f"rank all of a quota by {_GROUPINGS}")
+    add("--by", type=_grouping, metavar="GROUP", help=f"what each row stands for: {_GROUPINGS}")
     add(
         "--limit", type=positive, default=50, metavar="N",
-        help="how many objects or groups to show; default: %(default)s",
+        help="the number of rows to show; defaults to %(default)s",
     )  # fmt: skip
 
 
@@ -161,35 +179,58 @@ def _add_bill_flags(report: argparse.ArgumentParser, correct: argparse.ArgumentP
     add = report.add_argument
     add(
         "--by", type=_bill_grouping, default=BY_NAMESPACE, metavar=BILL_GROUP,
-        help=f"{_BILL_GROUPINGS}; default: %(default)s",
+        help=f"what each row stands for: {_BILL_GROUPINGS}; defaults to %(default)s",
     )  # fmt: skip
-    add("--month", metavar="YYYY-MM", help="in UTC; default: this one")
-    add("--quarter", metavar="YYYY-QN", help="a calendar quarter, such as 2026-Q4")
-    add("--from", metavar="YYYY-MM-DD", help="the first day of any range")
-    add("--to", metavar="YYYY-MM-DD", help="its last day; default: today")
-    add("--currency", type=_currency, metavar="CODE", help="for -o focus, if the server has none")
+    add("--month", metavar="YYYY-MM", help="a month in UTC, or last; defaults to this month")
+    add("--quarter", metavar="YYYY-QN", help="a quarter such as 2026-Q4, or last")
+    add("--from", metavar="YYYY-MM-DD", help="the first day of a range")
+    add("--to", metavar="YYYY-MM-DD", help="the last day of the range; defaults to today")
+    add(
+        "--currency",
+        type=_currency,
+        metavar="CODE",
+        help="the currency for -o focus, if the server has none",
+    )
     add = correct.add_argument
     add("--date", required=True, type=_day, metavar="YYYY-MM-DD", help="the day to correct, in UTC")
     add(
         "--metric", required=True, action="append", type=_amount, metavar=AMOUNT,
-        help="the spending to add: cost=-50 credits 50, and gpu=-8 credits 8 GPU hours; repeatable",
+        help="the spending to add: cost=-50 credits 50, and gpu=-8 credits 8 GPU hours; can be repeated",
     )  # fmt: skip
-    add("--reason", required=True, metavar="TEXT", help="shown in every report that covers the day")
+    add(
+        "--reason",
+        required=True,
+        metavar="TEXT",
+        help="the reason, which appears in every report that covers the day",
+    )
     add(
         "--name", dest="correction_name", default="", metavar="NAME",
-        help="keeps a script from making the same correction twice; default: a generated name",
+        help="a name that keeps a script from making the same correction twice; generated by default",
     )  # fmt: skip
     add("--dry-run", action="store_true", help="check the correction, but do not store it")
 
 
 def _add_expiry_flags(expiring: argparse.ArgumentParser, extend: argparse.ArgumentParser) -> None:
     add = expiring.add_mutually_exclusive_group().add_argument
-    add("--days", type=positive, default=7, metavar="N", help="how far to look ahead; default: 7")
+    add(
+        "--days",
+        type=positive,
+        default=7,
+        metavar="N",
+        help="how many days to look ahead; defaults to 7",
+    )
     add("--until", type=_time, metavar="DATE", help=_DATE)
     add = extend.add_mutually_exclusive_group().add_argument
-    add("--days", type=positive, metavar="N", help="days to add to its present expiration")
+    add(
+        "--days",
+        type=positive,
+        metavar="N",
+        help="the number of days to add to the expiration time",
+    )
     add("--until", type=_time, metavar="DATE", help=_DATE)
-    extend.add_argument("--claim", action="store_true", help="the claim, if a cluster has its name")
+    extend.add_argument(
+        "--claim", action="store_true", help="extend the claim, even if a cluster has the same name"
+    )
 
 
 def _add_request_flags(
@@ -198,29 +239,37 @@ def _add_request_flags(
     deny: argparse.ArgumentParser,
 ) -> None:
     request.add_argument(
-        "--quota", required=True, type=_quota, metavar=QUOTA, help="as `kubectl quota` shows it"
+        "--quota",
+        type=_quota,
+        metavar=QUOTA,
+        help="the quota to raise; defaults to the one with the least headroom",
     )
-    request.add_argument("--reason", required=True, metavar="TEXT", help="for the sponsor")
-    approve.add_argument("-y", "--yes", action="store_true", help="do not ask; for scripts")
+    request.add_argument(
+        "--reason", required=True, metavar="TEXT", help="why you need it, for the quota's owner"
+    )
+    approve.add_argument("-y", "--yes", action="store_true", help="don't ask for confirmation")
     approve.add_argument(
-        "--quota", type=_quota, metavar=QUOTA, help="read the request from this quota's usage"
+        "--quota",
+        type=_quota,
+        metavar=QUOTA,
+        help="the request's quota; needed if you can't read requests in its namespace",
     )
     for add in (approve.add_argument, deny.add_argument):
         add("--uid", default="", help="fail if the request no longer has this metadata.uid")
-        add("--message", default="", metavar="TEXT", help="an explanation for the project")
+        add("--message", default="", metavar="TEXT", help="an explanation for the team")
     amounts = {
-        "--metric": "on top of the limit, such as gpu=2; repeatable",
-        "--budget": "on top of the budget, such as gpu=100 for 100 GPU hours; repeatable",
+        "--metric": "an amount to add to a limit, such as requests.cpu=8; can be repeated",
+        "--budget": "an amount to add to a budget, such as cost=500, or gpu=100 for 100 GPU hours; can be repeated",
     }
     for add, days in ((request.add_argument, positive), (approve.add_argument, non_negative)):
         for flag, about in amounts.items():
             add(flag, action="append", default=[], type=_amount, metavar=AMOUNT, help=about)
         add("--days", type=days, metavar="N", help="additional lifetime of trial clusters, in days")
-        add("--until", type=_time, metavar="DATE", help=f"the end of the grant, {_DATE}")
+        add("--until", type=_time, metavar="DATE", help=f"when the grant ends: {_DATE}")
 
 
 def _grouping(text: str) -> str:
-    if text != "object" and not is_grouping(text):
+    if text not in ("object", BY_NAMESPACE) and not is_grouping(text):
         raise argparse.ArgumentTypeError(f"{text!r} is not {_GROUPINGS}")
     return text
 

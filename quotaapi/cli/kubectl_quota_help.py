@@ -1,68 +1,70 @@
-"""What the helps of `kubectl quota` begin with: a line about the command, and examples."""
+"""The summary and the examples at the top of each `kubectl quota` command's help."""
 
 from typing import Final
 
 COMMANDS: Final = {
-    "show": "show what is left here, or one quota in full",
-    "top": "rank objects, workloads or namespaces by what they use",
-    "why": "say whether an object fits, and if not, why",
+    "show": "show the remaining quota, or the details of one quota",
+    "top": "rank namespaces, workloads or objects by their usage",
+    "why": "check whether a manifest fits the quota, and explain why not",
     "refusals": "list the workloads that exceeded a limit or a budget",
     "report": "show the bill, by namespace, label or quota",
     "correct": "add to or subtract from a namespace's spending on one day",
-    "request": "ask for more of a quota",
-    "requests": "list requests and decisions",
-    "approve": "grant a request, or less than it asks for",
-    "deny": "refuse a request, or take a grant back",
-    "expiring": "list the grants, claims and trial clusters that end soon",
-    "extend": "keep a claim or a trial cluster longer",
-    "version": "print the versions of plugin and server",
-    "options": "list the flags for connecting",
+    "request": "request a higher limit or a larger budget",
+    "requests": "list quota requests and their decisions",
+    "approve": "grant a quota request, in full or in part",
+    "deny": "deny a quota request, or revoke a grant",
+    "expiring": "list grants, claims and trial clusters that expire soon",
+    "extend": "postpone the expiration of a claim or a trial cluster",
+    "version": "print the plugin and server versions",
+    "options": "list the connection flags",
 }
 
 _EXAMPLES: Final = {
     "show": {
-        "show -n shop": "What is left in a namespace; `show` may be left out",
-        "show platform/research": "Limits, budgets, namespaces and requests of one quota",
-        "show -A -l department=research": "How full the quotas with a label are",
+        "show -n shop": "Show the remaining quota of a namespace (you can omit `show`)",
+        "show platform/research": "Show the limits, budgets, namespaces and requests of one quota",
+        "show -A -l department=research": "List the quotas with a label, with the fullest first",
     },
     "top": {
-        "top -n shop": "The largest objects of a namespace",
-        "top -A --sort-by gpu": "The namespaces with the most GPUs",
-        "top --by workload --quota platform/research": "The largest workloads under a quota",
+        "top -n shop": "Show the most expensive objects in a namespace",
+        "top -A --sort-by gpu": "Rank all namespaces by their GPUs",
+        "top -A --by workload --limit 10": "Show the ten most expensive workloads",
     },
-    "why": {"why -f deployment.yaml": "Whether all replicas fit; nothing is created"},
+    "why": {"why -f deployment.yaml": "Check whether all replicas fit, without creating anything"},
     "refusals": {
-        "refusals -n shop": "The last seven days in one namespace",
-        "refusals --quota platform/research --days 30": "A quota and its child quotas, for 30 days",
+        "refusals -n shop": "List a namespace's refusals in the last seven days",
+        "refusals --quota platform/research --days 30": "List the refusals by a quota and its children in the last 30 days",
     },
     "report": {
-        "report -A": "This month until now",
-        "report -A --quarter 2026-Q4 -o csv": "A quarter, for a spreadsheet",
-        "report -A --by label:cost-center": "The spending of each cost center",
-        "report --quota platform/research": "One quota, even if it has been deleted",
-        "report -A --month 2026-11 -o focus": "A month in the FOCUS format, for FinOps tools",
+        "report -A": "Show this month's spending so far",
+        "report -A --quarter 2026-Q4 -o csv": "Export a quarter for a spreadsheet",
+        "report -A --month last --by label:cost-center": "Show last month's spending by cost center",
+        "report --quota platform/research": "Show the spending under one quota, even if it has been deleted",
+        "report -A --month 2026-11 -o focus": "Export a month in the FOCUS format, for FinOps tools",
     },
     "correct": {
-        "correct -n vision --date 2026-11-09 --metric cost=-120 --reason 'Wrong price'": "Credit 120",
+        "correct -n vision --date 2026-11-09 --metric cost=-120 --reason 'Wrong price'": "Credit a namespace with 120 of your currency",
         "correct -n vision --date 2026-11-09 --metric gpu=-8 --reason 'Broken node' --dry-run": "Preview a credit of 8 GPU hours",
     },
     "request": {
-        "request more --quota lab/ml --metric requests.cpu=8 --reason 'A test'": "A higher limit",
-        "request funds --quota lab/ml --budget cost=500 --reason 'A paper'": "A larger budget",
+        "request more --metric requests.cpu=8 --reason 'Load test'": "Request 8 more CPUs",
+        "request funds --quota lab/ml --budget cost=500 --reason 'A paper'": "Request a larger budget from a particular quota",
     },
-    "requests": {"requests -A": "All requests, those to decide first"},
+    "requests": {"requests -A": "List all requests, with the pending ones first"},
     "approve": {
-        "approve shop/more": "Grant all of it",
-        "approve shop/more --metric requests.cpu=4": "Grant less of one metric (0: none), and the rest as requested",
+        "approve shop/more": "Grant a request in full",
+        "approve shop/more --metric requests.cpu=4": "Grant only 4 CPUs, and everything else as requested",
     },
-    "deny": {"deny shop/more --message 'Not before March'": "Refuse, and say why"},
-    "expiring": {"expiring -A --days 30": "What ends within 30 days"},
+    "deny": {"deny shop/more --message 'Not before March'": "Deny a request, and explain why"},
+    "expiring": {"expiring -A --days 30": "List everything that expires within 30 days"},
     "extend": {
-        "extend build-4711 --days 2": "Two more days",
-        "extend demo": "A trial cluster, for as long as its quotas allow",
+        "extend build-4711 --days 2": "Keep a claim for two more days",
+        "extend demo": "Keep a trial cluster for as long as its quotas allow",
     },
-    "version": {"version --client": "Only that of the plugin"},
-    "options": {"top --context production --request-timeout 30s": "Another cluster, and more time"},
+    "version": {"version --client": "Print only the plugin's version"},
+    "options": {
+        "top --context production --request-timeout 30s": "Use another context, and wait longer for responses"
+    },
 }
 
 
@@ -76,6 +78,11 @@ def description(command: str) -> str:
 
 
 OVERVIEW: Final = _with_examples(
-    "see what is left of quotas and budgets and who uses them, and ask for more",
-    {"-n shop": "What is left in a namespace"} | _EXAMPLES["top"] | _EXAMPLES["why"],
+    "view quotas, budgets and their usage, and request more",
+    {
+        "-n shop": "Show the remaining quota of a namespace",
+        "-A": "List all quotas, with the fullest first",
+    }
+    | _EXAMPLES["top"]
+    | _EXAMPLES["why"],
 )

@@ -78,9 +78,10 @@ def amounts_words(amounts: Mapping[str, str], currency: str = "") -> str:
     return ", ".join(sorted(parts, key=str.casefold))
 
 
-def terms_words(terms: Object) -> str:
+def terms_words(terms: Object, currency: str = "") -> str:
     """Formats what is requested or granted: `gpu: 2, +14d, until 2027-03-31`."""
-    return with_end(terms_text(terms | {"metrics": worded(dict_at(terms, "metrics"))}), terms)
+    named = terms | {"metrics": worded(dict_at(terms, "metrics"))}
+    return with_end(terms_text(named, currency=currency), terms)
 
 
 def with_end(text: str, terms: Object) -> str:

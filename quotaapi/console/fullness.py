@@ -14,7 +14,6 @@ from quotaapi.console.limits import (
     AppliedLimit,
     applied_budgets,
     applied_limits,
-    as_whole,
     first_to_run_out,
     is_shared,
 )
@@ -63,7 +62,7 @@ def of_quota(
     With scope `project`, each metric shows the project that is nearest to its limit, or the first to run out.
     """
     currency = currency or currency_of(*projects or ())
-    ledgers = [as_whole(quota, currency), *(projects or ())]
+    ledgers = [with_currency(quota, currency), *(projects or ())]
     if is_shared(quota):
         # All have the same numbers, but were read at different times.
         limits = applied_limits(ledgers[:1])

@@ -1,7 +1,6 @@
-"""The limits and budgets of AppliedQuotas, with their usage. Page and plugin show nothing else about quotas.
+"""The limits and budgets of quotas with their usage, as the web UI and the plugin show them.
 
-Whatever else has usage is first given the form of an AppliedQuota: a Quota by `as_whole`, and a project in a
-UsageReport by `usage_reports.applied_in`.
+Quotas and AppliedQuotas have the same fields in their status, so the functions here accept both.
 """
 
 from collections.abc import Iterable, Mapping
@@ -29,7 +28,7 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.display import day_text
-from quotaapi.console.names import canonical, quota_name_of
+from quotaapi.console.names import canonical, full_name, quota_name_of
 
 Severity = Literal["ok", "near", "full", "over"]
 
@@ -50,7 +49,7 @@ class _Restriction:
 
     @property
     def quota_name(self) -> str:
-        return quota_name_of(self.quota)
+        return quota_name_of(self.quota) if _is_applied(self.quota) else full_name(self.quota)
 
     @property
     def shared(self) -> bool:
@@ -64,7 +63,8 @@ class _Restriction:
     @property
     def project(self) -> str:
         """The project whose usage this is, or "" if it is that of all projects."""
-        return "" if self.shared else text_at(self.quota, "metadata", "namespace")
+        is_own = _is_applied(self.quota) and not self.shared
+        return text_at(self.quota, "metadata", "namespace") if is_own else ""
 
     @property
     def warn_at(self) -> int:
@@ -251,8 +251,17 @@ def applied_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
             nanos_of(text_at(quota, "status", "used", name) or "0"),
         )
         for quota in quotas
-        for name, hard in sorted(dict_at(quota, "status", "hard").items())
+        for name, hard in sorted(_hard(quota).items())
     ]
+
+
+def _hard(quota: Object) -> Object:
+    """Returns the limits including grants. A Quota with scope `project` has limits only in its spec."""
+    return dict_at(quota, "status", "hard") or dict_at(quota, "spec", "metrics")
+
+
+def _is_applied(quota: Object) -> bool:
+    return "quotaRef" in quota["spec"]
 
 
 def applied_budgets(quotas: Iterable[Object], now: datetime | None = None) -> list[AppliedBudget]:

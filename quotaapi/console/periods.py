@@ -12,6 +12,9 @@ from quotaapi.console.calls import ConsoleError
 
 HOURS_PER_MONTH: Final = 730
 
+LAST: Final = "last"
+"""Stands for the month or the quarter before the present one."""
+
 
 @dataclass(frozen=True, slots=True)
 class DayRange:
@@ -69,6 +72,10 @@ def period_of(given: Mapping[str, str | None], today: date) -> DayRange:
     month, quarter, first, last = map(given.get, ("month", "quarter", "from", "to"))
     if sum(map(bool, (month, quarter, first or last))) > 1:
         raise ConsoleError("Choose either a month, a quarter or a range of days.", 400)
+    if month == LAST:
+        return DayRange.month(today).neighbours()[0]
+    if quarter == LAST:
+        return DayRange.quarter(today).neighbours()[0]
     if month:
         return DayRange.month(_day(f"{month}-01", f"a month such as {today:%Y-%m}"))
     if quarter:

@@ -13,13 +13,13 @@ from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.register import QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of
+from apis.garden.v1beta1.usagereport import APPLIED_QUOTAS, OWN_QUOTA
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.calls import if_allowed
-from quotaapi.console.limits import is_shared
 from quotaapi.console.names import key_of
 from quotaapi.console.reads import Caller, Listing, ListRead, Read, ReportsRead
-from quotaapi.console.usage_reports import applied_in, usage_path
+from quotaapi.console.usage_reports import usage_path
 from quotaapi.kube.errors import Forbidden
 
 QuotaKey = tuple[str, str]
@@ -89,15 +89,14 @@ async def reports(asker: Asker, quotas: Iterable[QuotaKey], **parameters: str) -
     return (await asker.fetch(read)).items
 
 
-async def from_report(asker: Asker, quota: QuotaKey) -> Object | None:
-    """Returns what its UsageReport shows of a Quota, for those who may read only that. None if they may not."""
-    for report in await reports(asker, [quota], include="projects"):
-        totals = [each["status"] for each in applied_in(report) if is_shared(each)]
-        metadata = {"namespace": quota[0], "name": quota[1]}
-        # With `quotaRef`, the result would pass for an AppliedQuota.
-        spec = {name: value for name, value in report["spec"].items() if name != "quotaRef"}
-        return {"metadata": metadata, "spec": spec, "status": next(iter(totals), {})}
-    return None
+async def quota_in_report(asker: Asker, quota: QuotaKey) -> Object | None:
+    """Returns a Quota as its UsageReport shows it, for a user who may read only that. Returns None if they may not."""
+    found = await reports(asker, [quota], include=OWN_QUOTA)
+    return next((report[OWN_QUOTA] for report in found), None)
+
+
+def _applied_quotas(usage_reports: Iterable[Object]) -> list[Object]:
+    return [applied for report in usage_reports for applied in report[APPLIED_QUOTAS]]
 
 
 async def _member_paths(asker: Asker, project: str) -> dict[QuotaKey, str] | None:
@@ -134,10 +133,10 @@ async def quotas_of_project(asker: Asker, project: str) -> ProjectQuotas:
         return ProjectQuotas(await asker.items("appliedquotas", project), complete=True)
     except Forbidden:
         own = map(key_of, await own_quotas(asker))
-        found = await reports(asker, own, include="projects", project=project)
-        if not any(report["projects"] for report in found):
+        found = await reports(asker, own, include=APPLIED_QUOTAS, project=project)
+        if not any(report[APPLIED_QUOTAS] for report in found):
             raise
-    return ProjectQuotas([it for report in found for it in applied_in(report)], complete=False)
+    return ProjectQuotas(_applied_quotas(found), complete=False)
 
 
 async def quotas_for_decision(asker: Asker, request: Object) -> ProjectQuotas:
@@ -148,8 +147,8 @@ async def quotas_for_decision(asker: Asker, request: Object) -> ProjectQuotas:
         return ProjectQuotas(listed, complete=True)
     named = await reports(asker, [asked], include="bindings", project=project)
     others = {key for report in named for it in report["bindings"] for key in quotas_of(it)}
-    found = await reports(asker, sorted({asked, *others}), include="projects", project=project)
-    return ProjectQuotas([it for report in found for it in applied_in(report)], complete=False)
+    found = await reports(asker, sorted({asked, *others}), include=APPLIED_QUOTAS, project=project)
+    return ProjectQuotas(_applied_quotas(found), complete=False)
 
 
 async def projects_of(asker: Asker, quotas: Sequence[Object]) -> dict[QuotaKey, list[Object]]:
@@ -161,8 +160,8 @@ async def projects_of(asker: Asker, quotas: Sequence[Object]) -> dict[QuotaKey, 
     if not quotas:
         return found
     if (listed := await if_allowed(asker.fetch(read))) is None:
-        reported = await reports(asker, found, include="projects")
-        return {quota_of(report): applied_in(report) for report in reported}
+        reported = await reports(asker, found, include=APPLIED_QUOTAS)
+        return {quota_of(report): report[APPLIED_QUOTAS] for report in reported}
     for each in listed.items:
         found.get(quota_of(each), []).append(each)
     return found

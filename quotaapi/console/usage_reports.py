@@ -27,12 +27,3 @@ async def read_report(get: Get, path: str, parameters: Mapping[str, str]) -> Obj
             report[name] += page[name]
         report["continue"] = page.get("continue", "")
     return report
-
-
-def applied_in(report: Object) -> list[Object]:
-    """Returns the AppliedQuota of each of a report's projects to which the quota still applies."""
-    return [
-        {"metadata": {"namespace": each["name"]}, "spec": report["spec"], "status": each["applied"]}
-        for each in report["projects"]
-        if "applied" in each
-    ]

@@ -20,13 +20,13 @@ from admission.quota.scheduler import QUEUE_NAME
 from admission.quota.view_cache import ViewCache
 from admission.shoots.reviewer import ShootReviewer
 from apis.garden.v1beta1.register import (
-    API_GROUP,
     APPLIED_QUOTA,
     BILL,
     DIVISIBLE_QUOTA,
     QUOTA_REVIEW,
     REFUSAL,
     SHOOT,
+    api_group,
 )
 from apis.meta import metrics
 from quotaapi.apiserver.composition import lifecycle
@@ -100,7 +100,8 @@ async def serve(
     clock: Callable[[], datetime],
 ) -> None:
     """Serves until `stop` is set, or until one of the server's tasks fails. `clock` is the time of objects and ledgers."""
-    await lifecycle.serve(config, API_GROUP, partial(_implement, config, post_start), stop, clock)
+    group = api_group(config.currency)
+    await lifecycle.serve(config, group, partial(_implement, config, post_start), stop, clock)
 
 
 def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -> Implementation:

@@ -71,7 +71,7 @@ def cells(line: str) -> list[str]:
     return re.split(r"\s{2,}", line.strip())
 
 
-def test_a_member_sees_what_is_left(quota: Run) -> None:
+def test_a_user_sees_the_remaining_quota(quota: Run) -> None:
     lines = quota("-n", "garden-blue").stdout.splitlines()
 
     assert cells(lines[0]) == ["QUOTA", "METRIC", "USED", "LIMIT", "PERCENT", "LEFT", "OVER"]
@@ -92,7 +92,7 @@ def test_a_binding_that_waits_for_its_quota_is_pointed_out(
         examples.request("DELETE", f"{bindings}/early")
 
     assert told.splitlines() == [
-        "Warning: the binding garden-early/early admits nothing until the quota garden-trial/later exists."
+        "Warning: the binding garden-early/early refuses new usage until the quota garden-trial/later exists."
     ]
 
 
@@ -173,7 +173,7 @@ def test_a_request_from_asking_to_taking_back(quota: Run) -> None:
         *here, "approve", "more", "--metric=cpu=4", "--days=0", "--message=half of it", "-y"
     )
     assert less.stdout == "The request garden-blue/more is granted: cpu: 4.\n"
-    assert "The request garden-blue/more adds cpu: 4, with no end." in quota(*here).stdout
+    assert "The request garden-blue/more adds cpu: 4, with no end date." in quota(*here).stdout
     listed = [cells(line) for line in quota(*here, "requests").stdout.splitlines()]
     (row,) = (row for row in listed if row[0] == "garden-blue/more")
     assert row[1:5] == ["garden-trial/trial-project", "cpu: 8, +3d", "Granted", "cpu: 4"]
@@ -291,7 +291,7 @@ def test_budget_is_requested_and_granted_in_part(examples: ServerProcess, capsys
     assert "is granted: cpu budget: 50 hours." in capsys.readouterr().out
 
 
-def test_a_request_that_is_replaced_while_the_sponsor_reads_is_not_granted(
+def test_a_request_that_is_replaced_while_the_administrator_reads_is_not_granted(
     examples, small, monkeypatch, capsys
 ) -> None:
     def replace_and_agree() -> str:

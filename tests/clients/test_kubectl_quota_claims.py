@@ -69,14 +69,14 @@ def test_amounts_of_an_own_metric_are_shown_in_the_format_of_its_limit(quota: Ru
 def test_a_shared_quota_says_who_shares_it(quota: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TTY_COMPATIBLE", "1")
 
-    assert "for all selected namespaces together" in quota()[1]
+    assert "shared by all selected namespaces" in quota()[1]
 
 
 def test_top_shows_clusters_and_claims(quota: Run) -> None:
     _, shown = quota("top")
     listed = decode_json(quota("top", "-o", "json")[1].encode()).value
 
-    assert shown.startswith("CLUSTER CPU ")
+    assert shown.startswith("CLUSTER CPUS ")
     assert "\ndemo 2 " in shown
     assert f"\nCLAIM {DISK.upper()} {LICENSES.upper()}\nbuild 1Gi 2\n" in shown
     assert [item["kind"] for item in listed["items"]] == ["Shoot", "QuotaClaim"]

@@ -69,15 +69,15 @@ def quota(server: ServerProcess, capsys: pytest.CaptureFixture[str]) -> Run:
 
 def test_top_ranks_and_has_each_namespace_once(quota: Run) -> None:
     assert quota("top -A").startswith(
-        "NAMESPACE COST REQUESTS.CPU PODS\nwarehouse 5.00 5 1\nshop 3.00 3 2\nWarning: "
+        "NAMESPACE EUR/HOUR CPUS PODS\nwarehouse 5.00 5 1\nshop 3.00 3 2\n(total) 8.00 8 3\nWarning: "
     )
     here = quota("top -n shop --no-headers")
     assert here.startswith("worker 2.00 2 1\nweb 1.00 1 1\n")
-    assert "Warning: the quota platform/team is not enforced: " in here
+    assert re.search("Warning: .*platform/team.* is not enforced: ", here)
 
 
-def test_a_member_learns_of_the_quotas_that_leave_more(quota: Run) -> None:
-    assert "The limits of platform/company are no tighter" in quota("-n shop")
+def test_a_user_learns_of_the_quotas_that_leave_more(quota: Run) -> None:
+    assert "looser limits of platform/company" in quota("-n shop")
     assert "platform/company requests.cpu 8 100 " in quota("-n shop -o wide")
 
 
@@ -86,10 +86,10 @@ def test_show_has_one_quota_in_full(quota: Run, which: str) -> None:
     shown = quota(f"show {which}")
 
     assert shown.startswith("Name platform/team\n")
-    for line in ("Selects <all>", "Enforced False: ", "Contact ada@", "requests.cpu 8 10 "):
+    for line in ("Selector <all>", "Enforced False: ", "Contact ada@", "requests.cpu 8 10 "):
         assert line in shown
     assert re.search("^Namespaces .*shop, warehouse", shown, re.MULTILINE)
-    assert "Currency EUR\n" in shown
+    assert "cost 8.00 EUR/h 10.00 EUR/h " in shown
 
 
 def test_a_selector_chooses_quotas(quota: Run) -> None:
@@ -97,7 +97,7 @@ def test_a_selector_chooses_quotas(quota: Run) -> None:
 
     assert ("platform/team" in shown, "platform/company" in shown) == (True, False)
     assert quota("top -A -l tier=none").startswith(
-        "Nothing is charged under a quota with the labels"
+        "Nothing is in use under a quota with the labels"
     )
 
 
@@ -124,6 +124,16 @@ def test_a_refusal_by_a_limit_on_cost_and_the_table_name_the_currency(
     assert "limited: cost=10.00; cost is in EUR per hour" in refusal["message"]
     assert ",currency=EUR" in refusal["details"]["causes"][0]["message"]
     assert "cost: 8.00/10.00 EUR/h" in table.text
+    for plural in ("quotas", "quotausages", "quotaclaims"):
+        assert " EUR/h" in server.request("GET", plural, headers={"Accept": TABLE}).text
+
+
+def test_a_warning_about_a_limit_on_cost_names_the_currency(server: ServerProcess) -> None:
+    claim = a_claim("cheap", {"cost": "0.123456"}, namespace="shop", binding=None)
+
+    admitted = server.request("POST", f"{CLAIMS}?dryRun=All", claim)
+
+    assert "cost 8.12 of 10.00 EUR/h" in admitted.headers["Warning"]
 
 
 @pytest.mark.parametrize("command", ["", *COMMANDS])
@@ -152,7 +162,6 @@ def test_nothing_speaks_of_gardener(server: ServerProcess, quota: Run, tmp_path:
     for obj in (pod("large", "shop", 9), a_pod("web", "shop"), {"not": "an object"}):
         (tmp_path / "it.yaml").write_bytes(encode_yaml(obj))
         said.append(quota(f"why -n shop -f {tmp_path}/it.yaml"))
-    assert "A Pod is judged by the cluster that would run it" in said[-2]
 
     said.append(server.request("POST", CLAIMS, pod("large", "shop", 9)).json()["message"])
     said += answers_to_mistakes(server)

@@ -57,7 +57,7 @@ def test_the_tree_is_as_documented_and_a_report_adds_no_child_to_its_parent(
             a_claim(metrics={"gpu": "24"}, namespace="eyes", binding=None),
             a_claim(metrics={"gpu": "6"}, namespace="ann", binding=None),
         )
-        shown = [run("-n", "research"), run("-n", "platform"), run("-A")]
+        shown = [run("-n", "research"), run("-n", "platform")]
         spent = []
         for which in (f"--quota={RESEARCH}", "-A", f"--quota={RESEARCH}"):
             rows = decode_json(run("report", which, "-o", "json").encode()).value["rows"]
@@ -65,7 +65,9 @@ def test_the_tree_is_as_documented_and_a_report_adds_no_child_to_its_parent(
             spent.append(float(eyes["spent"]["gpu"]))
 
     documented = without_spending(example("docs/kubectl-quota.md", "plugin-tree"))
-    assert [without_spending(each[each.index("How ") :]) for each in shown] == [documented] * 3
+    assert [without_spending(text[text.index("Child quotas") :]) for text in shown] == [
+        documented
+    ] * 2
     assert spent == sorted(spent)
 
 

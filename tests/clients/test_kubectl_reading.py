@@ -78,7 +78,11 @@ def test_get_prints_the_columns_of_the_kind(kubectl, shoot) -> None:
     [seen] = rows(kubectl.output("get", "shoots", "first"))
 
     assert quota["NAME"] == "total"
-    assert quota["USED"] == "cpu: 2/20, memory: 8Gi/1Ti"
+    assert quota["HIGHEST USAGE"] == "2/20 CPUs"
+    assert (
+        rows(kubectl.output("get", "quotas", "-o", "wide"))[0]["USED"]
+        == "cpu: 2/20, memory: 8Gi/1Ti"
+    )
     assert seen["CLOUDPROFILE"] == shoot["spec"]["cloud"]["profile"]
     assert seen["BINDING"] == "binding"
 
@@ -142,7 +146,7 @@ def test_get_watch_prints_changes(kubectl, namespace) -> None:
     assert header.split()[:3] == ["EVENT", "NAME", "SCOPE"]
     assert first.split()[:3] == ["ADDED", "team", "secret"]
     assert changed.split()[:2] == ["MODIFIED", "team"]
-    assert "cpu: 0/7" in changed
+    assert "0/7 CPUs" in changed
     assert gone.split()[:2] == ["DELETED", "team"]
 
 

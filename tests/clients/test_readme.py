@@ -105,7 +105,7 @@ def test_why_adds_up_a_workload_and_prices_it_without_a_cluster(demo: Demo, clon
 
 
 def test_the_plugin_prints_what_its_guide_shows(demo: Demo, clone: Path) -> None:
-    for name in ("plugin-left", "plugin-show", "plugin-top"):
+    for name in ("plugin-left", "plugin-list", "plugin-show", "plugin-top"):
         for step in example("docs/kubectl-quota.md", name).split("$ ")[1:]:
             command, _, shown = step.partition("\n")
             printed = in_second_shell(f"COLUMNS=80 {command}", demo, clone)

@@ -183,10 +183,21 @@ def test_one_command_shows_what_a_cluster_requests(
     with running_demo(tmp_path, shlex.split(example("README.md", "observe"), comments=True)) as run:
         assert "Not counted" not in run.output
         assert "The prices are examples" in run.output
-        table = run.output.partition("NAMESPACE")[2].splitlines()[1:12]
-        assert [line.split()[0] for line in table] == [*ranked[:10], "(all)"]
-        amounts = [total[name] for name in ("pods", "cpus", "memory", "gpus", "volumes")]
-        assert numbers(table[-1]) == [*amounts, rounded(running(total) * 730)]
+        table = run.output.partition("NAMESPACE")[2].splitlines()[1:14]
+        *rows, whole, pending = table
+        assert [line.split()[0] for line in rows[:10]] == ranked[:10]
+        # No volume is bound and no device is allocated, so they are pending.
+        amounts = [
+            total["pods"],
+            total["cpus"],
+            total["memory"],
+            total["gpus"] - total["waiting"],
+            0,
+        ]
+        assert numbers(whole) == [*amounts, rounded(running(total) * 730)]
+        columns = zip(*(numbers(line)[-6:] for line in rows), strict=True)
+        assert list(map(sum, columns)) == numbers(whole)
+        assert {total["waiting"], total["volumes"]} <= set(numbers(pending))
         check_page(run.address, sums, total)
 
         # The cluster's labels select, and a device of a new kind counts, also if they come later.

@@ -82,10 +82,24 @@ def test_defaults_count_and_stored_replicas_do_not(cluster, team, why: Why) -> N
     fits, exceeds = (why(a_workload("Deployment", replicas, cpu=None)) for replicas in (9, 10))
 
     assert fits[1].startswith(
-        "It fits.\nJudged: the Deployment and 9 pods in place of its present 7."
+        "It fits.\nChecked the Deployment and 9 pods, in place of the current 7."
     )
     assert exceeds[1].startswith("It does not fit.\n  requests.cpu: it needs 6,")
     assert (fits[0], exceeds[0]) == (0, 3)
+
+
+def test_pods_that_a_limit_range_refuses_are_not_said_to_fit(cluster, team, why: Why) -> None:
+    (namespace,) = team.namespaces
+    maximum = {"limits": [{"type": "Container", "max": {"cpu": "1"}}]}
+    stored = a_workload("Deployment", 1, cpu="3")
+    stored["metadata"]["namespace"] = namespace
+    cluster.apply(a_core("LimitRange", "small", namespace, spec=maximum), stored)
+
+    # The LimitRanger reads from a cache.
+    cluster.wait(lambda: "maximum cpu usage" in why(a_workload("Deployment", 1, cpu="2"))[1])
+
+    assert not why(a_workload("Deployment", 1, cpu="2"))[1].startswith("It fits.")
+    assert why(a_workload("Deployment", 1, cpu="1"))[1].startswith("It fits.")
 
 
 def test_the_meter_judges_a_pod_and_reserves_nothing(metering: Metering, team, why: Why) -> None:
@@ -98,8 +112,8 @@ def test_the_meter_judges_a_pod_and_reserves_nothing(metering: Metering, team, w
 
     assert (fits[0], refused[0], unknown[0]) == (0, 3, 1)
     assert "Warning: " in fits[1]
-    assert "cost (per hour) 0.16 " in " ".join(fits[1].split())
-    assert "cost (per hour) 0.04 0.12 " in " ".join(why(a_workload("Deployment", 3))[1].split())
+    assert "cost 0.16 " in " ".join(fits[1].split())
+    assert "cost 0.04 0.12 " in " ".join(why(a_workload("Deployment", 3))[1].split())
     assert f"it needs 5, and {namespace}/{team.name} has 4 of 4 left." in refused[1]
     assert 'has no kind "Pot" in version "v1"' in unknown[1]
     assert team.claims() == []

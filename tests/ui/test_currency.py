@@ -43,7 +43,7 @@ def test_clients_learn_the_currency_from_the_api(
             assert "EUR per hour" in Reader(site.url, SPONSOR, path).text()
 
         assert site.plugin(SPONSOR, "top", "-n", "blue") == 0
-        assert "The cost is in EUR per hour." in capsys.readouterr().err
+        assert "EUR/HOUR" in capsys.readouterr().out
         assert site.plugin(SPONSOR, "-n", "blue") == 0
         assert "/5000.00 EUR" in capsys.readouterr().out
 
@@ -53,12 +53,12 @@ def test_clients_learn_the_currency_from_the_api(
             a_request(namespace="blue", quota="share", metrics={"cost": "1"}),
         )
         assert site.plugin(SPONSOR, "approve", "blue/request", "--yes") == 0
-        assert "Currency EUR" in " ".join(capsys.readouterr().err.split())
+        assert "To grant cost: 1.00 EUR/h" in " ".join(capsys.readouterr().err.split())
 
         whole = partial(a_quota, scope="shared", metrics={"cost": "10"}, selects={"team": "typo"})
         site.have(whole(name="all"), whole(namespace="blue", parent="garden-trial/all"))
         assert site.plugin(SPONSOR, "show", "garden-trial/all") == 0
         shown = " ".join("".join(capsys.readouterr()).split())
         assert "Namespaces <none>: the quota selects no namespace" in shown
-        assert "Currency EUR" in shown
-        assert "The cost is in EUR per hour, and its budget in EUR." in shown
+        assert "10.00 EUR/h" in shown
+        assert "cost is in EUR/h, and budget:cost is in EUR." in shown

@@ -1,4 +1,4 @@
-"""The plugin with the shipped roles: for a member, and for a sponsor without rights in the project."""
+"""The plugin with the shipped roles: for a team member, and for an administrator without rights in the team's namespace."""
 
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
@@ -49,13 +49,15 @@ def quota(site: Installation, capsys: pytest.CaptureFixture[str]) -> Run:
     return run
 
 
-def test_a_sponsor_needs_rights_only_in_the_namespace_of_the_quota(quota: Run, team: str) -> None:
+def test_an_administrator_needs_rights_only_in_the_namespace_of_the_quota(
+    quota: Run, team: str
+) -> None:
     def shown(command: str) -> str:
         code, text = quota(f"view@{team}-lab", f"{command} -n {team}-lab")
         assert (code, "Warning" in text) == (0, False), text
         return text
 
-    assert f"{team}-lab/share cpu 2 20 10% 18 0 {team} " in shown("")
+    assert f"{team}-lab/share cpu 2 20 10% 18 0 {team} " in shown("-o wide")
     assert f" {team} 2 " in shown("top --sort-by cpu")
     assert f"{team}/demo cluster in " in shown("expiring")
     assert f"{team}/more {team}-lab/share cpu: 8, gpu: 4 Pending" in shown("requests")
@@ -109,7 +111,7 @@ def test_a_team_can_neither_read_other_bills_nor_correct_its_own(quota: Run, tea
     assert (code, "forbidden" in text.lower()) == (1, True), text
 
 
-def test_show_tells_a_member_what_concerns_her_of_a_quota_that_she_may_not_read(
+def test_show_tells_a_user_their_share_of_a_quota_that_they_may_not_read(
     quota: Run, team: str
 ) -> None:
     code, text = quota(f"view@{team}", f"show share -n {team}")
@@ -120,7 +122,9 @@ def test_show_tells_a_member_what_concerns_her_of_a_quota_that_she_may_not_read(
     assert f"{team}/more cpu: 8, gpu: 4 Pending" in text
 
 
-def test_a_member_and_a_sponsor_read_the_same_exact_charge(site, quota: Run, team: str) -> None:
+def test_a_user_and_an_administrator_read_the_same_exact_charge(
+    site, quota: Run, team: str
+) -> None:
     machine = {"cpu": "1", "memory": "7499153408", "pricePerHour": "1.234567891"}
     shoot = a_shoot(namespace=team, name="odd", profile=team, workers=[a_worker(maximum=1)])
     site.have(a_profile(name=team, machines={"small": machine}), shoot)
@@ -158,7 +162,7 @@ def test_whoever_finds_nothing_is_told_where_to_look(quota: Run, team: str) -> N
         assert (code, text.endswith("with -n NAMESPACE, or all with -A.")) == (expected, True)
 
 
-def test_a_member_extends_a_cluster_up_to_its_lifetime(site, quota: Run, team: str) -> None:
+def test_a_user_extends_a_cluster_up_to_its_lifetime(site, quota: Run, team: str) -> None:
     assert quota(f"edit@{team}", f"extend {team}/demo")[0] == 0
     code, refusal = quota(f"edit@{team}", f"extend {team}/demo --days 1")
 
@@ -195,7 +199,7 @@ def test_a_request_that_would_expire_at_once_is_not_sent(quota: Run, team: str) 
 
     code, text = quota(f"edit@{team}", f"request {team}/late {terms}")
 
-    assert (code, "--until has passed" in text) == (1, True)
+    assert (code, "--until is in the past" in text) == (1, True)
 
 
 def test_a_pasted_command_is_told_which_words_to_replace(quota: Run, team: str) -> None:

@@ -366,4 +366,4 @@ def test_top_shows_claims_to_someone_who_may_not_list_shoots(
 
     printed = capsys.readouterr()
     assert "build-4711" in printed.out
-    assert "some clusters may be left out" in printed.err
+    assert "some clusters may be missing" in printed.err

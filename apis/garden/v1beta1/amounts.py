@@ -91,6 +91,17 @@ def metric_title(metric: str, among: Iterable[str] = (), before: str = "") -> st
     return noun[0].upper() + noun[1:] if is_known else noun
 
 
+def amount_phrase(metric: str, amount: str, before: str = "") -> str:
+    """Returns a formatted amount followed by a short noun: `8 GPUs`, `1 pod`, `400 GPU hours`.
+
+    A metric without a noun loses its domain, so example.com/licenses gives `5 licenses`.
+    """
+    noun = metric_noun(metric, before=before)
+    if amount == "1" and noun != metric:
+        noun = noun.removesuffix("s")
+    return f"{amount} {noun.rpartition('/')[2] if noun.startswith(metric) else noun}"
+
+
 def _noun_and_class(metric: str) -> tuple[str, str]:
     """Returns the word for a canonical name, or "", and the class of devices or volumes to which it is restricted."""
     for suffix, noun in _NOUNS_OF_CLASSES.items():

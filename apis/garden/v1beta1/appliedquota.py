@@ -1,11 +1,14 @@
 """AppliedQuota: a quota as the members of a namespace see it. It is computed, not stored."""
 
+from dataclasses import replace
+
 from apis.garden.v1beta1.budget import BUDGET, budget_status
 from apis.garden.v1beta1.budget_use import BUDGET_COLUMN
 from apis.garden.v1beta1.common import (
     ACTION,
     ACTION_COLUMN,
     ENFORCED_COLUMN,
+    ENFORCED_REASON_COLUMN,
     QUOTA_COLUMN,
     amounts_text,
     metric_quantities,
@@ -13,6 +16,7 @@ from apis.garden.v1beta1.common import (
     usage_text,
 )
 from apis.garden.v1beta1.quota import MAX_LIFETIME_DAYS, SCOPES
+from apis.garden.v1beta1.summary_cells import HIGHEST_USAGE_COLUMN
 from apis.group import GARDEN_V1BETA1
 from apis.meta.columns import AGE, text_cell
 from apis.meta.resource import Column, Resource
@@ -122,7 +126,7 @@ _STATUS = Struct(
 
 def with_currency(obj: Object, currency: str) -> Object:
     """Returns an AppliedQuota or a UsageReport with `spec.currency`, unless `currency` is empty."""
-    return obj | {"spec": obj["spec"] | {"currency": currency}} if currency else obj
+    return obj | {"spec": dict_at(obj, "spec") | {"currency": currency}} if currency else obj
 
 
 def currency_of(*objects: Object) -> str:
@@ -142,7 +146,7 @@ def _percent(obj: Object, _header: Header) -> object:
 
 
 def _left(obj: Object, _header: Header) -> object:
-    return amounts_text(dict_at(obj, "status", "left"))
+    return amounts_text(dict_at(obj, "status", "left"), currency_of(obj))
 
 
 APPLIED_QUOTA = Resource(
@@ -161,17 +165,20 @@ APPLIED_QUOTA = Resource(
         )
     ),
     columns=(
-        QUOTA_COLUMN,
+        replace(QUOTA_COLUMN, priority=1),
         Column(
             "Scope",
             text_cell("spec", "scope"),
+            priority=1,
             description="How the limits are shared among namespaces.",
         ),
-        Column("Used", _used, description="Usage and limit, by metric."),
+        HIGHEST_USAGE_COLUMN,
+        Column("Used", _used, priority=1, description="Usage and limit, by metric."),
         Column("Percent", _percent, description="The highest usage among all limits and budgets."),
-        Column("Left", _left, description="The remaining quota, by metric."),
+        Column("Left", _left, priority=1, description="The remaining quota, by metric."),
         BUDGET_COLUMN,
         ENFORCED_COLUMN,
+        ENFORCED_REASON_COLUMN,
         ACTION_COLUMN,
         Column(
             "Clusters",

@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import Any, Final
 
 from apis.garden.v1beta1.amount_validation import size_errors
-from apis.garden.v1beta1.amounts import PlainUnit, parsed_nanos
+from apis.garden.v1beta1.amounts import PlainUnit, money_text, parsed_nanos
 from apis.garden.v1beta1.common import (
     BELOW_THRESHOLD,
     EXHAUSTED,
@@ -220,6 +220,13 @@ def limited_metrics(spec: object) -> list[str]:
     """Returns the canonical names of the metrics that have a limit or a budget in a quota's spec, sorted."""
     names = (*dict_at(spec, "metrics"), *budget_metrics(spec))
     return sorted({canonical_metric(name) or name for name in names})
+
+
+def spending_text(metric: str, amount: str, currency: str = "") -> str:
+    """Formats a quantity that is spent or budgeted: `500.00 EUR`, or `100 hours`."""
+    if metric == COST and (nanos := parsed_nanos(amount)) is not None:
+        return money_text(nanos, currency)
+    return f"{amount}{unit_of(metric)}"
 
 
 def unit_of(metric: str, currency: str = "") -> str:

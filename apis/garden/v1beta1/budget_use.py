@@ -14,7 +14,7 @@ from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.period import Period
 from apis.meta.resource import Column
-from apis.meta.types.quantity import nanos_of
+from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, valueclass
@@ -23,6 +23,8 @@ BUDGET_INDEX: Final = "budget"
 """The index of the Quotas and QuotaUsages that show a budget. Its values are ANY_BUDGET and EXHAUSTED."""
 
 ANY_BUDGET: Final = "any"
+
+_CENT: Final = NANOS // 100
 
 _SHOWN_STEPS: Final = 1000
 """Spending is shown with two decimals, or with more if its budget would otherwise have fewer steps than this."""
@@ -75,7 +77,10 @@ class BudgetUse:
 
     def amounts(self, separator: str) -> str:
         """Returns text such as `410.5/500 hours` or `99.50/1000.00 EUR`."""
-        spent = self.unit.quantity(self._rounded())
+        nanos = self._rounded()
+        if self.unit.is_money and self.hard % _CENT == 0:
+            nanos -= nanos % _CENT
+        spent = self.unit.quantity(nanos)
         hard = self.unit.quantity(self.hard)
         return f"{spent}{separator}{hard}{unit_of(self.name, self.currency)}"
 
@@ -151,5 +156,6 @@ BUDGET_COLUMN: Final = Column(
     "Budget",
     lambda obj, _header: obj,
     as_of=_cell,
+    priority=1,
     description="The spending so far and the budget, by metric.",
 )

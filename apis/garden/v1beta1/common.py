@@ -5,7 +5,7 @@ from difflib import get_close_matches
 from enum import StrEnum
 from typing import Any
 
-from apis.garden.v1beta1.amounts import readable
+from apis.garden.v1beta1.amounts import money_text, parsed_nanos, readable
 from apis.garden.v1beta1.metric_names import COST, MAX_NAME_LENGTH, SUPPORTED, canonical_metric
 from apis.group import GROUP
 from apis.meta import field_errors
@@ -143,17 +143,17 @@ def enforced_condition(obj: Object | None) -> Object | None:
     return find_condition(at(obj, "status"), ENFORCED)
 
 
-def _enforced(obj: Object, _header: object) -> object:
-    if (condition := enforced_condition(obj)) is None:
-        return None
-    is_plain = condition["reason"] in ("Metered", "NoMeterNeeded")
-    return condition["status"] + ("" if is_plain else f" ({condition['reason']})")
-
-
 ENFORCED_COLUMN = Column(
     ENFORCED,
-    _enforced,
-    description="Whether API requests that exceed the limits are refused and, if not, the reason.",
+    lambda obj, _header: at(enforced_condition(obj), "status"),
+    description="Whether requests that exceed the limits are refused.",
+)
+
+ENFORCED_REASON_COLUMN = Column(
+    "Reason",
+    lambda obj, _header: at(enforced_condition(obj), "reason"),
+    priority=1,
+    description="Why the quota is or isn't enforced.",
 )
 
 STATUS = Column(
@@ -169,24 +169,32 @@ def some_names(names: Collection[str], most: int = 10) -> str:
     return ", ".join(sorted(names)[:most]) + (f" and {more} more" if more > 0 else "")
 
 
-def amounts_text(amounts: Mapping[str, Any]) -> str:
-    """Formats amounts, sorted by name: `cpu: 18, memory: 72Gi`."""
-    return ", ".join(f"{name}: {readable(name, amounts[name])}" for name in sorted(amounts))
+def amounts_text(amounts: Mapping[str, Any], currency: str = "") -> str:
+    """Formats amounts, sorted by name: `cost: 1.50 EUR/h, cpu: 18, memory: 72Gi`."""
+    return ", ".join(
+        f"{name}: {amount_text(name, amounts[name], currency)}" for name in sorted(amounts)
+    )
 
 
 def usage_text(used: Mapping[str, Any] | None, hard: Mapping[str, Any], currency: str = "") -> str:
     """Formats usage and limits, sorted by name: `cost: 1.50/4.00 EUR/h, cpu: 18/20`.
 
-    `used` is None if usage is not a single number; it is shown as a dash.
+    `used` is None if usage is not a single number. It is then shown as a dash.
     """
 
-    def taken(name: str) -> str:
-        return "-" if used is None else readable(name, used.get(name, "0"))
+    def usage(name: str) -> str:
+        return "-" if used is None else amount_text(name, used.get(name, "0"))
 
-    units = {COST: currency and f" {currency}/h"}
     return ", ".join(
-        f"{it}: {taken(it)}/{readable(it, hard[it])}{units.get(it, '')}" for it in sorted(hard)
+        f"{name}: {usage(name)}/{amount_text(name, hard[name], currency)}" for name in sorted(hard)
     )
+
+
+def amount_text(metric: str, amount: str, currency: str = "") -> str:
+    """Formats a quantity that is in use. A cost is per hour."""
+    if metric == COST and (nanos := parsed_nanos(amount)) is not None:
+        return money_text(nanos, currency, per_hour=True)
+    return readable(metric, amount)
 
 
 IN_USE = f"quota.{GROUP}/in-use"

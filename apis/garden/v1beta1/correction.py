@@ -9,7 +9,8 @@ from datetime import date
 from typing import Final
 
 from apis.garden.v1beta1.amounts import parsed_nanos
-from apis.garden.v1beta1.budget import UNITS_DOC
+from apis.garden.v1beta1.appliedquota import currency_of
+from apis.garden.v1beta1.budget import UNITS_DOC, spending_text
 from apis.garden.v1beta1.common import MAX_METRICS, metric_name_errors
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.group import GARDEN_V1BETA1
@@ -103,7 +104,10 @@ def _is_date(text: str) -> bool:
 
 def _amounts_cell(correction: Object, _header: Header) -> str:
     amounts = sorted(dict_at(correction, "spec", "metrics").items())
-    return ", ".join(f"{name}: {amount}" for name, amount in amounts)
+    return ", ".join(
+        f"{name}: {spending_text(name, amount, currency_of(correction))}"
+        for name, amount in amounts
+    )
 
 
 CORRECTION = Resource(
@@ -126,7 +130,9 @@ CORRECTION = Resource(
         Column("Namespace", text_cell("spec", "namespace"), description="The corrected namespace."),
         Column("Date", text_cell("spec", "date"), description="The corrected day."),
         Column("Amounts", _amounts_cell, description="The amounts that are added."),
-        Column("Created By", text_cell("status", "createdBy"), description="The author."),
+        Column(
+            "Created By", text_cell("status", "createdBy"), priority=1, description="The author."
+        ),
         Column("Reason", text_cell("spec", "reason"), priority=1, description="The reason."),
         AGE,
     ),

@@ -1,6 +1,7 @@
 """Quota: limits for the shoots and claims whose bindings refer to it, or for the namespaces that it selects."""
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from enum import StrEnum
 from itertools import chain, islice
 
@@ -20,6 +21,7 @@ from apis.garden.v1beta1.common import (
     ACTION_COLUMN,
     ENFORCED,
     ENFORCED_COLUMN,
+    ENFORCED_REASON_COLUMN,
     IN_USE,
     NEAR_LIMIT,
     PROTECTED,
@@ -32,6 +34,7 @@ from apis.garden.v1beta1.common import (
 )
 from apis.garden.v1beta1.label_selector import label_selector, selector_errors
 from apis.garden.v1beta1.metric_names import canonical_metric, describe_metrics
+from apis.garden.v1beta1.summary_cells import HIGHEST_USAGE_COLUMN
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta import field_errors
 from apis.meta.columns import AGE, text_cell
@@ -345,9 +348,11 @@ def _lifetime(obj: Object, _header: Header) -> object:
 def _used(obj: Object, _header: Header) -> object:
     """Shows usage, and limits with grants. With scope `project`, only the QuotaUsages have usage and grants."""
     limits = dict_at(obj, "spec", "metrics")
+    currency = text_at(obj, "spec", "currency")
     if text_at(obj, "spec", "scope") == Scope.PROJECT:
-        return usage_text(None, limits)
-    return usage_text(dict_at(obj, "status", "used"), dict_at(obj, "status", "hard") or limits)
+        return usage_text(None, limits, currency)
+    hard = dict_at(obj, "status", "hard") or limits
+    return usage_text(dict_at(obj, "status", "used"), hard, currency)
 
 
 def _selector(obj: Object, _header: Header) -> object:
@@ -369,7 +374,7 @@ QUOTA = Resource(
         Struct(
             doc="A Quota sets limits and a budget for a group of namespaces, either for all of "
             "them together or for each one separately. It applies to pods and other metered "
-            "objects, to QuotaClaims, and to Gardener's Shoots.",
+            "objects, to QuotaClaims, and to trial clusters.",
             fields={"spec": _SPEC, "status": _STATUS},
             required=("spec",),
         )
@@ -380,15 +385,18 @@ QUOTA = Resource(
             text_cell("spec", "scope"),
             description="How the limits are shared among namespaces.",
         ),
+        HIGHEST_USAGE_COLUMN,
         Column(
             "Cluster Lifetime",
             _lifetime,
+            priority=1,
             description="The number of days after which clusters are deleted.",
         ),
-        Column("Used", _used, description="Usage and limit, by metric."),
+        Column("Used", _used, priority=1, description="Usage and limit, by metric."),
         BUDGET_COLUMN,
         ENFORCED_COLUMN,
-        STATUS,
+        ENFORCED_REASON_COLUMN,
+        replace(STATUS, priority=1),
         ACTION_COLUMN,
         Column("Selector", _selector, priority=1, description="The namespace selector."),
         Column(

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from apis.garden.v1beta1.amount_validation import amount_errors, amount_warnings
 from apis.garden.v1beta1.amounts import parsed_nanos
+from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.claim_owners import (
     METER_FINALIZER,
     OWNER_INDEX,
@@ -18,6 +19,7 @@ from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_metric
 from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS, MAX_LABELS, SPEC, STATUS
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND
+from apis.garden.v1beta1.summary_cells import main_amounts
 from apis.group import GARDEN_V1BETA1
 from apis.meta import field_errors
 from apis.meta.columns import AGE, text_cell
@@ -184,7 +186,7 @@ def _eviction_index(claim: Object) -> tuple[str, ...]:
 
 
 def _amounts(*path: str) -> Callable[[Object, Header], object]:
-    return lambda claim, _header: amounts_text(dict_at(claim, *path))
+    return lambda claim, _header: amounts_text(dict_at(claim, *path), currency_of(claim))
 
 
 def _object(claim: Object, _header: Header) -> object:
@@ -234,15 +236,24 @@ QUOTA_CLAIM = Resource(
     ),
     columns=(
         Column(
+            "Usage",
+            lambda claim, _header: main_amounts(
+                dict_at(claim, "status", "charged"), currency_of(claim)
+            ),
+            description="The main amounts that count against quotas. `-o wide` shows all of them.",
+        ),
+        Column(
             "Charged",
             _amounts("status", "charged"),
+            priority=1,
             description="The amounts that count against quotas.",
         ),
-        Column("Object", _object, description="The object that the claim represents."),
+        Column("Object", _object, priority=1, description="The object that the claim represents."),
         Column("State", lambda claim, _header: state_of(claim), description=STATE_DOC),
         Column(
             "Expires",
             _expires,
+            priority=1,
             description="The time at which the claim expires, or Terminating if it is being deleted.",
         ),
         Column("Asked", _amounts(*_ASKED), priority=1, description="The requested amounts."),

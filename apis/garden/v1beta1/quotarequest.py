@@ -6,12 +6,13 @@ from typing import Any
 
 from apis.garden.v1beta1.amount_validation import amount_errors, amount_warnings
 from apis.garden.v1beta1.amounts import parsed_nanos
+from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import (
     additional_budget,
     budget_errors,
     budget_metrics,
     quote_numbers,
-    unit_of,
+    spending_text,
 )
 from apis.garden.v1beta1.common import (
     QUOTA_COLUMN,
@@ -176,24 +177,24 @@ def unlimited_errors(terms: Object, quota: Object) -> Iterator[FieldError]:
         yield field_errors.forbidden("spec.additionalLifetimeDays", detail)
 
 
-def terms_text(obj: Object, *path: str) -> str:
+def terms_text(obj: Object, *path: str, currency: str = "") -> str:
     """Formats what is requested or granted: `gpu: 2, gpu budget: 100 hours, +14d`."""
     days = at(obj, *path, "additionalLifetimeDays")
     budget = sorted(budget_metrics(obj, *path).items())
     parts = [
-        amounts_text(dict_at(obj, *path, "metrics")),
-        *(f"{name} budget: {amount}{unit_of(name)}" for name, amount in budget),
+        amounts_text(dict_at(obj, *path, "metrics"), currency),
+        *(f"{name} budget: {spending_text(name, amount, currency)}" for name, amount in budget),
         f"+{days}d" if days else "",
     ]
     return ", ".join(filter(None, parts))
 
 
 def _requested(obj: Object, _header: Header) -> object:
-    return terms_text(obj, "spec")
+    return terms_text(obj, "spec", currency=currency_of(obj))
 
 
 def _granted(obj: Object, _header: Header) -> object:
-    return terms_text(obj, "status", "granted")
+    return terms_text(obj, "status", "granted", currency=currency_of(obj))
 
 
 def is_granted(request: Object) -> bool:
@@ -232,15 +233,17 @@ QUOTA_REQUEST = Resource(
         QUOTA_COLUMN,
         Column("Requested", _requested, description="The requested increase."),
         Column("Phase", text_cell("status", "phase"), description="The state of the request."),
-        Column("Granted", _granted, description="The granted increase."),
+        Column("Granted", _granted, priority=1, description="The granted increase."),
         Column(
             "Until",
             text_cell("status", "granted", "until"),
+            priority=1,
             description="The time at which the grant ends, if any.",
         ),
         Column(
             "Decided By",
             text_cell("status", "decidedBy"),
+            priority=1,
             description="The user who decided.",
         ),
         Column(

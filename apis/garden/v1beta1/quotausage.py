@@ -1,5 +1,8 @@
 """QuotaUsage: the ledger of one quota for one namespace. Only the server writes it."""
 
+from dataclasses import replace
+
+from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import budget_status
 from apis.garden.v1beta1.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
 from apis.garden.v1beta1.common import (
@@ -11,6 +14,7 @@ from apis.garden.v1beta1.common import (
     usage_text,
 )
 from apis.garden.v1beta1.quota import NEAR_LIMIT_DOC, SCOPES
+from apis.garden.v1beta1.summary_cells import HIGHEST_USAGE_COLUMN
 from apis.group import GARDEN_V1BETA1
 from apis.meta.columns import AGE, text_cell
 from apis.meta.resource import Column, Resource
@@ -26,7 +30,8 @@ def _used(obj: Object, _header: Header) -> object:
     used = dict_at(obj, "status", "used")
     hard = dict_at(obj, "status", "hard")
     rest = {name: amount for name, amount in used.items() if name not in hard}
-    return ", ".join(filter(None, (usage_text(used, hard), amounts_text(rest))))
+    currency = currency_of(obj)
+    return ", ".join(filter(None, (usage_text(used, hard, currency), amounts_text(rest, currency))))
 
 
 QUOTA_USAGE = Resource(
@@ -75,11 +80,15 @@ QUOTA_USAGE = Resource(
         )
     ),
     columns=(
-        QUOTA_COLUMN,
-        Column("Scope", text_cell("spec", "scope"), description="The scope of the quota."),
+        replace(QUOTA_COLUMN, priority=1),
+        HIGHEST_USAGE_COLUMN,
+        Column(
+            "Scope", text_cell("spec", "scope"), priority=1, description="The scope of the quota."
+        ),
         Column(
             "Used",
             _used,
+            priority=1,
             description="The usage by metric and, for quotas of scope `project`, the limit.",
         ),
         BUDGET_COLUMN,

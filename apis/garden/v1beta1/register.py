@@ -1,7 +1,10 @@
 """The kinds of the group. To serve a new kind, add its Resource to RESOURCES."""
 
+from dataclasses import replace
+
 from apis.garden.v1beta1 import quotadecision, usagereport
 from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA as APPLIED_QUOTA
+from apis.garden.v1beta1.appliedquota import with_currency
 from apis.garden.v1beta1.bill import BILL as BILL
 from apis.garden.v1beta1.cloudprofile import CLOUD_PROFILE as CLOUD_PROFILE
 from apis.garden.v1beta1.correction import CORRECTION as CORRECTION
@@ -19,7 +22,7 @@ from apis.garden.v1beta1.secretbindings import SECRET_BINDING as SECRET_BINDING
 from apis.garden.v1beta1.shoot import SHOOT as SHOOT
 from apis.garden.v1beta1.shootlimitrange import SHOOT_LIMIT_RANGE as SHOOT_LIMIT_RANGE
 from apis.meta.api_group import ApiGroup, Subresource
-from apis.meta.resource import Resource
+from apis.meta.resource import Column, Resource
 
 RESOURCES: tuple[Resource, ...] = (
     APPLIED_QUOTA,
@@ -59,3 +62,18 @@ API_GROUP = ApiGroup(
     RESOURCES,
     {APPLIED_QUOTA.plural: (_USAGE,), QUOTA.plural: (_USAGE,), QUOTA_REQUEST.plural: (_APPROVAL,)},
 )
+
+
+def api_group(currency: str) -> ApiGroup:
+    """Returns the API group of a server whose prices are in `currency`. Its tables name that currency."""
+
+    def naming_currency(column: Column) -> Column:
+        return replace(
+            column, cell=lambda obj, header: column.cell(with_currency(obj, currency), header)
+        )
+
+    tables = {
+        resource.plural: replace(resource, columns=tuple(map(naming_currency, resource.columns)))
+        for resource in RESOURCES
+    }
+    return replace(API_GROUP, tables=tables)

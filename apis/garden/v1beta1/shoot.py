@@ -184,10 +184,13 @@ def _binding_keys(obj: Object) -> tuple[str, ...]:
     return () if plural is None else (f"{plural}/{own_namespace(obj)}/{name}",)
 
 
-def _charge(_obj: Object, header: Header) -> object:
+def _charge(obj: Object, header: Header) -> object:
     """Shows the charge without `shoots`, which is always 1."""
     charge = header.charge or {}
-    return amounts_text({name: amount for name, amount in charge.items() if name != "shoots"})
+    return amounts_text(
+        {name: amount for name, amount in charge.items() if name != "shoots"},
+        text_at(obj, "spec", "currency"),
+    )
 
 
 def _expires(obj: Object, _header: Header) -> object:

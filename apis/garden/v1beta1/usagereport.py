@@ -46,8 +46,13 @@ SUBRESOURCE: Final = "usage"
 
 DESCENDANTS: Final = "descendants"
 
-LISTS: Final = (GROUPS, "projects", "requests", "bindings", DESCENDANTS, "objects")
+APPLIED_QUOTAS: Final = "appliedQuotas"
+
+LISTS: Final = (GROUPS, "projects", APPLIED_QUOTAS, "requests", "bindings", DESCENDANTS, "objects")
 """The lists of a report, in the order in which pages return them."""
+
+OWN_QUOTA: Final = "quota"
+"""The value of the parameter `include` that adds the field of this name to the first page."""
 
 BILL: Final = "bill"
 """The value of the parameter `include` that adds the field of this name. Pages return it after the lists."""
@@ -100,8 +105,8 @@ PARAMETERS: Final = {
     ),
     "include": (
         "string",
-        f"The parts of the report to return, separated by commas: {', '.join((*LISTS, BILL))}. By "
-        "default, all lists are returned. If `groupBy` is set, the default is the groups. If only "
+        f"The parts of the report to return, separated by commas: {', '.join((*LISTS, OWN_QUOTA, BILL))}. By "
+        f"default, all lists except `{APPLIED_QUOTAS}` are returned. If `groupBy` is set, the default is the groups. If only "
         "`sortBy` is set, it is the objects. "
         f"`{REFUSALS}` cannot be combined with other parts.",
     ),
@@ -174,14 +179,13 @@ _PROJECT = Struct(
     },
 )
 
-_REQUEST = Struct(
-    doc="A QuotaRequest.",
-    fields={
-        "metadata": _METADATA,
-        "spec": _field(QUOTA_REQUEST, "spec"),
-        "status": _field(QUOTA_REQUEST, "status"),
-    },
-)
+
+def _partial(resource: Resource, doc: str) -> Struct:
+    fields = {name: _field(resource, name) for name in ("spec", "status")}
+    return Struct(doc=doc, fields={"metadata": _METADATA, **fields})
+
+
+_REQUEST = _partial(QUOTA_REQUEST, "A QuotaRequest.")
 
 _BINDING = Struct(
     doc="A secret binding.",
@@ -240,6 +244,14 @@ USAGE_REPORT: Final = Struct(
             doc="The namespaces that the quota applies to, sorted by name. `applied` is the "
             "status of the namespace's AppliedQuota, including its limits, grants and budget.",
             items=_PROJECT,
+        ),
+        APPLIED_QUOTAS: ListOf(
+            doc="The AppliedQuota of each namespace to which the quota applies.",
+            items=_partial(APPLIED_QUOTA, "An AppliedQuota."),
+        ),
+        OWN_QUOTA: _partial(
+            QUOTA,
+            "The Quota, with only those fields of its spec and status that its users can see.",
         ),
         "requests": ListOf(doc="The QuotaRequests for this quota.", items=_REQUEST),
         "bindings": ListOf(doc="The bindings that refer to the quota.", items=_BINDING),

@@ -1,39 +1,37 @@
-"""Prints what the largest namespaces of an observed cluster request, and what that costs."""
+"""Prints what is running in the most expensive namespaces of an observed cluster, and what that costs."""
 
+from dataclasses import replace
 from typing import Final
 
-from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.metric_names import COST, measured
+from apis.garden.v1beta1.amounts import PlainUnit, metric_noun
+from apis.garden.v1beta1.metric_names import COST
 from quotaapi.cli.temporary import CURRENCY
-from quotaapi.console.bill_values import Bill, InUse
+from quotaapi.console.bill_values import Bill
 from quotaapi.console.periods import HOURS_PER_MONTH
-from quotaapi.console.plugin.view import Row, View
+from quotaapi.console.plugin.ranking import Consumer, amount_column, pending_summary
+from quotaapi.console.plugin.top import of_namespaces
+from quotaapi.console.plugin.view import View
 
 _SHOWN: Final = 10
+_METRICS: Final = ("pods", "cpu", "memory", "gpu", "requests.storage")
 
 
 def print_summary(bill: Bill) -> None:
-    """Prints the present usage of a bill's namespaces, the most expensive first, and the total of all of them."""
-    used = [usage for usage in bill.in_use if usage.charged]
-    ranked = sorted(used, key=lambda usage: (-usage.running.get(COST, 0), usage.name))
-    rows = [_row(usage.name, usage) for usage in ranked[:_SHOWN]]
-    rows.append(_row("(all)", bill.in_use_total or InUse("", {}, {}, {})))
-    View().columns(rows)
+    """Prints the running amounts of a bill's namespaces, the most expensive first, with their total."""
+    ranking = of_namespaces(bill, COST, _SHOWN)
+    parts = [_per_month(row) for row in (*ranking.consumers, ranking.remainder) if row]
+    total = _per_month(ranking.total or Consumer("", {}))
+    titles = {metric: metric_noun(metric) for metric in _METRICS} | {COST: f"{CURRENCY}/month"}
+    columns = {"namespace": [row.name for row in (*parts, total)]}
+    for metric, title in titles.items():
+        columns[title] = amount_column(parts, total, metric, PlainUnit.of(metric))
+    view = View()
+    view.columns(
+        [dict(zip(columns, cells, strict=True)) for cells in zip(*columns.values(), strict=True)]
+    )
+    if summary := pending_summary(ranking):
+        view.remark(summary)
 
 
-def _row(name: str, usage: InUse) -> Row:
-    def text(metric: str) -> str:
-        unit = PlainUnit.of(metric)
-        return f"{unit.text(usage.charged.get(metric, 0))} {unit.name}".strip()
-
-    # A pending pod has its requests, but costs nothing yet.
-    monthly_cost = usage.running.get(COST, 0) * HOURS_PER_MONTH
-    return {
-        "namespace": name,
-        "pods": text("pods"),
-        "cpus": text("requests.cpu"),
-        "memory": text("requests.memory"),
-        "gpus": PlainUnit.of("gpu").text(measured(usage.charged, "gpu")),
-        "volumes": text("requests.storage"),
-        f"{CURRENCY}/month": PlainUnit.of(COST).text(monthly_cost),
-    }
+def _per_month(row: Consumer) -> Consumer:
+    return replace(row, amounts={**row.amounts, COST: row.amounts.get(COST, 0) * HOURS_PER_MONTH})

@@ -20,7 +20,7 @@ async def names(session: Session, metavar: str) -> list[str]:
     """Returns the values for an option with this metavar. Raises KubeError."""
     if metavar == "NAMESPACE":
         found = await session.read_if_possible("/api/v1/namespaces") or {"items": ()}
-        return [each["metadata"]["name"] for each in found["items"]]
+        return [namespace["metadata"]["name"] for namespace in found["items"]]
     if metavar == "CLUSTER":
         return _spellings(await session.list("shoots"), session.namespace)
     if metavar == "GROUPING":
@@ -30,8 +30,8 @@ async def names(session: Session, metavar: str) -> list[str]:
         return _spellings(await read_requests(session, quotas, here=True) or (), session.namespace)
     applied = await if_allowed(session.list("appliedquotas")) or ()
     if metavar == "NAMESPACE/NAME":
-        return [*map(full_name, quotas or ()), *("/".join(quota_of(each)) for each in applied)]
-    specs = [each["spec"] for each in (*(quotas or ()), *applied)]
+        return [*map(full_name, quotas or ()), *("/".join(quota_of(quota)) for quota in applied)]
+    specs = [quota["spec"] for quota in (*(quotas or ()), *applied)]
     metrics = (
         name for spec in specs for name in (*dict_at(spec, "metrics"), *budget_metrics(spec))
     )
@@ -48,5 +48,5 @@ async def _bill_groupings(session: Session) -> list[str]:
 
 def _spellings(objects: Sequence[Object], here: str) -> list[str]:
     return [
-        it["metadata"]["name"] if own_namespace(it) == here else full_name(it) for it in objects
+        obj["metadata"]["name"] if own_namespace(obj) == here else full_name(obj) for obj in objects
     ]

@@ -1,4 +1,4 @@
-"""Shows a sponsor what an approval grants, and asks for consent."""
+"""Shows an administrator what an approval would grant, and asks them to confirm it."""
 
 import signal
 import sys
@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from rich.console import Console
 
 from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotadecision import granted_terms
 from apis.meta.values import Object
 from quotaapi.console import reader
@@ -25,13 +23,12 @@ async def confirm(
 ) -> None:
     """Shows the request, the effects of the decision and the server's `warnings` on standard error.
 
-    Raises KubeError if the sponsor is asked and does not agree.
+    Raises ConsoleError if `ask` is set and the user doesn't confirm.
     """
     terms = granted_terms(decision, request)
     quotas = await reader.quotas_for_decision(session, request)
-    fields = [*request_row(request).items(), ("To grant", terms_words(terms))]
-    if COST in limited_metrics(request["spec"]):
-        fields.append(("Currency", currency_of(*quotas.applied)))
+    currency = currency_of(*quotas.applied)
+    fields = [*request_row(request, currency).items(), ("To grant", terms_words(terms, currency))]
     for effect in increases(request, terms, quotas.applied):
         fields.append(("Effect", f"{effect.subject}: {effect.text}"))
         fields += [("" if room.enough else "Warning", room.text) for room in effect.rooms]

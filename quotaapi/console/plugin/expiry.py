@@ -1,4 +1,4 @@
-"""Lists what ends soon and keeps a cluster or claim longer, for `kubectl quota expiring` and `extend`."""
+"""Implements `kubectl quota expiring` and `extend`, which list and postpone expirations."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -20,7 +20,7 @@ from quotaapi.console.display import time_words
 from quotaapi.console.extension import Bound, bounds_of
 from quotaapi.console.names import full_name, key_of
 from quotaapi.console.object_reader import charged
-from quotaapi.console.plugin.overview import elsewhere, place
+from quotaapi.console.plugin.overview import no_access
 from quotaapi.console.plugin.requests import read_requests
 from quotaapi.console.plugin.scope import (
     ALL_OBJECTS,
@@ -39,7 +39,7 @@ GRANT: Final = "grant"
 
 @dataclass(frozen=True, slots=True, order=True)
 class Ending:
-    """A cluster, claim or grant that ends. The name is `namespace/name`."""
+    """A cluster, claim or grant that will expire. The name is `namespace/name`."""
 
     time: datetime
     name: str
@@ -47,21 +47,21 @@ class Ending:
     owner: str
 
     def value(self) -> Object:
-        """Returns what `-o` prints."""
+        """Returns the item for `-o json` and `-o yaml`."""
         expires = format_rfc3339(self.time)
         return {"kind": self.kind, "name": self.name, "expires": expires, "owner": self.owner}
 
 
 async def read_endings(session: Session, only: Choice, before: datetime) -> list[Ending]:
-    """Reads what ends in the session's namespace and under the quotas in it, or under `only` one quota."""
+    """Reads the expirations in the session's namespace and under the quotas that are stored in it, or under `only` the chosen quotas."""
     quotas = await chosen_quotas(session, only)
     here = None if only else await charged_here(session)
     if quotas is None and here is None:
-        raise ConsoleError(f"You may not see usage in {place(session)}. {elsewhere(session)}")
-    sponsored = await charged(
+        raise no_access("the usage", session)
+    under_quotas = await charged(
         session, ALL_OBJECTS, quotas=quotas or (), until=before.astimezone(UTC).date()
     )
-    objects = once_each([*(here or ()), *sponsored.objects])
+    objects = once_each([*(here or ()), *under_quotas.objects])
     readable = await reader.reports(session, map(key_of, quotas or ()), include="bindings")
     warn_of_unread(quotas or (), set(map(quota_of, readable)))
     return endings(objects, await read_requests(session, quotas, here=not only) or (), before)
@@ -70,30 +70,36 @@ async def read_endings(session: Session, only: Choice, before: datetime) -> list
 def endings(
     objects: Iterable[ChargedObject], requests: Iterable[Object], before: datetime
 ) -> list[Ending]:
-    """Returns the objects and grants that end before a time, the first to end first."""
+    """Returns the objects and grants that expire before a time, in order of their expiration."""
     found = [
-        Ending(parse_rfc3339(each.expires), each.name_from(""), each.kind, each.owner)
-        for each in objects
-        if each.expires and not each.terminating
+        Ending(parse_rfc3339(obj.expires), obj.name_from(""), obj.kind, obj.owner)
+        for obj in objects
+        if obj.expires and not obj.terminating
     ]
     found += [
-        Ending(parse_rfc3339(until), full_name(each), GRANT, text_at(each, "status", "requestedBy"))
-        for each in requests
-        if is_granted(each) and (until := text_at(each, "status", "granted", "until"))
+        Ending(
+            parse_rfc3339(until),
+            full_name(request),
+            GRANT,
+            text_at(request, "status", "requestedBy"),
+        )
+        for request in requests
+        if is_granted(request) and (until := text_at(request, "status", "granted", "until"))
     ]
-    return sorted(each for each in found if each.time < before)
+    return sorted(ending for ending in found if ending.time < before)
 
 
 def print_endings(view: View, found: Sequence[Ending], now: datetime) -> None:
+    """Prints a table of expirations."""
     rows = [
         {
-            "Name": each.name,
-            "Kind": each.kind,
-            "Expires": time_left(each.time, now),
-            "At": time_words(each.time) if view.is_terminal else format_rfc3339(each.time),
-            "Owner": each.owner or "<unknown>",
+            "Name": ending.name,
+            "Kind": ending.kind,
+            "Expires": time_left(ending.time, now),
+            "At": time_words(ending.time) if view.is_terminal else format_rfc3339(ending.time),
+            "Owner": ending.owner or "<unknown>",
         }
-        for each in found
+        for ending in found
     ]
     view.narrowed(rows, keep=3)
 
@@ -103,7 +109,7 @@ def extended(
 ) -> datetime:
     """Returns a later expiration. The wish is a number of days, a time, or None for the latest that is allowed.
 
-    Raises KubeError if that is no extension. The server decides whether it may exceed the bound.
+    Raises ConsoleError if that time is not later. The server decides whether it may exceed the bound.
     """
     if expires is None:
         raise ConsoleError(f"{name} does not expire.")
@@ -116,7 +122,9 @@ def extended(
             raise _refusal(bound, name)
         return bound.latest
     if wish <= expires:
-        raise ConsoleError(f"{name} already lives until {time_words(expires)}.")
+        raise ConsoleError(
+            f"{name} doesn't expire until {time_words(expires)}, which is later than you asked for."
+        )
     return at_most(wish, bound.latest if bound and bound.latest > expires else None)
 
 
@@ -134,7 +142,7 @@ async def extend(
     if found is None:
         raise ConsoleError(
             f"There is no {CLAIM if claim else f'{CLUSTER} or {CLAIM}'} {session.namespace}/{name}. "
-            "`kubectl quota expiring` lists what ends soon."
+            "`kubectl quota expiring` lists everything that expires soon."
         )
     text = text_at(found, "spec", "expirationTime")
     until = extended(full_name(found), parse_rfc3339(text) if text else None, None, wish)
@@ -169,12 +177,12 @@ def _refusal(bound: Bound, name: str) -> ConsoleError:
         more = "budget"
         flag = "--budget METRIC=AMOUNT"
     return ConsoleError(
-        f"{name} can live until {time_words(bound.latest)} at most, because {reason}. "
-        f"Ask its sponsor to extend it, or request more {more} with "
+        f"{name} can't be extended beyond {time_words(bound.latest)}, because {reason}. "
+        f"Ask the quota's owner to extend it, or request more {more} with "
         f"`kubectl quota request NAME --quota {quota} {flag} --reason TEXT`."
     )
 
 
 def _unchanged(obj: Object) -> Object:
-    """Returns the precondition without which a patch could undo somebody else's longer extension."""
+    """Returns a precondition that keeps a patch from undoing somebody else's longer extension."""
     return {"resourceVersion": obj["metadata"]["resourceVersion"]}

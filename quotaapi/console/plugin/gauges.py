@@ -6,10 +6,13 @@ from typing import Final
 
 from rich.text import Text
 
+from apis.garden.v1beta1.amounts import money_text
+from apis.garden.v1beta1.appliedquota import currency_of
+from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console.display import time_words
+from quotaapi.console.display import day_text
 from quotaapi.console.limits import AppliedBudget, AppliedLimit
 from quotaapi.console.names import metric_word
 from quotaapi.console.plugin.view import Row, View
@@ -17,12 +20,12 @@ from quotaapi.console.plugin.view import Row, View
 _SHORTEST: Final = 5
 _LONGEST: Final = 20
 """The width of a full bar, in terminal cells."""
-_COLOURS: Final = {"ok": "green", "near": "yellow"}
+_COLORS: Final = {"ok": "green", "near": "yellow"}
 
 
 @dataclass(frozen=True, slots=True)
 class Gauge:
-    """A line with a bar. `level` is as in AppliedLimit."""
+    """A line with a bar. `level` chooses its color, and `rest` is the text at its end, such as `3 left`."""
 
     name: str
     percent: int
@@ -32,19 +35,16 @@ class Gauge:
 
 
 def limit_gauge(limit: AppliedLimit, remark: str = "") -> Gauge:
+    """Returns the line of a limit. The `remark` is appended to it."""
     hard, used, left, over = _texts(limit)
     rest = f"{over} over" if limit.level == "over" else f"{left} left"
-    return Gauge(
-        metric_word(limit.name),
-        limit.percent,
-        limit.level,
-        f"{used} of {hard}{limit.unit}",
-        rest + remark,
-    )
+    amounts = f"{used} of {hard}{_currency_suffix(limit)}"
+    return Gauge(metric_word(limit.name), limit.percent, limit.level, amounts, rest + remark)
 
 
 def limit_row(limit: AppliedLimit) -> Row:
-    hard, used, left, over = _texts(limit)
+    """Returns the row of a limit in a plain table."""
+    hard, used, left, over = (text + _currency_suffix(limit) for text in _texts(limit))
     return {
         "Quota": limit.quota_name,
         "Metric": metric_word(limit.name),
@@ -57,22 +57,30 @@ def limit_row(limit: AppliedLimit) -> Row:
 
 
 def budget_heading(quota: Object) -> str:
+    """Returns the line above the budgets of a quota."""
     renews = text_at(quota, "status", "budget", "renewsAt").partition("T")[0]
-    return f"  spent of the budget, which {f'renews on {renews}' if renews else 'never renews'}"
+    return f"  Budget ({f'renews on {renews}' if renews else 'never renews'})"
 
 
 def budget_gauge(budget: AppliedBudget, remark: str = "") -> Gauge:
+    """Returns the line of a budget. The `remark` is appended to it."""
     use = budget.use
     level = budget.level
     if use.is_exhausted:
-        outlook = "overdrawn" if level == "over" else "nothing left"
+        outlook = "overdrawn" if level == "over" else "spent"
         level = "full"
+    elif use.runs_out is None:
+        outlook = "on track"
+    elif use.runs_out.date() <= budget.now.date():
+        outlook = f"runs out at {use.runs_out:%H:%M} UTC"
     else:
-        outlook = f"runs out {time_words(use.runs_out)}" if use.runs_out else "enough at this rate"
-    return Gauge(metric_word(use.name), use.percent, level, use.amounts(" of "), outlook + remark)
+        outlook = f"runs out on {day_text(use.runs_out, budget.now)}"
+    amounts = f"{budget.spent} of {budget.hard}{budget.unit}"
+    return Gauge(metric_word(use.name), use.percent, level, amounts, outlook + remark)
 
 
 def budget_row(budget: AppliedBudget) -> Row:
+    """Returns the row of a budget in a plain table."""
     use = budget.use
     runs_out = format_rfc3339(use.runs_out) if use.runs_out else "<none>"
     return {
@@ -86,6 +94,7 @@ def budget_row(budget: AppliedBudget) -> Row:
 
 
 def print_title(view: View, name: str, about: str) -> None:
+    """Prints a quota's name and a short description, on one line if they fit."""
     if len(f"{name}  {about}") <= view.width:
         view.styled(Text.assemble((name, "bold"), (f"  {about}", "dim")))
     else:
@@ -94,14 +103,16 @@ def print_title(view: View, name: str, about: str) -> None:
 
 
 def print_gauges(view: View, gauges: Sequence[Gauge], among: Sequence[Gauge] = ()) -> None:
-    """Prints gauges, aligned with those that they are `among`. If a line is too long, its name gets one of its own."""
+    """Prints gauges, aligned with those in `among`. A name that is too long gets a line of its own."""
     everything = [*gauges, *among]
     if not gauges:
         return
-    amounts = max(len(each.amounts) for each in everything)
-    room = view.width - amounts - max(len(each.rest) for each in everything) - 8
-    names = max((len(it.name) for it in everything if len(it.name) <= room - _SHORTEST), default=0)
-    cells = max(_SHORTEST, min(_LONGEST, room - names))
+    amounts = max(len(gauge.amounts) for gauge in everything)
+    space = view.width - amounts - max(len(gauge.rest) for gauge in everything) - 8
+    names = max(
+        (len(gauge.name) for gauge in everything if len(gauge.name) <= space - _SHORTEST), default=0
+    )
+    cells = max(_SHORTEST, min(_LONGEST, space - names))
     for gauge in gauges:
         name = gauge.name
         if len(name) > names:
@@ -111,7 +122,7 @@ def print_gauges(view: View, gauges: Sequence[Gauge], among: Sequence[Gauge] = (
         view.styled(
             Text.assemble(
                 f"  {name:{names}}  ",
-                ("█" * filled, _COLOURS.get(gauge.level, "red")),
+                ("█" * filled, _COLORS.get(gauge.level, "red")),
                 ("░" * (cells - filled), "dim"),
                 f"  {gauge.amounts:{amounts}}  ",
                 (gauge.rest, "red" if gauge.level == "over" else ""),
@@ -128,4 +139,13 @@ def print_rows(view: View, tables: Sequence[Sequence[Mapping[str, str]]]) -> Non
 
 
 def _texts(limit: AppliedLimit) -> list[str]:
-    return limit.texts(max(0, limit.used_nanos - limit.limit.nanos))
+    """Formats the limit, the usage, the remaining amount and the excess, all in one unit."""
+    excess = max(0, limit.used_nanos - limit.limit.nanos)
+    if limit.metric != COST:
+        return limit.texts(excess)
+    amounts = (limit.limit.nanos, limit.used_nanos, limit.left_nanos, excess)
+    return [money_text(nanos, "") for nanos in amounts]
+
+
+def _currency_suffix(limit: AppliedLimit) -> str:
+    return f" {currency_of(limit.quota)}/h" if limit.unit else ""

@@ -1,9 +1,13 @@
-"""Shows what is left in a project and how full a sponsor's quotas are, for `kubectl quota` without a command."""
+"""Implements `kubectl quota` without a command: the remaining quota of a namespace, or a list of quotas."""
 
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from typing import Final
 
+from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.common import quota_of, some_names
+from apis.garden.v1beta1.metric_names import COST
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import reader
@@ -12,82 +16,114 @@ from quotaapi.console.display import unenforced
 from quotaapi.console.division import read_trees
 from quotaapi.console.names import full_name, key_of, quota_name_of
 from quotaapi.console.plugin.eviction_table import print_evictions
-from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quotas
+from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quota_list
 from quotaapi.console.plugin.remaining import binding_warnings, print_remaining
 from quotaapi.console.plugin.scope import Choice, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.tree import print_tree
 from quotaapi.console.plugin.view import View, note
 
+_NAMED_QUOTAS: Final = 3
+"""The number of quotas that a warning names. It counts the others."""
+
 
 async def show(session: Session, view: View, only: Choice) -> None:
-    """Prints what applies to the session's namespace, and then the other quotas that are stored in it.
+    """Prints the remaining quota of the session's namespace, and then the quotas that are stored in it, with their trees.
 
-    For all namespaces, or for `only` the chosen quotas, it prints just the sponsor's view. Divided quotas follow as trees.
+    For all namespaces, or for `only` the chosen quotas, it prints just the list of quotas. Raises KubeError.
     """
     quotas = await chosen_quotas(session, only)
     applied = None if only else await if_allowed(session.list("appliedquotas"))
     if quotas is None and applied is None:
-        raise ConsoleError(f"You may not see quotas in {place(session)}. {elsewhere(session)}")
+        raise no_access("quotas", session)
     listed = await if_allowed(reader.listed_bindings(session, session.namespace))
     bindings = listed if listed and applied is not None else []
     for warning in binding_warnings(applied or (), bindings):
         note(f"Warning: {warning}")
     if not session.namespace and quotas is not None:
         applied = None
-    warn_of_unenforced([*(applied or ()), *(quotas or ())])
+    everything = [*(applied or ()), *(quotas or ())]
+    warn_of_unenforced(everything)
     if applied:
-        await _print_projects(session, view, applied, bindings)
-    # A project's quota for itself has been shown already.
-    shown = {quota_name_of(each) for each in applied or ()}
-    sponsored = await read_summaries(session, quotas or ())
-    sponsored = [
-        it for it in sponsored if full_name(it.quota) not in shown or (it.projects or ())[1:]
+        await _print_namespaces(session, view, applied, bindings)
+    # A quota that applies only to its own namespace has been shown already.
+    shown = set(map(quota_name_of, applied or ()))
+    summaries = [
+        summary
+        for summary in await read_summaries(session, quotas or ())
+        if full_name(summary.quota) not in shown or len(summary.applied or ()) > 1
     ]
-    if applied and sponsored:
-        view.line(f"\nThe quotas that {session.namespace} sponsors:")
-    print_quotas(view, sponsored)
-    for tree in await read_trees(session, quotas or ()):
-        print_tree(view, tree)
-    await print_evictions(session, view, [*(applied or ()), *(quotas or ())])
-    specs = [each["spec"] for each in (*(applied or ()), *(quotas or ()))]
-    if specs and not any(map(limited_metrics, specs)):
-        note("No metric is limited. `kubectl quota top` shows what is used.")
-    if only and not specs:
+    if applied and summaries:
+        view.line(f"\nQuotas that are stored in {session.namespace}:")
+    print_quota_list(view, summaries)
+    if session.namespace:
+        for tree in await read_trees(session, quotas or ()):
+            print_tree(view, tree)
+    await print_evictions(session, view, everything)
+    _explain_empty_output(session, only, everything)
+
+
+def _explain_empty_output(session: Session, only: Choice, quotas: Sequence[Object]) -> None:
+    if quotas:
+        if not any(limited_metrics(quota["spec"]) for quota in quotas):
+            note(
+                "These quotas have no limits or budgets. To see the usage, run `kubectl quota top`."
+            )
+    elif only:
         note(f"No quota in {place(session)} has the labels {only}.")
-    elif not specs:
-        nothing = f"No quota applies in {place(session)}. {elsewhere(session)}"
-        note(nothing if session.namespace else "There are no quotas in any namespace.")
+    elif session.namespace:
+        note(f"No quota applies in {place(session)}. {elsewhere(session)}")
+    else:
+        note("There are no quotas in any namespace.")
 
 
 def place(session: Session) -> str:
+    """Returns the words for the session's namespace, for use in a sentence."""
     return f"the namespace {session.namespace}" if session.namespace else "all namespaces"
 
 
 def elsewhere(session: Session) -> str:
-    """Returns the hint for a user who has found nothing."""
+    """Returns a sentence that tells a user who has found nothing where else to look."""
     if session.namespace:
-        return "Choose another with -n NAMESPACE, or all with -A."
-    return "Choose one with -n NAMESPACE."
+        return "Choose another namespace with -n NAMESPACE, or all with -A."
+    return "Choose a namespace with -n NAMESPACE."
+
+
+def no_access(what: str, session: Session) -> ConsoleError:
+    """Returns the error for a user who may not read `what`, such as "quotas", in the session's namespace."""
+    return ConsoleError(
+        f"You don't have access to {what} in {place(session)}. {elsewhere(session)}"
+    )
 
 
 def warn_of_unenforced(quotas: Iterable[Object]) -> None:
-    """Says which of these Quotas and AppliedQuotas are not enforced, and why."""
-    for name, why in unenforced(quotas):
-        note(f"Warning: the quota {name} {why}.")
+    """Warns about the Quotas and AppliedQuotas that are not enforced. Quotas with the same reason share a warning."""
+    by_reason = defaultdict[str, list[str]](list)
+    for name, reason in unenforced(quotas):
+        by_reason[reason].append(name)
+    for reason, names in by_reason.items():
+        subject = "the quota" if len(names) == 1 else "each of the quotas"
+        note(f"Warning: {subject} {some_names(names, _NAMED_QUOTAS)} {reason}.")
 
 
 async def read_summaries(session: Session, quotas: Sequence[Object]) -> list[QuotaSummary]:
-    projects = await reader.projects_of(session, quotas)
+    """Reads the usage and the requests of some Quotas, and warns if the user may not. Raises KubeError."""
+    applied = await reader.projects_of(session, quotas)
     requests = await reader.requests_for(session, quotas) or ()
-    warn_of_unread(quotas, projects)
+    warn_of_unread(quotas, applied)
+    currency = currency_of(*(found[0] for found in applied.values() if found))
+    if not currency and any(COST in limited_metrics(quota["spec"]) for quota in quotas):
+        currency = await reader.currency(session, quotas=quotas)
+    by_quota = defaultdict[reader.QuotaKey, list[Object]](list)
+    for request in requests:
+        by_quota[quota_of(request)].append(request)
     return [
-        QuotaSummary(quota, projects.get(key), [it for it in requests if quota_of(it) == key])
-        for key, quota in zip(map(key_of, quotas), quotas, strict=True)
+        QuotaSummary(quota, applied.get(key_of(quota)), by_quota[key_of(quota)], currency)
+        for quota in quotas
     ]
 
 
-async def _print_projects(
+async def _print_namespaces(
     session: Session, view: View, applied: Sequence[Object], bindings: Sequence[Object]
 ) -> None:
     requests = await if_allowed(session.list("quotarequests")) or ()
@@ -96,5 +132,5 @@ async def _print_projects(
             view.line(("\n" if number else "") + f"In {namespace}:")
         parts = (applied, bindings, requests)
         print_remaining(
-            view, *([it for it in part if own_namespace(it) == namespace] for part in parts)
+            view, *([obj for obj in part if own_namespace(obj) == namespace] for part in parts)
         )

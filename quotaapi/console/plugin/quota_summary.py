@@ -1,97 +1,180 @@
-"""Shows a sponsor each quota once, with how full it is and who waits for a decision."""
+"""Shows administrators how full their quotas are: a table for a list of quotas, and bars for a single one."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import cached_property
 
+from apis.garden.v1beta1.amounts import amount_phrase
+from apis.garden.v1beta1.common import some_names
+from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.meta.values import Object
-from quotaapi.console.display import terms_words
-from quotaapi.console.fullness import of_quota
+from quotaapi.console.display import day_text, terms_words
+from quotaapi.console.fullness import Fullness, of_quota
 from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_limits, is_shared
 from quotaapi.console.names import full_name, metric_word
 from quotaapi.console.plugin import gauges
-from quotaapi.console.plugin.view import View, note
+from quotaapi.console.plugin.view import Row, View
 from quotaapi.console.plugin.words import counted
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class QuotaSummary:
-    """A Quota, its AppliedQuotas and its requests. `projects` is None if they may not be read."""
+    """A Quota with its AppliedQuotas and its requests. `applied` is None if the user may not read its usage."""
 
     quota: Object
-    projects: Sequence[Object] | None
+    applied: Sequence[Object] | None
     requests: Sequence[Object] = ()
+    currency: str = ""
+
+    @cached_property
+    def fullness(self) -> Fullness:
+        return of_quota(self.quota, self.applied, currency=self.currency)
+
+    @property
+    def fullest(self) -> AppliedLimit | AppliedBudget | None:
+        """The limit or budget with the highest usage, or None if there is none or the usage is unknown."""
+        candidates: list[AppliedLimit | AppliedBudget] = [
+            *self.fullness.budgets,
+            *self.fullness.limits,
+        ]
+        if not self.fullness.measured:
+            return None
+        return max(
+            candidates, key=lambda limit: (limit.percent, limit.level == "over"), default=None
+        )
 
 
-def print_quotas(view: View, quotas: Sequence[QuotaSummary]) -> None:
-    if view.is_terminal:
-        for number, each in enumerate(quotas):
-            if number:
-                view.line("")
-            _print_quota(view, each)
+def print_quota_list(view: View, quotas: Sequence[QuotaSummary]) -> None:
+    """Prints one row for each quota, with the fullest first. A wide view has a row for each limit and budget instead."""
+    if not quotas:
         return
+    ordered = sorted(quotas, key=_fullest_first)
+    if view.wide:
+        _print_limit_rows(view, ordered)
+    else:
+        rows = [_list_row(summary) for summary in ordered]
+        if not any(row["Runs out"] != "-" for row in rows):
+            rows = [{name: row[name] for name in row if name != "Runs out"} for row in rows]
+        view.narrowed(rows, keep=3)
+    for sentence in _attention(quotas):
+        view.remark(sentence)
+
+
+def _fullest_first(summary: QuotaSummary) -> tuple[int, bool, str]:
+    fullest = summary.fullest
+    if fullest is None:
+        return 1, True, full_name(summary.quota)
+    return -fullest.percent, fullest.level != "over", full_name(summary.quota)
+
+
+def _list_row(summary: QuotaSummary) -> Row:
+    fullest = summary.fullest
+    usage = "<no limits>" if summary.fullness.measured else "<unknown>"
+    return {
+        "Quota": full_name(summary.quota),
+        "Used": f"{fullest.percent}%" if fullest else "-",
+        "Highest usage": _usage_phrase(fullest) if fullest else usage,
+        "Runs out": _runs_out(summary.fullness.budgets),
+    }
+
+
+def _usage_phrase(limit: AppliedLimit | AppliedBudget) -> str:
+    """Returns text such as `6 of 8 GPUs`, `410 of 500 GPU hours` or `99.50 of 1,000.00 EUR`."""
+    if isinstance(limit, AppliedLimit):
+        amounts = gauges.limit_gauge(limit).amounts
+        return amounts if limit.unit else amount_phrase(limit.name, amounts)
+    amounts = f"{limit.spent} of {limit.hard}"
+    if limit.metric == COST:
+        return f"{amounts}{limit.unit or ' spent'}"
+    return amount_phrase(limit.name, amounts, limit.unit.strip())
+
+
+def _runs_out(budgets: Sequence[AppliedBudget]) -> str:
+    first = min(budgets, key=AppliedBudget.urgency, default=None)
+    if first and first.use.is_exhausted:
+        return "spent"
+    return day_text(first.use.runs_out, first.now) if first and first.use.runs_out else "-"
+
+
+def print_quota(view: View, summary: QuotaSummary) -> None:
+    """Prints every limit and budget of one quota."""
+    if view.is_terminal:
+        _print_gauges(view, summary)
+    else:
+        _print_limit_rows(view, [summary])
+    for sentence in _attention([summary]):
+        view.remark(sentence)
+
+
+def _print_limit_rows(view: View, quotas: Sequence[QuotaSummary]) -> None:
     limit_rows = []
     budget_rows = []
-    for each in quotas:
-        fullest = of_quota(each.quota, each.projects)
-        unnamed = "<all>" if is_shared(each.quota) else "<each>"
+    for summary in quotas:
+        unnamed = "<all>" if is_shared(summary.quota) else "<each>"
         limit_rows += [
-            {**gauges.limit_row(it), "Project": _user(it) or unnamed} for it in fullest.limits
+            {**gauges.limit_row(limit), "Namespace": _namespace(limit) or unnamed}
+            for limit in summary.fullness.limits
         ]
         budget_rows += [
-            {**gauges.budget_row(it), "Project": _user(it) or unnamed} for it in fullest.budgets
+            {**gauges.budget_row(budget), "Namespace": _namespace(budget) or unnamed}
+            for budget in summary.fullness.budgets
         ]
     gauges.print_rows(view, [limit_rows, budget_rows])
-    if said := [f"{full_name(it.quota)}: {line}" for it in quotas for line in _attention(it)]:
-        (view.line if view.headers else note)("\n".join(["", *said]))
 
 
-def _print_quota(view: View, each: QuotaSummary) -> None:
-    def remark(it: AppliedLimit | AppliedBudget) -> str:
-        return f" ({_user(it)})" if _user(it) else ""
+def _print_gauges(view: View, summary: QuotaSummary) -> None:
+    def remark(limit: AppliedLimit | AppliedBudget) -> str:
+        return f" ({_namespace(limit)})" if _namespace(limit) else ""
 
-    fullest = of_quota(each.quota, each.projects)
-    gauges.print_title(view, fullest.name, _about(each))
-    if fullest.measured:
-        gauges.print_gauges(view, [gauges.limit_gauge(it, remark(it)) for it in fullest.limits])
+    fullness = summary.fullness
+    gauges.print_title(view, fullness.name, _subtitle(summary))
+    if fullness.measured:
+        gauges.print_gauges(
+            view, [gauges.limit_gauge(limit, remark(limit)) for limit in fullness.limits]
+        )
     else:
-        amounts = (f"{metric_word(it.name)}: {it.hard}" for it in fullest.limits)
-        view.line(f"  limits {', '.join(amounts) or 'nothing'}", hanging=4)
-    if budgets := fullest.budgets:
+        amounts = (
+            f"{metric_word(limit.name)}: {limit.hard}{limit.unit}" for limit in fullness.limits
+        )
+        view.line(f"  Limits: {', '.join(amounts) or 'none'}", hanging=4)
+    if budgets := fullness.budgets:
         view.line(gauges.budget_heading(budgets[0].quota), style="dim")
-        gauges.print_gauges(view, [gauges.budget_gauge(it, remark(it)) for it in budgets])
-    elif budget := each.quota["spec"].get("budget"):
-        view.line(f"  {terms_words({'budget': budget})}", hanging=4)
-    for sentence in _attention(each):
-        view.line(f"  {sentence}", hanging=4)
+        gauges.print_gauges(
+            view, [gauges.budget_gauge(budget, remark(budget)) for budget in budgets]
+        )
+    elif declared := summary.quota["spec"].get("budget"):
+        view.line(f"  {terms_words({'budget': declared}, summary.currency)}", hanging=4)
 
 
-def _about(each: QuotaSummary) -> str:
-    number = len(each.projects or ())
-    days = each.quota["spec"].get("clusterLifetimeDays")
-    if each.projects is None:
-        users = "for all projects together" if is_shared(each.quota) else "for each project"
-    elif number < 2:
-        users = "for 1 project" if number else "applies to no project"
+def _subtitle(summary: QuotaSummary) -> str:
+    count = len(summary.applied or ())
+    days = summary.quota["spec"].get("clusterLifetimeDays")
+    shared = is_shared(summary.quota)
+    if summary.applied is None:
+        users = "shared by all its namespaces" if shared else "for each namespace"
+    elif count < 2:
+        users = "for 1 namespace" if count else "applies to no namespace"
     else:
         users = (
-            f"for {number} projects together"
-            if is_shared(each.quota)
-            else f"fullest of {number} projects"
+            f"shared by {count} namespaces" if shared else f"highest usage of {count} namespaces"
         )
-    lifetime = f"clusters live {counted(days, 'day')}" if days else ""
-    deleted = "being deleted" if "deletionTimestamp" in each.quota["metadata"] else ""
+    lifetime = f"clusters expire after {counted(days, 'day')}" if days else ""
+    deleted = "being deleted" if "deletionTimestamp" in summary.quota["metadata"] else ""
     return ", ".join(filter(None, (users, lifetime, deleted)))
 
 
-def _attention(each: QuotaSummary) -> list[str]:
-    limits = applied_limits(each.projects or ())
-    over = sorted({it.project for it in limits if it.project and it.level == "over"})
-    waiting = [full_name(it) for it in each.requests if it["status"]["phase"] == PENDING]
-    lists = {"Over a limit": over, "Requests to decide": waiting}
-    return [f"{title}: {', '.join(names)}" for title, names in lists.items() if names]
+def _attention(quotas: Sequence[QuotaSummary]) -> list[str]:
+    """Returns a line for the namespaces that exceed a limit of their own, and one for the pending requests."""
+    limits = applied_limits(applied for summary in quotas for applied in summary.applied or ())
+    over = {limit.project for limit in limits if limit.project and limit.level == "over"}
+    requests = (request for summary in quotas for request in summary.requests)
+    pending = {full_name(request) for request in requests if request["status"]["phase"] == PENDING}
+    lists = {"Namespaces over a limit": over, "Pending requests": pending}
+    return [f"{title}: {some_names(names)}" for title, names in lists.items() if names]
 
 
-def _user(it: AppliedLimit | AppliedBudget) -> str:
-    """Returns the project whose amount is shown, or "" if it is that of all projects or is 0."""
-    return it.project if (it.used_nanos if isinstance(it, AppliedLimit) else it.use.spent) else ""
+def _namespace(limit: AppliedLimit | AppliedBudget) -> str:
+    """Returns the namespace whose usage is shown. It is empty for a shared quota, and if nothing is used."""
+    used = limit.used_nanos if isinstance(limit, AppliedLimit) else limit.use.spent
+    return limit.project if used else ""

@@ -1,25 +1,27 @@
-"""Sorts and prints the tables of `kubectl quota top`."""
+"""Sorts and prints the tables of `kubectl quota top` and `quotaapi observe`.
+
+A column of amounts only ever shows what is running. Pending pods are counted in a column of their own, and their
+amounts are summed up below the table. Pods and machines share the columns for GPUs, CPUs and memory. That counts nothing
+twice, because the server doesn't report both a Shoot's machines and the pods that run on them in one list.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final
 
-from apis.garden.v1beta1.amounts import in_one_unit
+from apis.garden.v1beta1.amounts import PlainUnit, amount_phrase, metric_noun, rounded_parts
 from apis.garden.v1beta1.metric_names import (
     CLAIM_COUNT,
     COST,
-    DEVICES_OF_CLASS,
     SUPPORTED,
     canonical_metric,
     counts_as,
     is_fixed_name,
     measured,
 )
-from apis.meta.types.quantity import Quantity
 from apis.meta.values import Object
+from quotaapi.console.bill_values import Amounts
 from quotaapi.console.calls import ConsoleError
-from quotaapi.console.charged import nanos_by_metric
-from quotaapi.console.limits import AppliedLimit, applied_limits
 from quotaapi.console.names import metric_named, metric_word
 from quotaapi.console.plugin.view import Row, View
 from quotaapi.console.plugin.words import nearest, suggestion
@@ -27,41 +29,61 @@ from quotaapi.console.plugin.words import nearest, suggestion
 NAME: Final = "name"
 """The value of `--sort-by` that is not a metric."""
 
-_LEADING: Final = (COST, "gpu", "cpu", "memory")
-"""The metrics whose columns come first. `cpu` also stands for `requests.cpu`, and so on."""
+TOTAL: Final = "(total)"
+
+_HARDWARE: Final = ("gpu", "cpu", "memory")
+"""The columns that combine several metrics. For example, `cpu` includes `requests.cpu`."""
+
+_LEADING: Final = (COST, *_HARDWARE, "pods")
 
 
 @dataclass(frozen=True, slots=True)
 class Consumer:
-    """An object or a namespace. `cells` are its further columns, and `value` is what `-o` prints for it."""
+    """A row: a namespace, a group of objects, or one object. Amounts are in nanos.
+
+    `value` is the row's item in `-o json`. `cells` are further columns of text, such as the state of a pod.
+    """
 
     name: str
-    amounts: Mapping[str, str]
-    value: Object
+    amounts: Amounts
+    value: Object = field(default_factory=dict)
+    pending_count: int = 0
     cells: Row = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
 class Ranking:
-    """A table. `noun` heads the column of names. The AppliedQuotas of the rows tell which metrics matter, and their units.
+    """A table. `noun` is the heading of the names, and `units` has the units that the server has reported.
 
-    `currency` is for rows that may have no quota.
+    If there is a `total`, the consumers and the `remainder` add up to it. `pending` has the amounts that are waiting to run.
     """
 
     noun: str
     consumers: Sequence[Consumer]
     title: str = ""
-    applied: Sequence[Object] = ()
+    remainder: Consumer | None = None
+    total: Consumer | None = None
+    pending: Amounts = field(default_factory=dict)
+    units: Mapping[str, PlainUnit] = field(default_factory=dict)
     currency: str = ""
 
     def metrics(self) -> set[str]:
-        return {metric for each in self.consumers for metric in each.amounts}
+        rows = [self.total] if self.total else self.consumers
+        return {metric for row in rows for metric in row.amounts}
+
+    def unit(self, metric: str) -> PlainUnit:
+        return self.units.get(metric) or PlainUnit.of(metric)
 
 
-def sort_metric(word: str, rankings: Sequence[Ranking]) -> str:
-    """Returns the metric that `--sort-by` names, or NAME. Raises KubeError if the word seems misspelt."""
+def sort_metric(word: str, in_use: Iterable[str]) -> str:
+    """Returns the metric that `--sort-by` names, or NAME. Without a word, it chooses the main metric that is `in_use`.
+
+    Raises ConsoleError if the word seems to be misspelled.
+    """
+    known = set(in_use)
+    if not word:
+        return next(iter(column_order(known)), NAME)
     metric = metric_named(word)
-    known = {it for each in rankings for it in each.metrics()}
     if metric == NAME or metric in known or is_fixed_name(metric):
         return metric
     shown = [NAME, *map(metric_word, known)]
@@ -69,75 +91,103 @@ def sort_metric(word: str, rankings: Sequence[Ranking]) -> str:
         return metric
     unused = [nearest(word, (metric_word(name) for name in SUPPORTED if "<" not in name))]
     names = shown if nearest(word, shown) or not unused[0] else unused
-    raise ConsoleError(f"Nothing here is charged {word}.{suggestion(word, names)}")
+    raise ConsoleError(
+        f"Can't sort by {word}, because nothing here uses it.{suggestion(word, names)}"
+    )
 
 
-def in_order(metrics: Iterable[str], first: str = "") -> list[str]:
-    """Returns metrics in the order of their columns: `first`, the leading ones, other amounts, counts, and limits."""
-
-    def rank(metric: str) -> tuple[bool, int, bool, bool, str]:
-        like = "gpu" if metric.endswith(DEVICES_OF_CLASS) else metric
-        place = next((n for n, it in enumerate(_LEADING) if counts_as(like, it)), len(_LEADING))
-        is_count = metric == CLAIM_COUNT or metric.startswith("count/")
-        return not counts_as(metric, first), place, metric.startswith("limits."), is_count, metric
-
-    return sorted(metrics, key=rank)
+def largest_first(consumers: Iterable[Consumer], metric: str) -> list[Consumer]:
+    """Sorts rows by a metric, with the largest first, and then by name."""
+    return sorted(consumers, key=lambda row: (-measured(row.amounts, metric), row.name))
 
 
-def leading(metrics: Iterable[str]) -> str:
-    """Returns the metric by which a table is sorted unless the user chooses one."""
-    return next(iter(in_order(metrics)), NAME)
+def column_order(metrics: Iterable[str], first: str = "") -> list[str]:
+    """Returns the columns for some metrics, from the most important to the least. The metric `first` comes first."""
+    columns = set(map(_column_of, metrics))
+    # Object counts mostly repeat another column, such as `pods`.
+    columns -= {f"count/{name}" for name in columns} - {first}
+    columns = columns - ({CLAIM_COUNT} - {first}) or columns
+
+    def rank(column: str) -> tuple[bool, int, bool, str]:
+        place = _LEADING.index(column) if column in _LEADING else len(_LEADING)
+        return column != _column_of(first), place, column.startswith(("limits.", "count/")), column
+
+    return sorted(columns, key=rank)
 
 
-def ordered(ranking: Ranking, metric: str = "") -> Ranking:
-    """Sorts a table by a metric with the largest first, as the server does, and then by name."""
-    metric = metric or leading(ranking.metrics())
-
-    def key(each: Consumer) -> tuple[int, str]:
-        return -measured(nanos_by_metric(each.amounts), metric), each.name
-
-    return replace(ranking, consumers=sorted(ranking.consumers, key=key))
+def _column_of(metric: str) -> str:
+    return next((column for column in _HARDWARE if counts_as(metric, column)), metric)
 
 
 def print_rankings(view: View, rankings: Sequence[Ranking], first: str = "") -> None:
-    """Prints the tables, beginning with the metric `first`. A narrow terminal keeps the metrics nearest to their limits."""
+    """Prints the tables. The column of the metric `first` is the first of the amounts."""
     for number, ranking in enumerate(rankings):
         if number and view.headers:
             view.line("")
         if ranking.title and view.headers:
             view.line(ranking.title, style="bold")
-        by_percent = sorted(applied_limits(ranking.applied), key=lambda it: it.percent)
-        consumers = ranking.consumers
-        limits = {it.metric: it for it in by_percent}
-        metrics = in_order(_distinct(ranking.metrics(), {first, *limits}), first)
-        further = [name for name in consumers[0].cells if any(it.cells[name] for it in consumers)]
-        # The key of a label may also be the name of a metric.
-        noun = NAME if ranking.noun in map(metric_word, metrics) else ranking.noun
-        columns = {noun: [each.name for each in consumers]}
-        columns |= {name: [each.cells[name] or "-" for each in consumers] for name in further}
-        columns |= {metric_word(it): _column(it, consumers, limits.get(it)) for it in metrics}
-        rows = [
-            dict(zip(columns, cells, strict=True)) for cells in zip(*columns.values(), strict=True)
-        ]
-        metrics.sort(key=lambda it: -limits[it].percent if it in limits else 1)
-        view.narrowed(rows, keep=len(further) + 2, ranked=list(map(metric_word, metrics)))
+        _print_ranking(view, ranking, first)
+        if summary := pending_summary(ranking):
+            view.remark(summary)
 
 
-def _distinct(metrics: set[str], wanted: set[str]) -> set[str]:
-    """Leaves out the metrics that would repeat another column, unless they are `wanted`.
+def _print_ranking(view: View, ranking: Ranking, first: str) -> None:
+    parts = [*ranking.consumers, *filter(None, [ranking.remainder])]
+    total = ranking.total if len(parts) > 1 and view.headers else None
+    rows = [*parts, *filter(None, [total])]
+    metrics = column_order(ranking.metrics(), first)
+    titles = [_title(metric, metrics, ranking.currency) for metric in metrics]
+    # The key of a label may also be the heading of a metric.
+    noun = NAME if ranking.noun.lower() in map(str.lower, titles) else ranking.noun
+    columns = {noun: [row.name for row in rows]}
+    for name in parts[0].cells:
+        if any(row.cells.get(name) for row in rows):
+            columns[name] = [row.cells.get(name) or "-" for row in rows]
+    keep = len(columns) + 1
+    for title, metric in zip(titles, metrics, strict=True):
+        columns[title] = amount_column(parts, total, metric, ranking.unit(metric))
+    important = titles[:3]
+    if any(row.pending_count for row in rows):
+        columns["Pending"] = [str(row.pending_count) for row in rows]
+        important.append("Pending")
+    lines = [
+        dict(zip(columns, cells, strict=True)) for cells in zip(*columns.values(), strict=True)
+    ]
+    view.narrowed(lines, keep=keep, ranked=[*important, *titles[3:]])
 
-    Of twins such as `pods` and `count/pods`, one stays. The number of claims repeats that of metered objects, so it
-    stays only if nothing else does.
-    """
-    for name in [it for it in metrics if f"count/{it}" in metrics]:
-        metrics -= {f"count/{name}"} if f"count/{name}" not in wanted else {name} - wanted
-    return metrics - ({CLAIM_COUNT} - wanted) or metrics
+
+def _title(metric: str, among: Sequence[str], currency: str) -> str:
+    return f"{currency or COST}/hour" if metric == COST else metric_noun(metric, among)
 
 
-def _column(metric: str, consumers: Sequence[Consumer], limit: AppliedLimit | None) -> list[str]:
-    """Formats the amounts of a metric in one unit. A limit tells that a name such as example.com/disk is in bytes."""
-    amounts = [Quantity.parse(each.amounts.get(metric, "0")) for each in consumers]
-    largest = max(amounts, key=lambda each: each.nanos)
-    if limit and limit.limit.format == "BinarySI":
-        largest = Quantity(largest.nanos, "BinarySI")
-    return in_one_unit(metric, largest, *(each.nanos for each in amounts))[1:]
+def amount_column(
+    parts: Sequence[Consumer], total: Consumer | None, metric: str, unit: PlainUnit
+) -> list[str]:
+    """Formats a metric for each of the `parts`, and then for the total. The parts are rounded so that they add up to it."""
+    amounts = [measured(row.amounts, metric) for row in parts]
+    if total:
+        amounts = [*rounded_parts(amounts, unit.nanos // 100), measured(total.amounts, metric)]
+    return [_amount_text(nanos, unit) for nanos in amounts]
+
+
+def _amount_text(nanos: int, unit: PlainUnit) -> str:
+    """Formats an amount without commas, so that scripts can read it."""
+    text = unit.text(nanos).replace(",", "")
+    return f"{text}Gi" if unit.is_size and nanos else text
+
+
+def pending_summary(ranking: Ranking) -> str:
+    """Returns a sentence about the objects that are waiting to run, or an empty string if there are none."""
+    # Finished pods still count as objects, and a running pod may cost less than was reserved for it.
+    waiting = [
+        name
+        for name in ranking.pending
+        if name not in (COST, CLAIM_COUNT) and not name.startswith("count/")
+    ]
+    if not (metrics := column_order(waiting)):
+        return ""
+    amounts = ", ".join(
+        amount_phrase(metric, _amount_text(measured(ranking.pending, metric), ranking.unit(metric)))
+        for metric in metrics[: len(_HARDWARE) + 1]
+    )
+    return f"Pending, and not counted above: {amounts}."

@@ -1,9 +1,10 @@
-"""Shows a project what is left: each metric once, under the quota that sets it."""
+"""Shows the remaining quota of a namespace. Each metric appears once, under the quota that limits it the most."""
 
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quota import Scope
 from apis.meta.unstructured import own_namespace
@@ -14,18 +15,18 @@ from quotaapi.console.limits import AppliedLimit, applied_budgets, applied_limit
 from quotaapi.console.names import full_name, quota_name_of
 from quotaapi.console.plugin import gauges
 from quotaapi.console.plugin.gauges import Gauge
-from quotaapi.console.plugin.view import View, note
+from quotaapi.console.plugin.view import View
 from quotaapi.console.plugin.words import counted
 
 SHARED_BY: Final = {
-    Scope.PROJECT: "for this project",
-    Scope.SECRET: "for all projects together",
-    Scope.SHARED: "for all selected namespaces together",
+    Scope.PROJECT: "for this namespace",
+    Scope.SECRET: "shared by all namespaces that use it",
+    Scope.SHARED: "shared by all selected namespaces",
 }
 
 
 def binding_warnings(applied: Sequence[Object], bindings: Sequence[Object]) -> list[str]:
-    """Returns a sentence for each binding that admits nothing, however much is left."""
+    """Returns a sentence for each binding that refuses all new usage, however much quota remains."""
     terminating = {
         f"{own_namespace(quota)}/{name}"
         for quota in applied
@@ -33,11 +34,11 @@ def binding_warnings(applied: Sequence[Object], bindings: Sequence[Object]) -> l
     }
     return [
         *(
-            f"the binding {it} is being deleted, and admits no growth."
-            for it in sorted(terminating)
+            f"the binding {name} is being deleted, so it refuses new usage."
+            for name in sorted(terminating)
         ),
         *(
-            f"the binding {binding} admits nothing until the quota {quota} exists."
+            f"the binding {binding} refuses new usage until the quota {quota} exists."
             for binding, quota in missing_quotas(bindings, applied)
         ),
     ]
@@ -49,19 +50,20 @@ def print_remaining(
     bindings: Sequence[Object] = (),
     requests: Sequence[Object] = (),
 ) -> None:
-    """Prints what is left in one namespace, given its AppliedQuotas, bindings and QuotaRequests."""
+    """Prints the remaining quota of one namespace, given its AppliedQuotas, bindings and QuotaRequests."""
     answers = allowances(applied, bindings)
     if view.wide:
-        answers = [replace(it, limits=applied_limits(it.quotas)) for it in answers]
+        answers = [replace(answer, limits=applied_limits(answer.quotas)) for answer in answers]
     if not view.is_terminal:
         _print_rows(view, answers, applied)
-        if said := [
-            line
-            for each in answers
-            if not each.closed
-            for line in _sentences(each, requests, name_bindings=len(answers) > 1)
-        ] + _left_out(answers, applied):
-            (view.line if view.headers else note)("\n".join(["", *dict.fromkeys(said)]))
+        sentences = [
+            sentence
+            for answer in answers
+            if not answer.closed
+            for sentence in _sentences(answer, requests, name_bindings=len(answers) > 1)
+        ] + _hidden_quotas(answers, applied)
+        if sentences:
+            view.remark("\n".join(["", *dict.fromkeys(sentences)]))
         return
     budgeted: set[tuple[str, str]] = set()
     for number, answer in enumerate(answers):
@@ -71,19 +73,19 @@ def print_remaining(
             _print_quotas(view, answer, budgeted)
             for sentence in _sentences(answer, requests):
                 view.line(sentence, hanging=2)
-    for sentence in _left_out(answers, applied):
+    for sentence in _hidden_quotas(answers, applied):
         view.line(sentence, hanging=2)
 
 
-def _left_out(answers: Sequence[Allowance], applied: Sequence[Object]) -> list[str]:
-    """Returns a sentence about the quotas of which no limit is shown, if there are any."""
-    shown = {it.quota_name for each in answers for it in each.limits}
-    names = ", ".join(sorted({it.quota_name for it in applied_limits(applied)} - shown))
-    return [f"The limits of {names} are no tighter; -o wide shows them."] if names else []
+def _hidden_quotas(answers: Sequence[Allowance], applied: Sequence[Object]) -> list[str]:
+    """Returns a sentence about the quotas whose limits are not shown, if there are any."""
+    shown = {limit.quota_name for answer in answers for limit in answer.limits}
+    names = ", ".join(sorted({limit.quota_name for limit in applied_limits(applied)} - shown))
+    return [f"Use -o wide to also see the looser limits of {names}."] if names else []
 
 
 def print_each_limit(view: View, limits: Sequence[AppliedLimit], quotas: Sequence[Object]) -> None:
-    """Prints the given limits of AppliedQuotas and all their budgets, also if another quota leaves less."""
+    """Prints the given limits of some AppliedQuotas and all their budgets, even if another quota is stricter."""
     everything = Allowance((), quotas, limits)
     if view.is_terminal:
         _print_quotas(view, everything, set())
@@ -94,12 +96,12 @@ def print_each_limit(view: View, limits: Sequence[AppliedLimit], quotas: Sequenc
 def _print_rows(view: View, answers: Sequence[Allowance], applied: Sequence[Object]) -> None:
     limits = [
         {
-            **gauges.limit_row(each),
-            **({"Left": "0"} if answer.closed or _is_spent(answer, each) else {}),
+            **gauges.limit_row(limit),
+            **({"Left": "0"} if answer.closed or _is_spent(answer, limit) else {}),
             **({"Bindings": ",".join(answer.bindings) or "<any>"} if len(answers) > 1 else {}),
         }
         for answer in answers
-        for each in answer.limits
+        for limit in answer.limits
     ]
     budgets = list(map(gauges.budget_row, applied_budgets(applied)))
     gauges.print_rows(view, [limits, budgets])
@@ -120,9 +122,9 @@ def _heading(answer: Allowance) -> str:
 
 def _print_quotas(view: View, answer: Allowance, budgeted: set[tuple[str, str]]) -> None:
     """Prints the limits under their quotas. `budgeted` collects the quotas whose budgets have been printed."""
-    everything = [_gauge(answer, each) for each in answer.limits]
+    everything = [_gauge(answer, limit) for limit in answer.limits]
     for quota in answer.quotas:
-        limits = [_gauge(answer, each) for each in answer.limits if each.quota is quota]
+        limits = [_gauge(answer, limit) for limit in answer.limits if limit.quota is quota]
         budgets = [] if quota_of(quota) in budgeted else applied_budgets([quota])
         budgeted.add(quota_of(quota))
         if limits or budgets:
@@ -133,16 +135,16 @@ def _print_quotas(view: View, answer: Allowance, budgeted: set[tuple[str, str]])
             gauges.print_gauges(view, list(map(gauges.budget_gauge, budgets)))
 
 
-def _gauge(answer: Allowance, each: AppliedLimit) -> Gauge:
-    gauge = gauges.limit_gauge(each)
-    if _is_spent(answer, each) and gauge.level != "over":
+def _gauge(answer: Allowance, limit: AppliedLimit) -> Gauge:
+    gauge = gauges.limit_gauge(limit)
+    if _is_spent(answer, limit) and gauge.level != "over":
         return Gauge(gauge.name, gauge.percent, "full", gauge.amounts, "budget spent")
     return gauge
 
 
-def _is_spent(answer: Allowance, each: AppliedLimit) -> bool:
-    """Reports whether a spent budget refuses growth of the metric, whatever its limit leaves."""
-    return any(budget.metric == each.metric for budget in answer.spent)
+def _is_spent(answer: Allowance, limit: AppliedLimit) -> bool:
+    """Reports whether a spent budget refuses new usage of the metric, even if its limit has headroom."""
+    return any(budget.metric == limit.metric for budget in answer.spent)
 
 
 def _sentences(
@@ -152,12 +154,16 @@ def _sentences(
     which = f" with the {_binding_words(answer)}" if name_bindings else ""
     if answer.lifetime:
         days, quota = answer.lifetime
-        found.append(f"Clusters{which} live at most {counted(days, 'day')}, under {quota}.")
+        found.append(f"Clusters{which} expire after at most {counted(days, 'day')} ({quota}).")
     if (types := answer.machine_types) is not None:
         found.append(f"Machine types{which}: {', '.join(types) or 'none'}.")
     for grant in grants_of(answer, requests):
         terms = grant["status"]["granted"]
-        end = "" if "until" in terms else ", with no end"
-        found.append(f"The request {full_name(grant)} adds {terms_words(terms)}{end}.")
-    contacts = {each.quota_name: each.quota["spec"].get("contact") for each in answer.limits}
-    return found + [f"Ask about {name}: {whom}" for name, whom in contacts.items() if whom]
+        end = "" if "until" in terms else ", with no end date"
+        found.append(
+            f"The request {full_name(grant)} adds {terms_words(terms, currency_of(*answer.quotas))}{end}."
+        )
+    contacts = {limit.quota_name: limit.quota["spec"].get("contact") for limit in answer.limits}
+    return found + [
+        f"Contact for {name}: {contact}" for name, contact in contacts.items() if contact
+    ]

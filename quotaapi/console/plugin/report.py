@@ -3,20 +3,24 @@
 import sys
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from typing import Final
 
-from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, rounded_parts
+from apis.garden.v1beta1.metric_names import COST, counts_as
 from quotaapi.console import focus
 from quotaapi.console.bill_values import Bill, BillRow
 from quotaapi.console.bills import BillQuery, later_pages, read_bill, read_quota_bills
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.csv_export import csv_text
-from quotaapi.console.names import metric_word
+from quotaapi.console.display import time_words
 from quotaapi.console.periods import DayRange
 from quotaapi.console.plugin.overview import place
+from quotaapi.console.plugin.ranking import TOTAL
 from quotaapi.console.plugin.scope import Choice, chosen_bills
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import Row, View, note
+
+_MAIN_METRICS: Final = (COST, "gpu", "cpu", "memory")
 
 
 async def read_report(
@@ -33,13 +37,13 @@ async def read_report(
         bills = await chosen_bills(session, only, query)
     if not bills:
         raise ConsoleError(
-            f"There is no bill that you may read in {place(session)}. "
+            f"You don't have access to the bill of {place(session)}. "
             "Choose a namespace with -n NAMESPACE, or a quota with --quota NAMESPACE/NAME.",
             403,
         )
     for bill in bills:
         if bill.quota and bill.namespace:
-            note(f"Warning: you may read only the share of {bill.namespace} in {bill.quota}.")
+            note(f"Warning: you may read only the spending of {bill.namespace} under {bill.quota}.")
     bills = [bill for bill in bills if bill.rows] or bills[:1]
     _print_notes(bills, period)
     return bills
@@ -57,19 +61,21 @@ def _print_notes(bills: Sequence[Bill], period: DayRange) -> None:
     first = bills[0]
     now = first.body["asOf"]
     if period.first > first.today:
-        raise ConsoleError(f"{period.name} has not begun: the server's time is {now}")
+        raise ConsoleError(f"{period.name} has not begun yet. The server's time is {now}.")
     for warning in dict.fromkeys(warning for bill in bills for warning in bill.warnings):
         note(f"Warning: {warning}")
     if not first.rows:
         note(f"Nothing was spent in {period.name} by {_subject(first)}.{_empty_bill_hint(first)}")
     elif period.last >= first.today:
-        note(f"{period.name} has not ended: this is what was spent until {now}.")
+        note(
+            f"{period.name} has not ended yet. This is the spending until {time_words(first.as_of)}."
+        )
 
 
 def _empty_bill_hint(bill: Bill) -> str:
     """Returns the next step after an empty bill.
 
-    The bill outlives namespaces and quotas, so a misspelt name gives an empty bill instead of an error.
+    The bill outlives namespaces and quotas, so a misspelled name gives an empty bill instead of an error.
     """
     if bill.quota:
         return (
@@ -133,16 +139,57 @@ def _focus_currency(of_server: str, given: str) -> str:
 
 
 def print_tables(bills: Sequence[Bill], period: DayRange, view: View) -> None:
-    """Prints a table for each bill that has rows, with the cost and the metrics that have a limit or a budget."""
+    """Prints a table for each bill that has rows."""
     for number, bill in enumerate(bill for bill in bills if bill.rows):
         if view.headers:
             view.line(("\n" if number else "") + f"Spent in {period.name} by {_subject(bill)}")
-        rows = [_cells(bill, row, row.name or "<none>") for row in bill.rows]
-        if bill.total and len(rows) > 1:
-            rows.append(_cells(bill, bill.total, "(total)"))
-        view.narrowed(rows, keep=2, remark="Correction")
+        view.narrowed(_table(bill, every_metric=view.wide), keep=2, remark="Correction")
         if bill.total is None:
             note("Several quotas can cover the same spending, so these rows have no total.")
+
+
+def _table(bill: Bill, *, every_metric: bool) -> list[Row]:
+    """Returns the rows of a bill and its total. Columns that would show only zeros are left out, unless all would."""
+    rows = list(bill.rows)
+    names = [row.name or "<none>" for row in rows]
+    if bill.total and len(rows) > 1:
+        rows.append(bill.total)
+        names.append(TOTAL)
+    amounts = {metric: _rounded(bill, metric) for metric in _metrics(bill, every_metric)}
+    metrics = [metric for metric, column in amounts.items() if any(column)] or list(amounts)[:1]
+    columns = {bill.group_noun: names}
+    for metric in metrics:
+        unit = bill.units[metric]
+        title = metric_heading(metric, unit, metrics)
+        # The key of a label may also be the heading of a metric.
+        title = f"{title} spent" if title in columns else title
+        columns[title] = [amount_text(nanos, unit) for nanos in amounts[metric][: len(rows)]]
+    columns["Correction"] = [_correction_text(row) for row in rows]
+    return [dict(zip(columns, cells, strict=True)) for cells in zip(*columns.values(), strict=True)]
+
+
+def _metrics(bill: Bill, every_metric: bool) -> list[str]:
+    """Returns the metrics to show, the most important first: cost, GPUs, CPUs, memory, and those that a quota restricts."""
+
+    def rank(metric: str) -> int:
+        places = (place for place, main in enumerate(_MAIN_METRICS) if counts_as(metric, main))
+        return next(places, len(_MAIN_METRICS))
+
+    main = [
+        metric
+        for metric in bill.units
+        if rank(metric) < len(_MAIN_METRICS) or metric in bill.restricted
+    ]
+    return sorted(bill.units if every_metric or not main else main, key=rank)
+
+
+def _rounded(bill: Bill, metric: str) -> list[int]:
+    """Returns a metric's amount in each row and then in the total, rounded to two decimals so that they add up."""
+    unit = bill.units[metric]
+    amounts = [row.shown(metric) for row in bill.rows]
+    if bill.total is None:
+        return [unit.rounded(nanos) for nanos in amounts]
+    return [*rounded_parts(amounts, unit.nanos // 100), unit.rounded(bill.total.shown(metric))]
 
 
 def _subject(bill: Bill) -> str:
@@ -151,25 +198,26 @@ def _subject(bill: Bill) -> str:
     return f"the namespaces of {bill.quota}" if bill.quota else "all namespaces"
 
 
-def _cells(bill: Bill, row: BillRow, name: str) -> Row:
-    cells = {bill.group_noun: name}
-    for metric, unit in bill.main_units.items():
-        title = metric_heading(metric, unit)
-        # The key of a label may also be the name of a metric.
-        cells[f"{title} spent" if title in cells else title] = amount_text(row.shown(metric), unit)
-    cells["Correction"] = ""
-    if correction := row.correction:
-        where = "" if correction.namespace == row.name else f" in {correction.namespace}"
-        author = correction.created_by
-        cells["Correction"] = f"{correction.day}{where}, by {author}: {correction.reason}"
-    return cells
+def _correction_text(row: BillRow) -> str:
+    if (correction := row.correction) is None:
+        return ""
+    where = "" if correction.namespace == row.name else f" in {correction.namespace}"
+    return (
+        f"Correction for {correction.day}{where}, by {correction.created_by}: {correction.reason}"
+    )
 
 
-def metric_heading(metric: str, unit: PlainUnit) -> str:
-    """Returns the heading of a column of spending, such as `cost EUR` or `pod hours`."""
-    word = metric_word(metric)
-    word = word.removesuffix("s") if word.isalpha() else word
-    return f"{word} {unit.name_over_time}".strip()
+def metric_heading(metric: str, unit: PlainUnit, among: Sequence[str] = ()) -> str:
+    """Returns the heading of a column of spending, such as `cost EUR` or `GPU hours`. It differs from those of the metrics `among`."""
+    if unit.is_money:
+        return f"{metric} {unit.currency}".strip()
+    # The machines of Shoots and the requests of pods have the same nouns.
+    if metric in _MAIN_METRICS and any(
+        other != metric and counts_as(other, metric) for other in among
+    ):
+        return f"machine {metric_noun(metric, before=unit.name_over_time)}"
+    others = [other for other in among if other not in _MAIN_METRICS]
+    return metric_noun(metric, others, before=unit.name_over_time)
 
 
 def amount_text(nanos: int, unit: PlainUnit) -> str:

@@ -2,20 +2,26 @@
 
 from collections.abc import Sequence
 
+from apis.garden.v1beta1.appliedquota import currency_of
+from apis.garden.v1beta1.budget import limited_metrics
+from apis.garden.v1beta1.metric_names import COST
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
+from quotaapi.console import reader
 from quotaapi.console.display import terms_words
 from quotaapi.console.names import full_name, quota_name_of
+from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import Row, View
 
 
-def request_row(request: Object) -> Row:
+def request_row(request: Object, currency: str) -> Row:
+    """Returns the fields of a request by their headings."""
     return {
         "Request": full_name(request),
         "Quota": quota_name_of(request),
-        "Requested": terms_words(request["spec"]),
+        "Requested": terms_words(request["spec"], currency),
         "Phase": request["status"]["phase"],
-        "Granted": terms_words(request["status"].get("granted", {})),
+        "Granted": terms_words(request["status"].get("granted", {}), currency),
         "Decided by": text_at(request, "status", "decidedBy"),
         "Requested by": text_at(request, "status", "requestedBy"),
         "Reason": request["spec"]["reason"],
@@ -23,9 +29,9 @@ def request_row(request: Object) -> Row:
     }
 
 
-def print_requests(view: View, requests: Sequence[Object]) -> None:
-    """Prints a paragraph for each request, or a row in a pipe."""
-    rows = list(map(request_row, requests))
+def print_requests(view: View, requests: Sequence[Object], currency: str) -> None:
+    """Prints one block per request on a terminal, and a table otherwise."""
+    rows = [request_row(request, currency) for request in requests]
     if not view.is_terminal:
         view.columns(rows)
         return
@@ -35,7 +41,15 @@ def print_requests(view: View, requests: Sequence[Object]) -> None:
         view.fields(list(row.items()))
 
 
-def outcome(request: Object) -> str:
+async def currency_for(session: Session, requests: Sequence[Object]) -> str:
+    """Returns the server's currency if any of the requests is about money, and otherwise an empty string."""
+    for request in requests:
+        if COST in limited_metrics(request["spec"]):
+            return currency_of(*(await reader.quotas_for_decision(session, request)).applied)
+    return ""
+
+
+def outcome(request: Object, currency: str) -> str:
     """Describes a decision, such as `denied` or `granted: gpu: 2, +14d, until 2027-03-31`."""
-    granted = terms_words(request["status"].get("granted", {}))
+    granted = terms_words(request["status"].get("granted", {}), currency)
     return ": ".join(filter(None, (request["status"]["phase"].lower(), granted)))

@@ -1,11 +1,13 @@
 """Creates, lists and decides requests, for `kubectl quota request`, `requests`, `approve` and `deny`."""
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.budget import budget_metrics
+from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric
 from apis.garden.v1beta1.quotadecision import DENY, GRANT
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
@@ -15,13 +17,14 @@ from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import NAME_RULE, ConsoleError, if_allowed, new_object
-from quotaapi.console.limits import is_requestable
+from quotaapi.console.limits import applied_budgets, applied_limits, is_requestable
 from quotaapi.console.names import canonical, full_name, metric_word, quota_name_of
 from quotaapi.console.plugin.confirmation import confirm
 from quotaapi.console.plugin.scope import warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import note
 from quotaapi.console.plugin.words import at_most, suggestion
+from quotaapi.console.reader import QuotaKey
 from quotaapi.console.usage_reports import read_report, usage_path
 from quotaapi.kube.errors import Forbidden, NotFound
 
@@ -45,8 +48,16 @@ class Terms:
         }
         return {name: value for name, value in fields.items() if value}
 
+    def can_raise(self, spec: Object) -> bool:
+        """Reports whether a quota's spec has every limit and budget that these terms name."""
+        return (
+            self.metrics.keys() <= set(map(canonical, dict_at(spec, "metrics")))
+            and self.budget.keys() <= set(map(canonical, budget_metrics(spec)))
+            and (not self.days or "clusterLifetimeDays" in spec)
+        )
+
     def granted(self, spec: Object) -> Object:
-        """Returns the fields of a decision that grants these terms, and all else as the request's spec asks.
+        """Returns the fields of a decision that grants these terms, and everything else as it was requested.
 
         An amount of 0 grants nothing of its metric. Raises KubeError for a metric that is not requested.
         """
@@ -55,7 +66,7 @@ class Terms:
             fields["metrics"] = _replaced(dict_at(spec, "metrics"), self.metrics, "more")
         if self.budget:
             fields["budget"] = {
-                "metrics": _replaced(budget_metrics(spec), self.budget, "budget of")
+                "metrics": _replaced(budget_metrics(spec), self.budget, "a larger budget for")
             }
         if self.days is not None:
             fields["additionalLifetimeDays"] = self.days
@@ -65,10 +76,10 @@ class Terms:
         return fields
 
 
-def check_names(quota: tuple[str, str], terms: Terms, applied: Sequence[Object] | None) -> None:
-    """Raises KubeError with the nearest name if a request names a quota or metric that the project lacks.
+def check_names(quota: QuotaKey, terms: Terms, applied: Sequence[Object] | None) -> None:
+    """Raises ConsoleError, with a suggestion, if a request names a quota or a metric that doesn't apply to the namespace.
 
-    `applied` is None if the project's AppliedQuotas may not be read. Only unknown metrics are found then.
+    `applied` is None if the user may not read the namespace's AppliedQuotas. Only unknown metrics are found then.
     Warns if the request raises the limit of a metric and not its budget, since the two are easily confused.
     """
     if applied is None:
@@ -79,15 +90,15 @@ def check_names(quota: tuple[str, str], terms: Terms, applied: Sequence[Object] 
                 )
         return
     name = "/".join(quota)
-    by_name = {quota_name_of(each): each for each in applied}
+    by_name = {quota_name_of(candidate): candidate for candidate in applied}
     if name not in by_name:
-        hint = suggestion(name, by_name) or " Choose the project with -n NAMESPACE."
+        hint = suggestion(name, by_name) or " Choose your namespace with -n NAMESPACE."
         raise ConsoleError(f"The quota {name} does not apply to this namespace.{hint}")
     spec = by_name[name]["spec"]
     if not is_requestable(by_name[name]):
         raise ConsoleError(
-            f"{name} is the total of an account, so no request can raise it. "
-            f"Ask {spec.get('contact') or 'its sponsor'} for a higher limit."
+            f"{name} limits a whole cloud account, so a request can't raise it. "
+            f"Ask {spec.get('contact') or 'its owner'} for a higher limit."
         )
     limits = dict_at(spec, "metrics")
     budgets = budget_metrics(spec)
@@ -96,22 +107,69 @@ def check_names(quota: tuple[str, str], terms: Terms, applied: Sequence[Object] 
             hint = f"To spend more, use --budget {metric_word(metric)}={terms.metrics[metric]}."
             if metric not in map(canonical, limits):
                 raise ConsoleError(f"{name} has only a budget for {metric_word(metric)}. {hint}")
-            note(f"Warning: --metric raises what may exist at once, not the budget. {hint}")
+            note(f"Warning: --metric raises the limit, not the budget. {hint}")
     _require(terms.metrics, limits, f"{name} does not limit")
     _require(terms.budget, budgets, f"{name} has no budget for")
 
 
+def default_quota(terms: Terms, applied: Sequence[Object] | None) -> QuotaKey:
+    """Returns the quota that a request is for if the user names none, given the namespace's AppliedQuotas.
+
+    Of several quotas that could grant the terms, it is the one with the least headroom, because raising any other
+    would not help. Raises ConsoleError if that is not the same quota for all the terms.
+    """
+    if applied is None:
+        raise ConsoleError(
+            "You can't list this namespace's quotas, so name one with --quota NAMESPACE/NAME."
+        )
+    if not applied:
+        raise ConsoleError(
+            "No quota applies to this namespace. Choose your namespace with -n NAMESPACE."
+        )
+    requestable = [quota for quota in applied if is_requestable(quota)] or applied
+    candidates = [quota for quota in requestable if terms.can_raise(quota["spec"])] or requestable
+    tightest = _tightest(terms, candidates)
+    if len(tightest) == 1:
+        return tightest.pop()
+    if len(candidates) > 1:
+        choices = " or ".join(f"--quota {name}" for name in sorted(map(quota_name_of, candidates)))
+        raise ConsoleError(f"Several quotas apply to this namespace. Choose one with {choices}.")
+    return quota_of(candidates[0])
+
+
+def _tightest(terms: Terms, quotas: Sequence[Object]) -> set[QuotaKey]:
+    """Returns the quotas that have the least headroom for any of the requested limits and budgets."""
+    headroom = defaultdict[tuple[str, str], dict[QuotaKey, int]](dict)
+    for limit in applied_limits(quotas):
+        if limit.metric in terms.metrics:
+            headroom["limit", limit.metric][quota_of(limit.quota)] = limit.left_nanos
+    for budget in applied_budgets(quotas):
+        if budget.metric in terms.budget:
+            headroom["budget", budget.metric][quota_of(budget.quota)] = (
+                budget.use.hard - budget.use.spent
+            )
+    return {
+        key
+        for by_quota in headroom.values()
+        for key, nanos in by_quota.items()
+        if nanos == min(by_quota.values())
+    }
+
+
 async def ask(
-    session: Session, name: str, quota: tuple[str, str], terms: Terms, reason: str
+    session: Session, name: str, quota: QuotaKey | None, terms: Terms, reason: str
 ) -> Object:
+    """Creates a QuotaRequest. Without a `quota`, it chooses one with `default_quota`. Raises KubeError."""
     # Other commands suggest this one with these placeholders.
     if name == "NAME":
         raise ConsoleError("Replace NAME with a name such as more-cpu, and TEXT with your reason.")
     if dns1123_subdomain(name):
         raise ConsoleError(f'The name "{name}" {NAME_RULE}.')
     if terms.until and terms.until <= session.clock():
-        raise ConsoleError("The time of --until has passed, so the request would expire at once.")
-    check_names(quota, terms, await if_allowed(session.list("appliedquotas")))
+        raise ConsoleError("--until is in the past, so the request would expire immediately.")
+    applied = await if_allowed(session.list("appliedquotas"))
+    quota = quota or default_quota(terms, applied)
+    check_names(quota, terms, applied)
     spec = {"quotaRef": {"namespace": quota[0], "name": quota[1]}, "reason": reason}
     request = new_object("QuotaRequest", name=name, spec=spec | terms.asked())
     return await session.create("quotarequests", request)
@@ -127,12 +185,15 @@ async def read_requests(
     own = await if_allowed(session.list("quotarequests")) if here else None
     if own is None and quotas is None:
         return None
-    sponsored = await reader.requests_for(session, quotas or ())
-    if sponsored is None:
+    for_quotas = await reader.requests_for(session, quotas or ())
+    if for_quotas is None:
         warn_of_unread(quotas or (), ())
     kind = new_object("QuotaRequest")
-    found = {full_name(each): kind | each for each in (*(sponsored or ()), *(own or ()))}
-    return sorted(found.values(), key=lambda it: (it["status"]["phase"] != PENDING, full_name(it)))
+    found = {full_name(request): kind | request for request in (*(for_quotas or ()), *(own or ()))}
+    return sorted(
+        found.values(),
+        key=lambda request: (request["status"]["phase"] != PENDING, full_name(request)),
+    )
 
 
 async def approve(
@@ -143,11 +204,11 @@ async def approve(
     uid: str,
     message: str,
     yes: bool,
-    quota: tuple[str, str] | None = None,
+    quota: QuotaKey | None = None,
 ) -> Object:
     """Shows a request and grants it. Raises KubeError, also if `uid` is given and is not the request's.
 
-    A project can replace its request with a larger one of the same name at any time. A request's spec is
+    A team can replace its request with a larger one of the same name at any time. A request's spec is
     immutable, so the decision carries the uid of the one that was shown.
     """
     request = await _find(session, name, quota)
@@ -163,6 +224,7 @@ async def approve(
 
 
 async def deny(session: Session, name: str, *, uid: str, message: str) -> Object:
+    """Denies a request, which also revokes its grant. Raises KubeError."""
     try:
         return await session.decide(name, _decision(DENY, uid, message))
     except NotFound as error:
@@ -171,16 +233,18 @@ async def deny(session: Session, name: str, *, uid: str, message: str) -> Object
         raise
 
 
-async def _find(session: Session, name: str, quota: tuple[str, str] | None) -> Object | None:
+async def _find(session: Session, name: str, quota: QuotaKey | None) -> Object | None:
     """Reads a request: from the usage report of `quota`, if that is given. Raises KubeError."""
     if quota is not None:
         asked = {"include": "requests", "project": session.namespace}
         report = await read_report(session.read, usage_path(*quota), asked)
-        return next((it for it in report["requests"] if it["metadata"]["name"] == name), None)
+        return next((item for item in report["requests"] if item["metadata"]["name"] == name), None)
     try:
         return await session.find("quotarequests", name)
     except Forbidden:
-        note("If the request is for one of your quotas, name that with --quota NAMESPACE/NAME.")
+        note(
+            "If the request is for one of your quotas, name that quota with --quota NAMESPACE/NAME."
+        )
         raise
 
 
@@ -192,7 +256,7 @@ def _decision(verdict: str, uid: str, message: str) -> Object:
 def _missing(session: Session, name: str) -> ConsoleError:
     return ConsoleError(
         f"There is no request {session.namespace}/{name}. "
-        "Give its NAMESPACE/NAME as `kubectl quota requests` prints it."
+        "Use the NAMESPACE/NAME that `kubectl quota requests` prints."
     )
 
 

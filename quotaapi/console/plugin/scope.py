@@ -1,4 +1,4 @@
-"""Reads what a command is about, and tells the user what their rights leave out."""
+"""Reads the quotas, bills and objects that a command's flags select, and warns about those that the user may not read."""
 
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import replace
@@ -17,7 +17,7 @@ from quotaapi.console.object_reader import ObjectQuery, charged
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import note
 from quotaapi.console.plugin.words import suggestion
-from quotaapi.console.reader import QuotaKey, from_report
+from quotaapi.console.reader import QuotaKey, quota_in_report
 from quotaapi.kube.errors import Forbidden
 
 ALL_OBJECTS: Final = (
@@ -31,6 +31,7 @@ Choice = QuotaKey | LabelSelector | None
 
 
 def choice_words(only: QuotaKey | LabelSelector) -> str:
+    """Describes the chosen quotas, for use in a sentence."""
     return "/".join(only) if isinstance(only, tuple) else f"a quota with the labels {only}"
 
 
@@ -38,21 +39,21 @@ async def chosen_quotas(session: Session, only: Choice = None) -> list[Object] |
     """Returns the Quotas in the session's namespace, or `only` the chosen ones.
 
     Returns None if there is no choice and the user may not list them. Raises KubeError if the chosen ones cannot be
-    read; of a single one, its usage suffices.
+    read. For a single quota, the right to read its usage is enough.
     """
     if only is None:
         return await if_allowed(session.list("quotas"))
     if isinstance(only, LabelSelector):
         return [
-            it
-            for it in await session.list("quotas")
-            if only.matches(dict_at(it, "metadata", "labels"))
+            quota
+            for quota in await session.list("quotas")
+            if only.matches(dict_at(quota, "metadata", "labels"))
         ]
     home = session.within(only[0])
     try:
         found = await home.find("quotas", only[1])
     except Forbidden:
-        if (found := await from_report(session, only)) is None:
+        if (found := await quota_in_report(session, only)) is None:
             raise
     if found:
         return [found]
@@ -79,10 +80,12 @@ async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list
 
 
 def warn_of_unread(quotas: Iterable[Object], read: Container[QuotaKey]) -> None:
-    """Names the quotas whose usage is not among what was `read`."""
+    """Warns about each of the quotas that is not in `read`, because the user may not read its usage."""
     for quota in quotas:
         if key_of(quota) not in read:
-            note(f"Warning: you may not see who uses {full_name(quota)}; that needs quotas/usage.")
+            note(
+                f"Warning: the usage of {full_name(quota)} is hidden, because you can't get quotas/usage."
+            )
 
 
 async def charged_here(session: Session) -> Sequence[ChargedObject] | None:
@@ -91,5 +94,5 @@ async def charged_here(session: Session) -> Sequence[ChargedObject] | None:
     if len(found.unlisted) == len(ALL_OBJECTS) and not found.objects:
         return None
     for noun in found.unlisted:
-        note(f"Warning: some {noun} may be left out, because you may not list them.")
+        note(f"Warning: some {noun} may be missing, because you aren't allowed to list them.")
     return found.objects

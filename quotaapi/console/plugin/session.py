@@ -41,7 +41,7 @@ class Session:
         return not self.namespace
 
     async def fetch(self, read: Read) -> Listing:
-        """Sends a read. Unlike the page, the plugin reads any number of reports."""
+        """Sends a read. Unlike the web UI, the plugin reads any number of reports."""
         return await (replace(read, most=None) if isinstance(read, ReportsRead) else read).send()
 
     async def items(self, plural: str, namespace: str = "", selector: str = "") -> Items:
@@ -49,7 +49,7 @@ class Session:
         # The items of a list have no apiVersion and kind of their own.
         kind = {"apiVersion": resource.api_version, "kind": resource.kind}
         return [
-            kind | it for it in (await ListRead(self, plural, namespace, selector).send()).items
+            kind | item for item in (await ListRead(self, plural, namespace, selector).send()).items
         ]
 
     async def list(self, plural: str) -> Items:
@@ -106,7 +106,7 @@ class Session:
         return await call(self.client, method, path, body, **options)
 
     async def read_if_possible(self, path: str) -> Object | None:
-        """Returns what is at any path of the server, or None if it does not exist or may not be read."""
+        """Returns the object at any path of the server, or None if it does not exist or may not be read."""
         return await if_readable(self.request("GET", path))
 
     def _approval(self, name: str) -> str:

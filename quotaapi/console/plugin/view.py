@@ -1,7 +1,8 @@
-"""Prints the plugin's output: wrapped and coloured on a terminal, plain columns in a pipe."""
+"""Prints the plugin's output: wrapped and colored on a terminal, plain columns in a pipe."""
 
 import textwrap
 from collections.abc import Mapping, Sequence
+from itertools import zip_longest
 from typing import Final
 
 from rich.console import Console
@@ -24,7 +25,7 @@ def note(text: str) -> None:
 class View:
     """Prints lines and tables. Names are never cut or split, so that they can be copied.
 
-    A `wide` view prints for a terminal what it would print into a pipe.
+    A `wide` view prints plain tables with all their columns, even on a terminal.
     """
 
     def __init__(
@@ -60,36 +61,48 @@ class View:
             if text:
                 self.line(f"{name:{width}}{_cell(text)}", hanging=width)
 
-    def columns(self, rows: Sequence[Row]) -> None:
-        """Prints rows as kubectl does, however wide they are."""
-        lines = _lines(rows)[0 if self.headers else 1 :] if rows else []
-        widths = _widths(lines)
-        for cells in lines:
+    def remark(self, text: str) -> None:
+        """Prints a sentence about the table above. With `--no-headers` it goes to standard error, away from scripts."""
+        if self.headers:
+            self.line(text, hanging=2)
+        else:
+            note(text)
+
+    def columns(self, rows: Sequence[Row], *, below: Sequence[str] = ()) -> None:
+        """Prints a table as kubectl does, however wide it is. `below` may have a line to print under each row."""
+        lines = _lines(rows) if rows else []
+        skipped = 0 if self.headers else 1
+        widths = _widths(lines[skipped:])
+        for cells, extra in list(zip_longest(lines, ["", *below] if rows else []))[skipped:]:
             self.styled(Text((" " * GAP).join(map(str.ljust, cells, widths)).rstrip()))
+            if extra:
+                self.line(f"  {_cell(extra)}", hanging=2, style="dim")
 
     def narrowed(
         self, rows: Sequence[Row], *, keep: int, ranked: Sequence[str] = (), remark: str = ""
     ) -> None:
-        """Prints the first `keep` columns, and as many more as fit on a terminal. A note counts the others.
+        """Prints the first `keep` columns, and as many more as fit on a terminal. A note counts the hidden ones.
 
-        `ranked` names the columns from the most important to the least, if that is not their order.
-        `remark` names a last column of free text. It is printed even if it does not fit, unless it is empty.
+        `ranked` lists the columns from the most important to the least, if that is not their order.
+        `remark` names a last column of free text. On a terminal, that text is printed below its row instead.
         """
         widths = dict(zip(rows[0], _widths(_lines(rows)), strict=True))
         widths.pop(remark, None)
         shown = set(list(widths)[:keep])
         for name in ranked or widths:
-            needed = sum(widths[each] + GAP for each in {*shown, name}) - GAP
+            needed = sum(widths[column] + GAP for column in {*shown, name}) - GAP
             if needed <= self.width or not self.is_terminal:
                 shown.add(name)
         hidden = len(widths) - len(shown)
-        if any(row.get(remark) for row in rows):
+        remarks = [row.get(remark, "") for row in rows]
+        if any(remarks) and not self.is_terminal:
             shown.add(remark)
-        self.columns([{name: row[name] for name in row if name in shown} for row in rows])
+        self.columns(
+            [{name: row[name] for name in row if name in shown} for row in rows],
+            below=remarks if self.is_terminal else (),
+        )
         if hidden:
-            note(
-                f"{hidden} more column{'s do' if hidden > 1 else ' does'} not fit; -o wide shows all."
-            )
+            note(f"Use -o wide to see {hidden} more column{'s' if hidden > 1 else ''}.")
 
 
 def _lines(rows: Sequence[Row]) -> list[list[str]]:

@@ -1,4 +1,4 @@
-"""The plugin's words for counts and times, its parser of times, and its hints at misspellings."""
+"""Formats counts and times, parses times, and suggests corrections for misspelled names."""
 
 import re
 from collections.abc import Iterable
@@ -13,19 +13,20 @@ _AS_PRINTED: Final = re.compile(r"([0-9-]{10})(?:[ T]([0-9]{2}:[0-9]{2})(?: UTC)
 
 
 def counted(number: int, noun: str) -> str:
+    """Returns a number followed by a noun, in the plural if needed."""
     return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
 def nearest(word: str, names: Iterable[str]) -> str:
     """Returns the name that the word is probably a misspelling of, or "" if there is none."""
     known = sorted(names)
-    # `licenses` is far from `example.com/licenses` by letters, but surely means it.
+    # `licenses` is not spelled like `example.com/licenses`, but it surely means that.
     ends = [name for name in known if name.endswith((f"/{word}", f".{word}"))]
     return next(iter(ends or get_close_matches(word.lower(), known, n=1)), "")
 
 
 def suggestion(word: str, names: Iterable[str]) -> str:
-    """Returns a sentence with the nearest name or else with all names, after a space. Without names it is empty."""
+    """Returns a sentence to append to an error, which suggests the nearest name or else lists all of them."""
     known = sorted(set(names))
     if found := nearest(word, known):
         return f" Did you mean {found}?"
@@ -40,7 +41,7 @@ def parse_time(text: str) -> datetime:
 
 
 def at_most(wanted: datetime, latest: datetime | None) -> datetime:
-    """Returns `latest` if only a date is wanted and that is its day, so that the last permitted day can be named."""
+    """Returns `wanted`, or `latest` if `wanted` is the end of the same day. That lets a user name the last allowed day."""
     if latest and is_end_of_day(wanted) and timedelta() < wanted - latest < timedelta(days=1):
         return latest
     return wanted

@@ -20,7 +20,7 @@ from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
 from storage.interface import Reader
 
-_MACHINE_METRICS: Final = ("cpu", "memory", "gpu")
+MACHINE_METRICS: Final = ("cpu", "memory", "gpu")
 
 
 async def requests_inside_shoots(
@@ -30,7 +30,7 @@ async def requests_inside_shoots(
     namespaces = {
         account.partition("/")[0]
         for account, charge in charges.items()
-        if SHOOT.plural in charge and _requests(charge)
+        if SHOOT.plural in charge and hardware_requests(charge)
     }
     found: dict[str, Usage] = {}
     for namespace in namespaces:
@@ -48,17 +48,17 @@ async def _requests_in(reader: Reader, shoot: Object) -> Usage:
     async for claims in in_parts(reader.by_index(QUOTA_CLAIM.plural, OWNER_INDEX, str(owner))):
         for claim in claims:
             charge = claim.header.charge or {}
-            add(total, decode({name: charge[name] for name in _requests(charge)}))
+            add(total, decode({name: charge[name] for name in hardware_requests(charge)}))
     return total
 
 
-def _requests(names: Iterable[str]) -> Collection[str]:
+def hardware_requests(names: Iterable[str]) -> Collection[str]:
     """Returns the entries of a stored charge that are a pod's request for a part of a machine."""
     return [
         name
         for name in names
-        if (metric := name.lstrip("+-")) not in _MACHINE_METRICS
-        and any(counts_as(metric, measure) for measure in _MACHINE_METRICS)
+        if (metric := name.lstrip("+-")) not in MACHINE_METRICS
+        and any(counts_as(metric, measure) for measure in MACHINE_METRICS)
     ]
 
 

@@ -4,6 +4,9 @@ Every sum keeps the running and the pending amounts apart, in the same way as a 
 Groups are ranked by their running amounts, so a workload that has never started cannot look like a large spender.
 A client that asks for only the first groups also gets the sum of the others and the total, so that it never has to add
 up anything itself.
+
+If the pods inside a Shoot are among the objects, the groups show their requests instead of the CPUs, memory and GPUs of
+the Shoot's machines, so that the total counts that hardware once. The Shoot keeps its cost.
 """
 
 from collections import defaultdict
@@ -24,9 +27,12 @@ from admission.quota.usage import (
 from apis.garden.v1beta1.bill import GROUPS, GROUPS_REMAINDER, GROUPS_TOTAL
 from apis.garden.v1beta1.metric_names import measured
 from apis.garden.v1beta1.quotaclaim import PENDING, RUNNING
+from apis.garden.v1beta1.register import SHOOT
 from apis.meta.storage.record import Record
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
+from quotaapi.quotaserver.computed.inside_shoots import MACHINE_METRICS, hardware_requests
 from quotaapi.quotaserver.computed.usage_query import Position
 
 _RANK_DIGITS: Final = 48
@@ -104,13 +110,26 @@ async def ranked_groups(
 ) -> RankedGroups:
     """Adds up the records for which `item_of` returns a report item. Other tasks can run in between."""
     sums = defaultdict[str, _Sum](_Sum)
+    shoots: list[tuple[str, str, _Sum]] = []
+    shoots_with_pods: set[str] = set()
     async for some in in_parts(records):
         for record in some:
-            if item := item_of(record):
-                state = item.get("state", RUNNING)
-                charge = decode(record.header.charge)
-                single = _Sum(1, int(state == RUNNING), int(state == PENDING), charge)
-                sums[group_of(item, group_by)].add(single)
+            if not (item := item_of(record)):
+                continue
+            state = item.get("state", RUNNING)
+            charge = decode(record.header.charge)
+            single = _Sum(1, int(state == RUNNING), int(state == PENDING), charge)
+            if item["kind"] == SHOOT.kind:
+                shoots.append((item["metadata"]["uid"], group_of(item, group_by), single))
+                continue
+            sums[group_of(item, group_by)].add(single)
+            if "shootRef" in item and hardware_requests(charge):
+                shoots_with_pods.add(text_at(item, "shootRef", "uid"))
+    for uid, name, single in shoots:
+        if uid in shoots_with_pods:
+            for metric in MACHINE_METRICS:
+                single.charge.pop(metric, None)
+        sums[name].add(single)
     return RankedGroups(sums, sort_by)
 
 

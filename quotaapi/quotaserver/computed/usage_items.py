@@ -3,6 +3,8 @@
 A sponsor reads them without any right in the projects. So each item names the fields that it reveals.
 """
 
+from admission.quota.applied_quotas import applied_spec
+from apis.garden.v1beta1.common import enforced_condition
 from apis.garden.v1beta1.usagereport import revealed
 from apis.meta.storage.record import Record
 from apis.meta.values import Object
@@ -14,3 +16,14 @@ def request_item(record: Record) -> Object:
 
 def binding_item(record: Record) -> Object:
     return revealed(record.object(), "kind", "secretRef", "quotas")
+
+
+def quota_item(record: Record) -> Object:
+    """Returns a Quota with only those fields of its spec and status that an AppliedQuota also has."""
+    quota = record.object()
+    spec = {name: value for name, value in applied_spec(quota).items() if name != "quotaRef"}
+    stored = quota.get("status", {})
+    status = {name: stored[name] for name in ("hard", "used", "budget") if name in stored}
+    if enforced := enforced_condition(quota):
+        status["conditions"] = [enforced]
+    return revealed(quota) | {"spec": spec, "status": status}

@@ -32,7 +32,15 @@ from apis.garden.v1beta1.bill import GROUPS
 from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.register import APPLIED_QUOTA, BY_PLURAL, QUOTA, QUOTA_REQUEST, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.garden.v1beta1.usagereport import BILL, DESCENDANTS, KIND, LISTS, REFUSALS
+from apis.garden.v1beta1.usagereport import (
+    APPLIED_QUOTAS,
+    BILL,
+    DESCENDANTS,
+    KIND,
+    LISTS,
+    OWN_QUOTA,
+    REFUSALS,
+)
 from apis.meta import errors
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
@@ -166,6 +174,7 @@ class UsageReporter:
         sources: Mapping[str, Callable[[_Users, UsageQuery, Position], Items]] = {
             GROUPS: lambda _users, _query, after: _listed(groups, after),
             "projects": self._projects,
+            APPLIED_QUOTAS: self._applied_quotas,
             "requests": self._requests,
             "bindings": self._bindings,
             DESCENDANTS: self._descendants,
@@ -176,6 +185,8 @@ class UsageReporter:
         is_first_page = query.start == LISTS[0] and not query.after
         if is_first_page and DESCENDANTS in lists and users.quota.scope is Scope.SHARED:
             report |= self._sums(users.record, query)
+        if is_first_page and OWN_QUOTA in query.include:
+            report[OWN_QUOTA] = usage_items.quota_item(users.record)
         following = await _fill(
             lists, lambda name, after: sources[name](users, query, after), query
         )
@@ -214,6 +225,15 @@ class UsageReporter:
                 yield (name,), item
             if number % _PROJECTS_PER_STEP == 0:
                 await asyncio.sleep(0)
+
+    async def _applied_quotas(self, users: _Users, query: UsageQuery, after: Position) -> Items:
+        quota = users.record.object()
+        spec = with_currency({"spec": applied_spec(quota)}, self._dependencies.currency)
+        name = usage_name(users.quota.namespace, users.quota.name)
+        async with aclosing(self._projects(users, query, after)) as items:
+            async for position, item in items:
+                metadata = {"namespace": item["name"], "name": name}
+                yield position, {"metadata": metadata, **spec, "status": item["applied"]}
 
     def _project(self, users: _Users, name: str) -> Iterator[Object]:
         """Yields the item of a project, unless the quota has just stopped applying to it."""

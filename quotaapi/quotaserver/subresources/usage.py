@@ -13,11 +13,13 @@ from aiohttp import web
 
 from apis.garden.v1beta1.bill import GROUPS
 from apis.garden.v1beta1.usagereport import (
+    APPLIED_QUOTAS,
     BILL,
     DEFAULT_LIMIT,
     LISTS,
     MAX_LIMIT,
     OBJECT_FIELDS,
+    OWN_QUOTA,
     PARAMETERS,
     REFUSALS,
     is_grouping,
@@ -46,7 +48,7 @@ from quotaapi.quotaserver.computed.usage_query import UsageQuery
 from quotaapi.quotaserver.computed.usage_reporter import UsageReporter
 
 _MAX_SELECTOR: Final = 1024
-_PARTS: Final = (*LISTS, BILL)
+_PARTS: Final = (*LISTS, OWN_QUOTA, BILL)
 
 
 async def quota_usage(
@@ -93,7 +95,7 @@ def usage_query(given: Query, now: datetime) -> UsageQuery:
         whole = usage_query({"project": given.get("project", [])}, now)
         return replace(whole, include=(), refusals=refusal_query(given, now, token))
     start, *after = (token or LISTS[0]).split("/")
-    if start not in _PARTS:
+    if start not in (*LISTS, BILL):
         raise invalid("continue", token, "the token from the previous page")
     if (limit := query.integer(given, "limit") or DEFAULT_LIMIT) < 0:
         raise invalid("limit", str(limit), "positive")
@@ -141,7 +143,7 @@ def _fields(text: str) -> FieldSelector:
 
 
 def _parts(text: str) -> set[str]:
-    parts = set(text.split(",") if text else LISTS)
+    parts = set(text.split(",")) if text else set(LISTS) - {APPLIED_QUOTAS}
     if unknown := parts.difference(_PARTS):
         raise invalid("include", min(unknown), f"one of {', '.join(_PARTS)}, or {REFUSALS} alone")
     return parts

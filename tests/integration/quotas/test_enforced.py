@@ -179,7 +179,7 @@ async def test_each_namespace_learns_only_whether_it_is_left_out_itself(
     )
     for path in (QUOTA, "namespaces/red/appliedquotas"):
         (row,) = (await api.request("GET", path, headers=TABLE)).body["rows"]
-        assert "False (NamespacesNotMetered)" in row["cells"]
+        assert {"False", "NamespacesNotMetered"} <= set(row["cells"])
 
     selector = {"spec": {"namespaceSelector": METERED}}
     changed = await api.request("PATCH", QUOTA, selector, headers=MERGE)

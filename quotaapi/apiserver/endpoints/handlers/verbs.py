@@ -40,26 +40,28 @@ class Api:
 Verb = Callable[[Api, Rest, Exchange], Awaitable[web.StreamResponse]]
 
 
-async def get(_api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
+async def get(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
     info = exchange.info
     representation = accepted(exchange.header("Accept"))
     version = query.get_options(info.query)
     record = await rest.get(info.namespace, info.name, resource_version=version)
-    return await transform.record_response(exchange, rest.resource, record, representation)
+    resource = api.group.for_tables(rest.resource)
+    return await transform.record_response(exchange, resource, record, representation)
 
 
-async def list_(_api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
+async def list_(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
     info = exchange.info
     representation = accepted(exchange.header("Accept"))
     transform.check_shape(representation, is_list=True)
     asked = replace(list_query(rest.resource, info.query), user=exchange.user)
     found = await rest.list(info.namespace, asked)
-    return await transform.list_response(exchange, rest.resource, found, representation)
+    resource = api.group.for_tables(rest.resource)
+    return await transform.list_response(exchange, resource, found, representation)
 
 
 async def watch(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
     with api.watches.counted():
-        return await serve_watch(api.watches, rest, exchange)
+        return await serve_watch(api.watches, rest, api.group.for_tables(rest.resource), exchange)
 
 
 async def create(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:

@@ -58,9 +58,11 @@ _MAX_DECODED_BYTES: Final = 128 * 1024
 """If more than this has to be decoded for one write, a thread does it."""
 
 
-async def serve_watch(watches: OpenWatches, rest: Rest, exchange: Exchange) -> web.StreamResponse:
+async def serve_watch(
+    watches: OpenWatches, rest: Rest, resource: Resource, exchange: Exchange
+) -> web.StreamResponse:
+    """Streams the events of `rest` to the client. `resource` has the columns for a Table."""
     info = exchange.info
-    resource = rest.resource
     representation = streamed(exchange.header("Accept"))
     transform.check_shape(representation, is_list=False)
     wanted = watch_query(resource, info.query)

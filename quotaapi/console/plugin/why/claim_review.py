@@ -13,7 +13,7 @@ async def review_claim(session: Session, claim: Object) -> Object:
     """Returns the verdict in the fields of a QuotaReview's status: `allowed`, `reason` and `causes`.
 
     If a claim of that name exists, the change of its spec is reviewed. Raises KubeError if the claim is
-    refused for another reason than a limit.
+    refused for a reason other than a quota.
     """
     name = text_at(claim, "metadata", "name")
     stored = await session.find("quotaclaims", name) if name else None

@@ -1,10 +1,10 @@
-"""Finds out whether an object of the cluster fits, by writing it as a dry run, which the meter judges.
+"""Checks whether an object of the cluster fits, by sending it as a server-side dry run.
 
-A workload costs what its pods cost, and a dry run creates none. So one pod, and one of each volume
-claim, is a dry run of its own. That shows what admission adds, such as defaults and sidecars, and the meter
-tells what each dry run is charged. The server then reviews the sum over all replicas, in a QuotaReview.
+A workload's usage is that of its pods, and a dry run doesn't create any. So one pod, and one of each volume claim, gets
+a dry run of its own. That applies the cluster's admission, such as LimitRanges and sidecar injection, and the meter
+reports the charge for each dry run. The server then checks the sum over all replicas, in a QuotaReview.
 
-If the meter does not report a charge, the sum has only the built-in metrics, and lacks those that come from prices and
+If the meter doesn't report a charge, the sum has only the built-in metrics, and lacks those that come from prices and
 expressions. The verdict says so if a quota has a limit or a budget for such a metric.
 """
 
@@ -39,17 +39,24 @@ _APPLY: Final = {
 async def review_object(session: Session, obj: Object) -> Object:
     """Returns `ObjectVerdict.status`. If the object exists, applying it is reviewed.
 
-    Raises KubeError if a write is refused for another reason than a quota.
+    Raises KubeError if a write is refused for a reason other than a quota.
     """
     verdict = ObjectVerdict()
     try:
         await _Review(session, verdict).run(obj)
     except Refused as error:
-        is_quota = bool(shortages_of(error.causes))
-        if not is_quota and not (error.status == 403 and EXCEEDED_QUOTA in error.message):
+        if not _is_about_quota(error):
             raise
-        verdict.reason, verdict.causes = error.message, list(error.causes)
+        verdict.reason = error.message
+        verdict.causes = list(error.causes)
     return verdict.status()
+
+
+def _is_about_quota(error: Refused) -> bool:
+    """Reports whether a limit, a budget or a core ResourceQuota has refused a request."""
+    return bool(shortages_of(error.causes)) or (
+        error.status == 403 and EXCEEDED_QUOTA in error.message
+    )
 
 
 class _Price(NamedTuple):
@@ -85,7 +92,7 @@ class _Review:
             # Each run of a CronJob needs all of its pods anew, and a gated pod is not charged yet.
             is_new = stored is None or obj["kind"] in ("CronJob", "Pod")
             before = {} if is_new else templates_of(stored or {})
-            await self._judge_replicas(admitted, templates, before, applied)
+            await self._check_replicas(admitted, templates, before, applied)
 
     async def _collection_of(self, obj: Object) -> str | None:
         """Returns the path of the object's collection, or None if the server is not part of a cluster."""
@@ -93,10 +100,10 @@ class _Review:
         kind = text_at(obj, "kind")
         group = version.rpartition("/")[0]
         base = f"/{'apis' if group else 'api'}/{quote(version)}"
-        for each in (await self._session.read_if_possible(base) or {}).get("resources", ()):
-            if each["kind"] == kind and "/" not in each["name"]:
-                place = f"{base}/{self._namespace}" if each["namespaced"] else base
-                return f"{place}/{each['name']}"
+        for resource in (await self._session.read_if_possible(base) or {}).get("resources", ()):
+            if resource["kind"] == kind and "/" not in resource["name"]:
+                place = f"{base}/{self._namespace}" if resource["namespaced"] else base
+                return f"{place}/{resource['name']}"
         if not await self._session.read_if_possible("/apis/apps/v1"):
             return None
         raise ConsoleError(f'{self._session.server} has no kind "{kind}" in version "{version}"')
@@ -108,10 +115,10 @@ class _Review:
     async def _dry_run(
         self, method: str, path: str, obj: Object, **options: object
     ) -> tuple[Object, Usage | None]:
-        """Returns the admitted object, and its charge if the meter tells it."""
+        """Returns the admitted object, and its charge if the meter reports it."""
         response = await self._session.call(method, path, obj, **options)
         charge = next(filter(None, map(parse_quote, response.warnings)), None)
-        self._verdict.warnings += (it for it in response.warnings if not parse_quote(it))
+        self._verdict.warnings += (text for text in response.warnings if not parse_quote(text))
         return response.body, charge
 
     def _show_charge(self, obj: Object, count: int, charge: Usage | None) -> None:
@@ -119,14 +126,14 @@ class _Review:
             entry = {"kind": obj["kind"], "count": count, "metrics": encode(charge)}
             self._verdict.charged.append(entry)
 
-    async def _judge_replicas(
+    async def _check_replicas(
         self,
         workload: Object,
         templates: dict[str, Template],
         before: dict[str, Template],
         applied: Sequence[Object],
     ) -> None:
-        self._verdict.notes += _what_is_judged(workload, templates[""], before.get(""))
+        self._verdict.notes += _what_is_checked(workload, templates[""], before.get(""))
         growth = Counter[str]()
         for key, template in templates.items():
             try:
@@ -144,6 +151,7 @@ class _Review:
         old_count = old.count if old else 0
         is_changed = old is not None and old.obj != new.obj
         if not new.count or (new.count <= old_count and not is_changed):
+            await self._check_admission(new)
             return Counter(), True
         added = max(new.count - old_count, 0)
         after = await self._new_price(new, only_replaces=not added)
@@ -170,10 +178,27 @@ class _Review:
                 not isinstance(cause, ExceededLimit) for cause in shortages_of(error.causes)
             )
             if only_replaces and not has_budget:
+                self._note_refusal(template, error)
                 return _Price(template.cost(), None)
-            self._verdict.notes.append(f"Even the first of its new {template.plural} is refused.")
+            self._verdict.notes.append(
+                f"Not even one of its new {template.plural} would be admitted."
+            )
             why = f"the first of its new {template.plural}: {error.message}"
             raise ConsoleError(why, error.status, error.causes) from error
+
+    async def _check_admission(self, template: Template) -> None:
+        """Tries one object of a template that needs no more quota, because a LimitRange or a policy may still refuse it."""
+        try:
+            await self._session.call("POST", self._path_of(template), template.obj, query=_DRY_RUN)
+        except Refused as error:
+            self._note_refusal(template, error)
+
+    def _note_refusal(self, template: Template, error: Refused) -> None:
+        if not _is_about_quota(error):
+            self._verdict.refused.append(f"{template.plural}: {error.message}")
+
+    def _path_of(self, template: Template) -> str:
+        return f"/api/v1/{self._namespace}/{template.plural}"
 
     async def _old_price(self, template: Template) -> _Price:
         """Returns the price of one object of the template that is being replaced, even if it would be refused now."""
@@ -184,7 +209,7 @@ class _Review:
 
     async def _price(self, template: Template) -> _Price:
         """Creates one object of a template in a dry run, and returns its price. Raises Refused."""
-        path = f"/api/v1/{self._namespace}/{template.plural}"
+        path = self._path_of(template)
         admitted, charge = await self._dry_run("POST", path, template.obj, query=_DRY_RUN)
         if is_gated(admitted):  # A webhook has added a gate, as Kueue's does.
             return _Price(template.cost(admitted), None, is_gated=True)
@@ -197,22 +222,22 @@ class _Review:
         response = await if_readable(self._session.call("POST", path, question))
         if response is None:
             self._verdict.notes.append(
-                "This cluster does not serve QuotaReviews, or you may not create them."
+                "This cluster doesn't serve QuotaReviews, or you aren't allowed to create them."
             )
             self._verdict.unchecked = ["the usage"]
         else:
             self._verdict.add_review(response.body["status"], "its replicas together: ")
 
 
-def _what_is_judged(workload: Object, pods: Template, before: Template | None) -> Iterator[str]:
+def _what_is_checked(workload: Object, pods: Template, before: Template | None) -> Iterator[str]:
     kind = workload["kind"]
     counted = f"{pods.count} {'pod' if pods.count == 1 else PODS}"
     if kind == "Pod":
-        yield "Judged: the pod as it will be when its scheduling gates are removed."
+        yield "Checked the pod as it will be once its scheduling gates are removed."
         return
-    instead = "" if before is None else f" in place of its present {before.count}"
-    yield f"Judged: the {kind} and {counted}{instead}."
+    instead = "" if before is None else f", in place of the current {before.count}"
+    yield f"Checked the {kind} and {counted}{instead}."
     if kind == "DaemonSet" and before is None:
         yield "It will need one pod for each node."
     elif kind == "Deployment" and text_at(workload, "spec", "strategy", "type") != "Recreate":
-        yield "A rolling update also needs room for the pods of maxSurge."
+        yield "A rolling update also needs quota for its extra pods (maxSurge)."

@@ -19,10 +19,11 @@ _BY_CLASS: Final = ".k8s.io/"
 
 @dataclass(slots=True)
 class ObjectVerdict:
-    """The result of a review. `notes` say what was judged, in sentences.
+    """The result of a review. `notes` say what was checked, in sentences.
 
-    `unchecked` has the limited metrics that were judged for one replica only. `charged` has an entry for each dry run
-    that the meter has priced: the `kind`, the `count` of such objects, and the `metrics` of one.
+    `unchecked` has the limited metrics that were checked for one replica only. `refused` has the
+    messages of dry runs that something other than a quota has refused, such as a LimitRange. `charged` has an entry for each
+    dry run that the meter has priced: the `kind`, the `count` of such objects, and the `metrics` of one.
     """
 
     reason: str = ""
@@ -30,6 +31,7 @@ class ObjectVerdict:
     warnings: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     unchecked: list[str] = field(default_factory=list)
+    refused: list[str] = field(default_factory=list)
     charged: list[Object] = field(default_factory=list)
     currency: str = ""
 
@@ -42,6 +44,7 @@ class ObjectVerdict:
             "warnings": warnings,
             "notes": self.notes,
             "unchecked": self.unchecked,
+            "refused": self.refused,
             "charged": self.charged,
             "currency": self.currency if self.charged else "",
         }

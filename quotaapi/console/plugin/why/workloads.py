@@ -41,15 +41,17 @@ def templates_of(workload: Object) -> dict[str, Template]:
         return {}
     name = workload["metadata"]["name"]
     count = _pod_count(workload, spec)
-    claims = {each["metadata"]["name"]: each for each in _named_claims(spec)}
+    claims = {claim["metadata"]["name"]: claim for claim in _named_claims(spec)}
     pod = _instance("Pod", name, spec["template"])
     # A StatefulSet's controller adds these volumes, without which the pod is invalid.
-    volumes = [each for each in list_at(pod, "spec", "volumes") if each.get("name") not in claims]
+    volumes = [
+        volume for volume in list_at(pod, "spec", "volumes") if volume.get("name") not in claims
+    ]
     volumes += [{"name": key, "persistentVolumeClaim": {"claimName": key}} for key in claims]
     pod["spec"] = {**pod["spec"], "volumes": volumes}
     return {"": Template(PODS, pod, count)} | {
-        key: Template(VOLUME_CLAIMS, _instance("PersistentVolumeClaim", key, each), count)
-        for key, each in claims.items()
+        key: Template(VOLUME_CLAIMS, _instance("PersistentVolumeClaim", key, claim), count)
+        for key, claim in claims.items()
     }
 
 
@@ -58,7 +60,9 @@ def is_gated(pod: Object) -> bool:
 
 
 def _named_claims(spec: object) -> Iterator[Object]:
-    return (each for each in list_at(spec, "volumeClaimTemplates") if at(each, "metadata", "name"))
+    return (
+        claim for claim in list_at(spec, "volumeClaimTemplates") if at(claim, "metadata", "name")
+    )
 
 
 def _pod_count(workload: Object, spec: Mapping[str, object]) -> int:

@@ -137,14 +137,16 @@ def test_a_condition_is_one_per_type() -> None:
 
 def test_a_secret_quota_shows_what_is_used_of_each_metric() -> None:
     quota = a_quota(metrics={"memory": "400Gi", "cpu": "20"}, days=14)
-    quota["status"] = {"used": {"cpu": "18"}}
+    quota["status"] = {"used": {"cpu": "18"}, "hard": quota["spec"]["metrics"]}
 
     assert row(quota) | {"Age": None} == {
         "Scope": "secret",
+        "Highest Usage": "18/20 CPUs",
         "Cluster Lifetime": "14d",
         "Used": "cpu: 18/20, memory: 0/400Gi",
         "Budget": None,
         "Enforced": None,
+        "Reason": None,
         "Status": "Active",
         "Action": "Deny",
         "Selector": None,
@@ -171,8 +173,9 @@ def test_a_ledger_shows_what_is_used_and_where_it_is_limited() -> None:
     usage = an_object("QuotaUsage", name="x", namespace="dev", spec=spec, status=status)
 
     assert faults(usage) == []
-    assert [column.cell(usage, NO_HEADER) for column in QUOTA_USAGE.columns[:3]] == [
+    assert cells(QUOTA_USAGE, usage, NO_HEADER, now=datetime.now(UTC))[1:5] == [
         "garden-trial/q",
+        "2/20 CPUs",
         "project",
         "cpu: 2/20, memory: 8Gi",
     ]

@@ -55,10 +55,12 @@ def test_a_row_has_a_cell_per_column() -> None:
     assert [column["name"] for column in found["columnDefinitions"]] == [
         "Name",
         "Scope",
+        "Highest Usage",
         "Cluster Lifetime",
         "Used",
         "Budget",
         "Enforced",
+        "Reason",
         "Status",
         "Action",
         "Selector",
@@ -69,8 +71,10 @@ def test_a_row_has_a_cell_per_column() -> None:
     cells = [
         "a",
         "project",
+        "<per namespace>",
         None,
         "cpu: -/20",
+        None,
         None,
         None,
         "Active",

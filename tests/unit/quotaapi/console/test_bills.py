@@ -16,7 +16,7 @@ from quotaapi.console.bill_values import parse_bill
 from quotaapi.console.bills import BillQuery, read_bills
 from quotaapi.console.calls import GROUP_PATH, ConsoleError
 from quotaapi.console.periods import DayRange
-from quotaapi.console.plugin import report, top
+from quotaapi.console.plugin import report
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View
 from quotaapi.kube.errors import Forbidden
@@ -100,9 +100,10 @@ def test_a_narrow_table_keeps_the_corrections_and_the_servers_rounding() -> None
     report.print_tables([parse_bill(CORRECTED)], NOVEMBER, view)
 
     assert printed.getvalue().splitlines()[1:] == [
-        "NAMESPACE   COST EUR   EXAMPLE.COM/DISK GIB HOURS   CORRECTION",
+        "NAMESPACE   COST EUR   EXAMPLE.COM/DISK GIB HOURS",
         "blue        3.01       3.00",
-        "blue        -1.50      0.00                         2026-11-09, by ada: =cmd()",
+        "blue        -1.50      0.00",
+        "  Correction for 2026-11-09, by ada: =cmd()",
         "red         1.00       0.00",
         "(total)     2.51       3.00",
     ]
@@ -202,20 +203,23 @@ async def test_focus_needs_exactly_one_currency(
     assert capsys.readouterr().out == ""
 
 
-def test_top_merges_equal_rows_of_a_namespace_and_never_adds_different_ones() -> None:
-    def in_use(**cpus: str) -> Object:
-        rows = [{"name": name, "charged": {"cpu": amount}} for name, amount in cpus.items()]
-        return a_bill(inUse={"rows": rows})
+def test_a_report_keeps_gpu_hours_without_a_limit_and_drops_columns_of_zeros() -> None:
+    gpus = "requests.nvidia.com/gpu"
+    spent = {"cost": "1", gpus: "0.334", "requests.cpu": "0.001"}
+    bill = a_bill(
+        currency="EUR",
+        units=dict.fromkeys(spent, "Plain"),
+        restricted=["requests.cpu"],
+        rows=[{"name": name, "spent": spent, "roundedCost": "1.00"} for name in "abc"],
+        total={
+            "spent": {"cost": "3", gpus: "1.002", "requests.cpu": "0.003"},
+            "roundedCost": "3.00",
+        },
+    )
+    printed = io.StringIO()
 
-    bills = [
-        parse_bill(in_use(blue="2", red="3"), quota="lab/aws"),
-        parse_bill(in_use(blue="2", red="5"), quota="lab/gcp"),
-    ]
+    report.print_tables([parse_bill(bill)], NOVEMBER, View(Console(file=printed)))
 
-    rows = top.of_namespaces(bills, ()).consumers
-
-    assert [(row.name, row.cells["Quota"], row.amounts["cpu"]) for row in rows] == [
-        ("blue", "", "2"),
-        ("red", "lab/aws", "3"),
-        ("red", "lab/gcp", "5"),
-    ]
+    _, heading, *rows, total = (line.split() for line in printed.getvalue().splitlines())
+    assert heading == ["NAMESPACE", "COST", "EUR", "GPU", "HOURS"]
+    assert sum(Decimal(row[2]) for row in rows) == Decimal(total[2]) == 1

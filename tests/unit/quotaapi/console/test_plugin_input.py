@@ -4,13 +4,14 @@ from datetime import UTC, datetime
 
 import pytest
 
+from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota_completion import main as complete
 from quotaapi.cli.kubectl_quota_flags import parse
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.display import time_words
 from quotaapi.console.extension import Bound
 from quotaapi.console.plugin.expiry import extended
-from quotaapi.console.plugin.requests import Terms, check_names
+from quotaapi.console.plugin.requests import Terms, check_names, default_quota
 from quotaapi.console.plugin.words import parse_time
 from tests.unit.quotaapi.console.applied import applied
 
@@ -38,7 +39,7 @@ def test_a_bad_value_is_refused_with_an_example(flag: str, capsys) -> None:
     assert "such as" in capsys.readouterr().err
 
 
-def test_metrics_that_a_sponsor_leaves_out_are_granted_as_requested() -> None:
+def test_metrics_that_an_administrator_leaves_out_are_granted_as_requested() -> None:
     spec = {
         "metrics": {"gpus": "4", "cpu": "8", "memory": "8Gi"},
         "budget": {"metrics": {"gpu": "100", "cost": "50"}},
@@ -63,7 +64,7 @@ def test_the_requested_last_day_can_be_granted_although_it_ends_at_noon() -> Non
         ("share", "licenses", "Did you mean example.com/licenses?"),
         ("share", "pods", "Choose from example.com/licenses, gpu."),
         ("shre", "gpu", "Did you mean garden-trial/share?"),
-        ("total", "gpu", "no request can raise it"),
+        ("total", "gpu", "a request can't raise it"),
     ],
 )
 def test_a_request_that_cannot_work_says_what_would(quota: str, metric: str, said: str) -> None:
@@ -77,7 +78,30 @@ def test_a_request_that_cannot_work_says_what_would(quota: str, metric: str, sai
     assert said in str(raised.value)
 
 
-def test_a_member_who_asks_for_a_limit_learns_of_the_budget(capsys) -> None:
+def test_a_request_without_a_quota_goes_to_the_one_that_is_in_the_way() -> None:
+    def quota(name: str, scope: str = "shared", **amounts: str) -> Object:
+        made = applied(name, (), scope=scope, days=None, **amounts)
+        made["spec"]["metrics"] = made["status"]["hard"]
+        return made
+
+    team = quota("team", cpu="7/8", memory="0/9")
+    department = quota("department", cpu="7/100", memory="8/9", gpu="0/1")
+    account = quota("account", "secret", cpu="8/8")
+
+    def chosen(*metrics: str, among: tuple[Object, ...] = (team, department, account)) -> str:
+        return default_quota(Terms(dict.fromkeys(metrics, "1")), among)[1]
+
+    assert chosen("pods", among=(team, account)) == "team"
+    assert (chosen("cpu"), chosen("memory"), chosen("gpu")) == ("team", "department", "department")
+    with pytest.raises(
+        ConsoleError, match="--quota garden-trial/department or --quota garden-trial/team"
+    ):
+        chosen("cpu", "memory")
+    with pytest.raises(ConsoleError, match="-n NAMESPACE"):
+        chosen("cpu", among=())
+
+
+def test_a_user_who_asks_for_a_limit_learns_of_the_budget(capsys) -> None:
     share, quota = applied("share"), ("garden-trial", "share")
     share["spec"] |= {"metrics": {"cost": "10"}, "budget": {"metrics": {"cost": "9", "gpus": "5"}}}
 
@@ -104,7 +128,7 @@ def test_how_far_a_cluster_is_extended(wish: int | datetime | None, expected: st
 
 
 @pytest.mark.parametrize("wish", [None, parse_time("2026-11-20")])
-def test_extending_never_shortens_what_a_sponsor_has_extended(wish: datetime | None) -> None:
+def test_extending_never_shortens_what_an_administrator_has_extended(wish: datetime | None) -> None:
     with pytest.raises(ConsoleError):
         extended("blue/a", datetime(2026, 12, 1, tzinfo=UTC), LIFETIME, wish)
 
@@ -118,7 +142,7 @@ def test_a_spent_budget_is_named_as_the_reason_why_a_cluster_cannot_be_extended(
     ("words", "expected"),
     [
         ("ex", "expiring extend :4"),
-        ("-n top re", "report request requests :4"),
+        ("-n top re", "refusals report request requests :4"),
         ("top --so", "--sort-by :4"),
         ("deny --so", ":4"),
         ("approve a --y", "--yes :4"),

@@ -9,13 +9,15 @@ import pytest
 from rich.console import Console
 
 from admission.charged_items import charged_item
+from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.charged import ChargedObject, of_report_item
-from quotaapi.console.plugin import ranking, top
+from quotaapi.console.plugin import ranking
 from quotaapi.console.plugin.expiry import endings, print_endings
-from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quotas
+from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quota, print_quota_list
 from quotaapi.console.plugin.remaining import binding_warnings, print_remaining
+from quotaapi.console.plugin.top_objects import of_objects
 from quotaapi.console.plugin.view import View
 from tests.builders import a_claim, a_quota, a_request
 from tests.unit.quotaapi.console.applied import applied, decided
@@ -48,12 +50,12 @@ def test_a_pipe_is_told_to_which_binding_a_lifetime_and_machine_types_belong() -
     print_remaining(View(Console(file=output, force_terminal=False)), quotas)
 
     assert output.getvalue().splitlines()[-2:] == [
-        "Clusters with the binding trial live at most 3 days, under garden-trial/trial.",
+        "Clusters with the binding trial expire after at most 3 days (garden-trial/trial).",
         "Machine types with the binding trial: small.",
     ]
 
 
-def test_a_member_reads_each_metric_once_with_one_lifetime_and_the_end_of_a_grant() -> None:
+def test_a_user_reads_each_metric_once_with_one_lifetime_and_the_end_of_a_grant() -> None:
     quotas = [
         applied("share", days=30, cpu="22/20", gpu="0/4", shoots="1/5"),
         applied("total", scope="secret", days=14, cpu="22/30", gpu="3/4", memory="80Gi/1Ti"),
@@ -62,13 +64,13 @@ def test_a_member_reads_each_metric_once_with_one_lifetime_and_the_end_of_a_gran
     grant = decided(a_request(name="gpus", quota="share"), terms)
 
     assert shown(lambda view: print_remaining(view, quotas, (), [grant])) == [
-        "garden-trial/share for this project",
+        "garden-trial/share for this namespace",
         "cpu 22 of 20 2 over",
         "clusters 1 of 5 4 left",
-        "garden-trial/total for all projects together",
+        "garden-trial/total shared by all namespaces that use it",
         "gpu 3 of 4 1 left",
         "memory 80Gi of 1024Gi 944Gi left",
-        "Clusters live at most 14 days, under garden-trial/total.",
+        "Clusters expire after at most 14 days (garden-trial/total).",
         "The request garden-dev/gpus adds gpu: 2, until 2027-03-31.",
     ]
 
@@ -83,11 +85,11 @@ def test_each_binding_has_its_own_answer_and_one_that_is_being_deleted_has_nothi
         "Nothing can be added with the binding a.",
         "",
         "With the binding b:",
-        "garden-trial/new for this project",
+        "garden-trial/new for this namespace",
         "cpu 1 of 2 1 left",
     ]
     assert binding_warnings([ending, ending], ()) == [
-        "the binding blue/a is being deleted, and admits no growth."
+        "the binding blue/a is being deleted, so it refuses new usage."
     ]
 
 
@@ -102,7 +104,7 @@ def test_nothing_is_said_to_be_left_of_a_metric_whose_budget_is_spent() -> None:
 
     assert shown(lambda view: print_remaining(view, [quota]))[1:] == [
         "gpu 1 of 4 budget spent",
-        "spent of the budget, which never renews",
+        "Budget (never renews)",
         "gpu 60 of 50 hours overdrawn",
     ]
 
@@ -115,7 +117,7 @@ def test_the_long_name_of_a_metric_stays_whole(width: int) -> None:
     assert metric in shown(lambda view: print_remaining(view, [quota]), width)
 
 
-def test_a_sponsor_reads_a_quota_once_with_the_fullest_project_of_each_metric() -> None:
+def test_an_administrator_reads_a_quota_once_with_the_fullest_namespace_of_each_metric() -> None:
     quota = a_quota(name="share", scope="project", metrics={"cpu": "20", "gpu": "2"})
     usage = {"blue": ("24/20", "0/2"), "green": ("21/20", "0/2"), "red": ("30/40", "1/2")}
     projects = [
@@ -124,83 +126,87 @@ def test_a_sponsor_reads_a_quota_once_with_the_fullest_project_of_each_metric() 
     ]
     requests = [decided(a_request(name="more"))]
 
-    assert shown(lambda view: print_quotas(view, [QuotaSummary(quota, projects, requests)])) == [
-        "garden-trial/share fullest of 3 projects",
+    assert shown(lambda view: print_quota(view, QuotaSummary(quota, projects, requests))) == [
+        "garden-trial/share highest usage of 3 namespaces",
         "cpu 24 of 20 4 over (blue)",
         "gpu 1 of 2 1 left (red)",
-        "Over a limit: blue, green",
-        "Requests to decide: garden-dev/more",
+        "Namespaces over a limit: blue, green",
+        "Pending requests: garden-dev/more",
     ]
 
 
 def test_usage_that_may_not_be_read_is_not_shown_as_zero() -> None:
     quota = QuotaSummary(a_quota(scope="project"), None)
 
-    assert shown(lambda view: print_quotas(view, [quota]))[1:] == ["limits cpu: 20"]
+    assert shown(lambda view: print_quota(view, quota))[1:] == ["Limits: cpu: 20"]
+    assert shown(lambda view: print_quota_list(view, [quota]))[1].endswith(" - <unknown>")
 
 
-def test_top_sorts_by_amount_and_keeps_names_whole_and_a_column_in_one_unit() -> None:
-    objects = [
-        cluster("a", cpu="9", memory="512Gi"),
-        cluster(LONG, cpu="10", memory="1Ti", machines="3"),
+def test_a_list_of_quotas_is_one_table_with_the_fullest_limit_or_budget_first() -> None:
+    def shared(name: str, gpus: str, spent: str) -> QuotaSummary:
+        quota = a_quota(name=name, scope="shared", metrics={"requests.nvidia.com/gpu": "8"})
+        cost = {"hard": "1000", "spent": spent, "rate": "0"}
+        quota["status"] = {
+            "used": {"requests.nvidia.com/gpu": gpus},
+            "budget": {
+                "asOf": "2026-11-02T00:00:00Z",
+                "period": "Month",
+                "metrics": {"cost": cost},
+            },
+        }
+        return QuotaSummary(quota, [], currency="EUR")
+
+    quotas = [shared("a", "2", "1"), shared("b", "1", "1200.5"), shared("c", "6", "500")]
+
+    assert shown(lambda view: print_quota_list(view, quotas))[1:] == [
+        "garden-trial/b 120% 1,200.50 of 1,000.00 EUR spent",
+        "garden-trial/c 75% 6 of 8 GPUs -",
+        "garden-trial/a 25% 2 of 8 GPUs -",
     ]
-    rankings = [ranking.ordered(each, "memory") for each in top.of_objects(objects, "blue")]
+
+
+def test_top_keeps_names_whole_and_a_column_in_one_unit(capsys) -> None:
+    objects = [
+        cluster(LONG, cpu="10", memory="1Ti", machines="3"),
+        cluster("a", cpu="9", memory="512Gi"),
+    ]
+    rankings = of_objects(objects, "blue")
 
     assert shown(lambda view: ranking.print_rankings(view, rankings, "memory")) == [
-        "CLUSTER MEMORY CPU",
+        "CLUSTER MEMORY CPUS",
         f"{LONG} 1024Gi 10",
         "a 512Gi 9",
     ]
-
-
-@pytest.mark.parametrize(
-    ("fullness", "heading"),
-    [
-        ({}, "PROJECT COST REQUESTS.NVIDIA.COM/GPU REQUESTS.CPU PODS"),
-        (
-            {"requests.storage": 95, "requests.cpu": 9},
-            "PROJECT COST REQUESTS.CPU PODS REQUESTS.STORAGE",
-        ),
-        ({"count/pods": 1, "requests.memory": 2}, "PROJECT COST REQUESTS.MEMORY COUNT/PODS"),
-    ],
-)
-def test_a_narrow_top_keeps_the_metrics_nearest_to_their_limits(fullness, heading, capsys) -> None:
-    requests = (f"requests.{it}" for it in ("cpu", "memory", "storage", "nvidia.com/gpu"))
-    amounts = dict.fromkeys((*requests, "cost", "pods", "count/pods", "quotaclaims"), "1")
-    limits = applied(
-        "team", (), scope="shared", days=None, **{it: f"{n}/100" for it, n in fullness.items()}
-    )
-    table = ranking.Ranking("project", [ranking.Consumer("shop", amounts, {})], applied=[limits])
-    width = 55 if "count/pods" in fullness else 62
-
-    assert shown(lambda view: ranking.print_rankings(view, [table]), width)[0] == heading
-    assert "-o wide shows all" in capsys.readouterr().err
+    assert "-o wide" in capsys.readouterr().err
 
 
 def test_a_label_that_is_named_like_a_metric_keeps_its_column() -> None:
-    table = ranking.Ranking("cost", [ranking.Consumer("sales", {"cost": "2"}, {})])
+    table = ranking.Ranking("pods", [ranking.Consumer("sales", {"pods": 2 * NANOS})])
 
-    lines = shown(lambda view: ranking.print_rankings(view, [table]), 80)
-
-    assert lines == ["NAME COST", "sales 2.00"]
+    assert shown(lambda view: ranking.print_rankings(view, [table])) == ["NAME PODS", "sales 2"]
 
 
 def test_a_metered_object_is_shown_under_its_own_name_and_with_its_cluster_if_there_are_several() -> (
     None
 ):
+    charge = {"pods": "1", "requests.cpu": "2", "cost": "3"}
+
     def pod(where: str, namespace: str) -> Object:
         ref = {"cluster": where, "resource": "pods", "namespace": namespace, "name": "web-0"}
         claim = a_claim(f"pods-{where}", objectRef=ref)
         claim["metadata"]["creationTimestamp"] = ""
-        claim["status"] = {"running": {"pods": "1"} if where == "east" else {}}
-        return charged_item(claim, {"pods": "1"})
+        claim["status"] = {"running": charge if where == "east" else {}}
+        return charged_item(claim, charge)
 
-    pods = [of_report_item(pod(*it)) for it in (("east", "garden-dev"), ("west", "shop"))]
+    pods = [of_report_item(pod(*place)) for place in (("east", "garden-dev"), ("west", "shop"))]
 
-    assert shown(lambda view: ranking.print_rankings(view, top.of_objects(pods, "garden-dev"))) == [
-        "OBJECT IN CLUSTER STATE PODS",
-        "pods/web-0 east - 1",
-        "pods/shop/web-0 west Pending 1",
+    assert shown(lambda view: ranking.print_rankings(view, of_objects(pods, "garden-dev"))) == [
+        "OBJECT CLUSTER COST/HOUR CPUS",
+        "pods/web-0 east 3.00 2",
+        "",
+        "Not running, and not billed:",
+        "OBJECT CLUSTER STATE CPUS",
+        "pods/shop/web-0 west Pending 2",
     ]
 
 
@@ -209,12 +215,8 @@ def test_a_metered_object_is_shown_under_its_own_name_and_with_its_cluster_if_th
     [("memroy", "memory"), ("gpuu", "gpu"), ("storage.standrd", "storage.standard")],
 )
 def test_a_misspelt_metric_to_sort_by_gets_the_nearest_name(word: str, meant: str) -> None:
-    rankings = top.of_objects(
-        [cluster("a", "", memory="1Gi", **{"storage.standard": "1Gi"})], "blue"
-    )
-
     with pytest.raises(ConsoleError, match=f"Did you mean {meant}\\?"):
-        ranking.sort_metric(word, rankings)
+        ranking.sort_metric(word, ["memory", "storage.standard"])
 
 
 def test_what_expires_is_listed_in_order_and_hours_do_not_look_like_days() -> None:

@@ -23,7 +23,8 @@ AMOUNTS = st.from_regex(r"[0-9]{1,7}(\.[0-9])?(k|G|Mi|Gi)?", fullmatch=True).map
 
 def usage(project: str, used: int, hard: int = 20) -> Object:
     status = {"used": {"cpu": str(used)}, "hard": {"cpu": str(hard)}}
-    return {"metadata": {"namespace": project}, "spec": SHARE["spec"], "status": status}
+    spec = SHARE["spec"] | {"quotaRef": SHARE["metadata"]}
+    return {"metadata": {"namespace": project}, "spec": spec, "status": status}
 
 
 @given(

@@ -63,6 +63,7 @@ class Cluster:
         self.stored: Object | None = None
         self.cpu_price = 0
         self.adds_gate = False
+        self.has_limit_range = False
 
     async def create(self, plural: str, obj: Object) -> Object:
         written = await self._served[plural].create(USER, "shop", Decoded(obj), WriteOptions())
@@ -93,6 +94,8 @@ class Cluster:
         return KubeResponse(200, self.stored)
 
     async def _create_pod(self, pod: Object) -> KubeResponse:
+        if self.has_limit_range:
+            raise error_of(KubeResponse(403, {"message": "maximum cpu usage per Container is 1"}))
         if self.adds_gate:
             pod = pod | {"spec": pod["spec"] | GATED}
         if "schedulingGates" in pod["spec"]:
@@ -109,6 +112,8 @@ class Cluster:
 
     async def verdict(self, obj: Object) -> str:
         status = await review_object(Session(Mock(request=self.request), "shop"), obj)
+        if status.get("refused"):
+            return "not admitted"
         return "unknown" if status.get("unchecked") else "fits" if status["allowed"] else "refused"
 
 
@@ -198,3 +203,14 @@ async def test_pods_that_give_up_the_metric_of_a_spent_budget_fit(cluster: Clust
     cluster.stored = with_gpus
 
     assert await cluster.verdict(deployment(3)) == "fits"
+
+
+@pytest.mark.parametrize(("replicas", "cpus"), [(3, 2), (3, 4), (2, 4)])
+async def test_pods_that_a_limit_range_refuses_are_not_said_to_fit(
+    cluster: Cluster, replicas: int, cpus: int
+) -> None:
+    await cluster.limit(metrics={"requests.cpu": "100"})
+    cluster.stored = deployment(3, cpus=4)
+    cluster.has_limit_range = True
+
+    assert await cluster.verdict(deployment(replicas, cpus)) == "not admitted"

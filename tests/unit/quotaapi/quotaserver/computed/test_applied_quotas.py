@@ -178,8 +178,8 @@ async def test_its_row_shows_how_much_is_left(served: Served) -> None:
 
     row = cells(APPLIED_QUOTA, await get(served, ONE, PROJECT), NO_HEADER, now=NOW)
 
-    assert row[:6] == [
-        PROJECT, "garden-trial/project", "project", "cpu: 6/10, gpu: 0/0", "60%", "cpu: 4, gpu: 0",
+    assert row[:7] == [
+        PROJECT, "garden-trial/project", "project", "6/10 CPUs", "cpu: 6/10, gpu: 0/0", "60%", "cpu: 4, gpu: 0",
     ]  # fmt: skip
 
 

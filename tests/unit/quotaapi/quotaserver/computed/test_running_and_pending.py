@@ -117,3 +117,5 @@ async def test_pods_inside_a_shoot_are_not_added_to_its_machines(world: World) -
 
     assert await cpus("namespace=garden-dev") == [9, 9, 0]
     assert await cpus("quota=garden-trial/quota") == [8, 8, 0]
+    in_use = (await world.bill("namespace=garden-dev&objectsBy=workload"))["inUse"]
+    assert measured(decode(in_use["groupsTotal"]["running"]), "cpu") == (3 + 1) * NANOS

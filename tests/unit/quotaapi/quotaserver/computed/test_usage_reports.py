@@ -215,3 +215,14 @@ def test_a_wrong_parameter_is_named(given: str, message: str) -> None:
         usage_query(query.parse(given), START)
 
     assert raised.value.code == 400
+
+
+async def test_a_report_has_the_quota_and_its_applied_quotas_only_on_request(world: World) -> None:
+    report = await world.report(include="quota,appliedQuotas", limit="1")
+    listed = await world.registry.served["appliedquotas"].get(ONE, "garden-trial.quota")
+
+    first, second = report["appliedQuotas"]
+    assert (first["spec"], first["status"]) == (listed.object()["spec"], listed.object()["status"])
+    assert second["metadata"]["namespace"] == TWO
+    assert report["quota"]["spec"]["metrics"] == first["spec"]["metrics"]
+    assert not {"quota", "appliedQuotas"} & (await world.report()).keys()
