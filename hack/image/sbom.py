@@ -19,14 +19,14 @@ def sbom(components: list[Component]) -> Mapping[str, object]:
         "bomFormat": "CycloneDX",
         "specVersion": "1.6",
         "version": 1,
-        "components": sorted(components, key=lambda each: each["purl"]),
+        "components": sorted(components, key=lambda entry: entry["purl"]),
     }
 
 
 def python_packages() -> Iterator[Component]:
-    yield _component("python", platform.python_version(), "generic")
+    yield component("python", platform.python_version(), "generic")
     for found in distributions():
-        yield _component(found.name.lower().replace("_", "-"), found.version, "pypi")
+        yield component(found.name.lower().replace("_", "-"), found.version, "pypi")
 
 
 def debian_packages(status: str) -> Iterator[Component]:
@@ -34,10 +34,10 @@ def debian_packages(status: str) -> Iterator[Component]:
     for paragraph in status.strip().split("\n\n"):
         package = Parser().parsestr(paragraph, headersonly=True)
         if package["Status"] == "install ok installed":
-            yield _component(package["Package"], package["Version"], "deb/debian")
+            yield component(package["Package"], package["Version"], "deb/debian")
 
 
-def _component(name: str, version: str, kind: str) -> Component:
+def component(name: str, version: str, kind: str) -> Component:
     purl = f"pkg:{kind}/{quote(name)}@{quote(version, safe='')}"
     return {"type": "library", "name": name, "version": version, "purl": purl, "bom-ref": purl}
 

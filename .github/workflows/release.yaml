@@ -1,0 +1,65 @@
+# Publishes a release when a version tag is pushed. RELEASING.md lists the settings that this needs.
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    uses: ./.github/workflows/test.yaml
+
+  publish:
+    needs: test
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    permissions:
+      contents: write
+      packages: write
+    steps:
+    - name: Name the image after this repository
+      env:
+        REGISTRY: ${{ vars.IMAGE_REGISTRY }}
+      run: |
+        if [ -z "$REGISTRY" ]; then
+          echo "::error::Set the repository variable IMAGE_REGISTRY to your registry's host. See RELEASING.md."
+          exit 1
+        fi
+        echo "IMAGE=$REGISTRY/${GITHUB_REPOSITORY,,}" >>"$GITHUB_ENV"
+        echo "VERSION=${GITHUB_REF_NAME#v}" >>"$GITHUB_ENV"
+    - uses: actions/checkout@v4
+      with:
+        persist-credentials: false
+    - uses: azure/setup-helm@v4
+    - name: Build the files
+      run: hack/release --image "$IMAGE" --tag "$GITHUB_REF_NAME"
+
+    - uses: docker/setup-qemu-action@v3
+    - uses: docker/setup-buildx-action@v3
+    - uses: docker/login-action@v3
+      with:
+        registry: ${{ vars.IMAGE_REGISTRY }}
+        username: ${{ secrets.REGISTRY_USERNAME || github.actor }}
+        password: ${{ secrets.REGISTRY_PASSWORD || github.token }}
+    - name: Build and push the image
+      uses: docker/build-push-action@v6
+      with:
+        context: .
+        platforms: linux/amd64,linux/arm64
+        push: true
+        tags: ${{ env.IMAGE }}:${{ env.VERSION }}
+        labels: |
+          org.opencontainers.image.source=${{ github.server_url }}/${{ github.repository }}
+          org.opencontainers.image.revision=${{ github.sha }}
+          org.opencontainers.image.version=${{ env.VERSION }}
+
+    # This comes last, so that no published chart refers to an image that doesn't exist.
+    - name: Publish the files
+      env:
+        GH_TOKEN: ${{ github.token }}
+      run: |
+        awk '/^## / { section++; next } section == 1' CHANGELOG.md >"$RUNNER_TEMP/notes.md"
+        gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --title "quotaapi $VERSION" --notes-file "$RUNNER_TEMP/notes.md"

@@ -1,0 +1,26 @@
+name: Test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    # .ci/run installs its tools from Debian. This release has the same etcd as the image.
+    container: debian:trixie
+    timeout-minutes: 120
+    steps:
+    - name: Install what the actions need
+      run: apt-get update && apt-get install --yes --no-install-recommends bzip2 ca-certificates git
+    - uses: actions/checkout@v4
+      with:
+        persist-credentials: false
+    - uses: mamba-org/setup-micromamba@v2
+    # The tests on a real node need cgroup v1, which GitHub's runners don't have. RELEASING.md says when to run them.
+    - run: .ci/run --without-node

@@ -1,0 +1,115 @@
+"""`hack/release` builds files that agree on one version, and the workflows are valid."""
+
+import sys
+from pathlib import Path
+from zipfile import ZipFile
+
+import pytest
+import yaml
+
+from apis.meta.encoding.codec import decode_json
+from hack.release_files import CHART, ROOT, ReleaseError, build_release, version_problems
+from quotaapi import __version__
+from tests.harness.chart import by_name, run
+
+IMAGE = "registry.example.com/team/quotaapi"
+RELEASED = f"# Changelog\n\n## {__version__} (2030-01-01)\n"
+VERSIONS = {"version": __version__, "appVersion": __version__}
+
+
+@pytest.fixture(scope="module")
+def release(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    run("helm", "version")
+    output = tmp_path_factory.mktemp("dist")
+    build_release(output, IMAGE)
+    return output
+
+
+def test_the_repository_has_one_version() -> None:
+    chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
+
+    assert list(version_problems(chart, (ROOT / "CHANGELOG.md").read_text(), "")) == []
+
+
+@pytest.mark.parametrize(
+    ("chart", "changelog", "tag", "count"),
+    [
+        (VERSIONS, RELEASED, f"v{__version__}", 0),
+        (VERSIONS, RELEASED, "v0.0.1", 1),
+        (VERSIONS | {"appVersion": "0.0.1"}, RELEASED, "", 1),
+        (VERSIONS, "## 0.0.1 (2020-01-01)\n", "", 1),
+        (VERSIONS, f"## {__version__} (unreleased)\n", f"v{__version__}", 1),
+    ],
+)
+def test_a_disagreement_about_the_version_is_found(
+    chart: dict[str, str], changelog: str, tag: str, count: int
+) -> None:
+    assert len(list(version_problems(chart, changelog, tag))) == count
+
+
+def test_nothing_is_built_for_the_wrong_tag(tmp_path: Path) -> None:
+    with pytest.raises(ReleaseError, match=r"v0\.0\.1"):
+        build_release(tmp_path / "dist", IMAGE, "v0.0.1")
+
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.slow
+def test_the_checksums_cover_the_documented_files(release: Path) -> None:
+    checked = run("sh", "-ec", f"cd {release}; sha256sum --check SHA256SUMS")
+    guide = (ROOT / "RELEASING.md").read_text()
+
+    assert checked.returncode == 0
+    assert len(checked.stdout.splitlines()) == len(list(release.iterdir())) - 1 == 4
+    for file in release.iterdir():
+        assert f"`{file.name.replace(__version__, 'VERSION')}`" in guide
+
+
+@pytest.mark.slow
+def test_the_manifest_uses_the_published_image_and_uninstalls_nothing(release: Path) -> None:
+    objects = by_name((release / "install.yaml").read_text())
+
+    (container,) = objects["Deployment", "quotaapi"]["spec"]["template"]["spec"]["containers"]
+    assert container["image"] == f"{IMAGE}:{__version__}"
+    assert next(iter(objects)) == ("Namespace", "quotaapi")
+    assert ("Job", "quotaapi-unregister") not in objects
+
+
+@pytest.mark.slow
+def test_the_sbom_names_the_release_and_its_dependencies(release: Path) -> None:
+    sbom = decode_json((release / f"quotaapi-{__version__}.cdx.json").read_bytes()).value
+
+    assert sbom["metadata"]["component"]["version"] == __version__
+    assert {"aiohttp", "python"} <= {entry["name"] for entry in sbom["components"]}
+
+
+@pytest.mark.slow
+def test_the_wheel_has_every_file_and_provides_the_plugin(release: Path, tmp_path: Path) -> None:
+    (wheel,) = release.glob("*.whl")
+    sources = {
+        str(path.relative_to(ROOT))
+        for package in ("quotaapi", "admission", "storage", "apis")
+        for path in (ROOT / package).rglob("*.*")
+        if path.suffix != ".pyc"
+    }
+    with ZipFile(wheel) as archive:
+        assert sources <= set(archive.namelist())
+
+    install = (
+        "-m",
+        "pip",
+        "install",
+        "--no-deps",
+        "--no-index",
+        f"--target={tmp_path}",
+        str(wheel),
+    )
+    assert run(sys.executable, *install).returncode == 0
+    plugin = run("env", f"PYTHONPATH={tmp_path}", str(tmp_path / "bin/kubectl-quota"), "--version")
+    assert __version__ in plugin.stdout
+
+
+def test_the_workflows_pass_actionlint() -> None:
+    checked = run("actionlint", *map(str, (ROOT / ".github/workflows").iterdir()))
+
+    assert (checked.returncode, checked.stdout) == (0, "")
