@@ -79,7 +79,8 @@ _PENDING = metrics.sampled(
 )
 _EVICTIONS = metrics.sampled(
     "quotaapi_quota_pending_evictions",
-    "The pods of a namespace that have a notice of eviction and are still running. Omitted if there are none.",
+    "Number of a namespace's pods that have received an eviction notice and are still running. "
+    "Omitted if there are none.",
     ("quota_namespace", "quota", "project"),
 )
 _READY = metrics.sampled(

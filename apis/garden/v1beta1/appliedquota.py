@@ -175,7 +175,7 @@ APPLIED_QUOTA = Resource(
         HIGHEST_USAGE_COLUMN,
         Column("Used", _used, priority=1, description="Usage and limit, by metric."),
         Column("Percent", _percent, description="The highest usage among all limits and budgets."),
-        Column("Left", _left, priority=1, description="The remaining quota, by metric."),
+        Column("Remaining", _left, priority=1, description="The remaining quota, by metric."),
         BUDGET_COLUMN,
         ENFORCED_COLUMN,
         ENFORCED_REASON_COLUMN,

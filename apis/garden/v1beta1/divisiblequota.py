@@ -23,9 +23,9 @@ DIVISIBLE_QUOTA: Final = Resource(
     singular="divisiblequota",
     schema=Schema(
         Struct(
-            doc="A quota of scope `shared` on which you have the verb `divide`. A list is the same in every "
-            f"namespace, and reveals only the names. It checks at most {MAX_CHECKED} quotas, beginning with the "
-            "top-level ones.",
+            doc="A quota of scope `shared` on which you have the `divide` verb. The list is the "
+            "same in every namespace, and shows only names. The server checks at most "
+            f"{MAX_CHECKED} quotas, beginning with the top-level ones.",
             fields={"quotaRef": quota_reference("The namespace and name of the quota.")},
         )
     ),
@@ -34,5 +34,5 @@ DIVISIBLE_QUOTA: Final = Resource(
         Column("Quota", text_cell("quotaRef", "name"), description="The quota's name."),
     ),
     verbs=("list",),
-    watch_instead="they are computed for each request and cannot be watched. List them again instead",
+    watch_instead="they are computed on demand and cannot be watched. List them again instead",
 )

@@ -243,7 +243,7 @@ QUOTA_CLAIM = Resource(
             description="The main amounts that count against quotas. `-o wide` shows all of them.",
         ),
         Column(
-            "Charged",
+            "Used",
             _amounts("status", "charged"),
             priority=1,
             description="The amounts that count against quotas.",
@@ -256,7 +256,7 @@ QUOTA_CLAIM = Resource(
             priority=1,
             description="The time at which the claim expires, or Terminating if it is being deleted.",
         ),
-        Column("Asked", _amounts(*_ASKED), priority=1, description="The requested amounts."),
+        Column("Requested", _amounts(*_ASKED), priority=1, description="The requested amounts."),
         Column(
             "Observed",
             _amounts(*_OBSERVED),

@@ -307,7 +307,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: The meter evicts nothing because it can't read or trust the budgets. Its log says why.
+      summary: The meter is not evicting pods because it can't read or trust the budgets. See its log for details.
   - alert: QuotaapiMeterNotReady
     expr: max by (job, meter) (quotaapi_meter_ready) == 0
     for: 10m

@@ -547,7 +547,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, job: meter}
       exp_annotations:
-        summary: The meter evicts nothing because it can't read or trust the budgets. Its log says why.
+        summary: The meter is not evicting pods because it can't read or trust the budgets. See its log for details.
 
 - name: the meter never starts
   interval: 1m

@@ -38,15 +38,17 @@ _CONCURRENT_REQUESTS: Final = 8
 # The meter's metrics need no credentials, so they name no quota or namespace.
 _EVICTIONS: Final = metrics.counter(
     "quotaapi_meter_evictions_total",
-    "Pods that this replica has evicted because of a spent budget.",
+    "Number of pods that this replica has evicted because of a spent budget.",
 )
 _OVERDUE: Final = metrics.gauge(
     "quotaapi_meter_overdue_evictions",
-    "Pods that still spend an exhausted budget although their notice and their time to stop are over.",
+    "Number of pods that are still spending an exhausted budget, although their notice period and "
+    "their time to stop have passed.",
 )
 _UNREAD: Final = metrics.gauge(
     "quotaapi_meter_unreadable_budgets",
-    "Quotas with `whenSpent: Evict` whose budget this replica can't read or trust. They evict nothing.",
+    "Number of quotas with `whenSpent: Evict` whose budget this replica can't read or trust. No "
+    "pods are evicted for them.",
 )
 
 Job = Callable[[], Awaitable[None]]
@@ -112,7 +114,7 @@ class Evictor:
         try:
             self._context.may_evict = await pod_api.has_rights(self._context.cluster)
         except KubeUnavailable as error:
-            self._failed("check the right to evict pods", error)
+            self._failed("check the permission to evict pods", error)
             return
         except KubeError:
             self._context.may_evict = False

@@ -42,7 +42,7 @@ async def test_the_table_has_limits_and_what_is_left(api: Api) -> None:
 
     columns = [each["name"] for each in answer.body["columnDefinitions"]]
     shown = [dict(zip(columns, row["cells"], strict=True)) for row in answer.body["rows"]]
-    assert [(row["Used"], row["Percent"], row["Left"]) for row in shown] == [
+    assert [(row["Used"], row["Percent"], row["Remaining"]) for row in shown] == [
         ("cpu: 4/20", "20%", "cpu: 16"),
         ("cpu: 2/10", "20%", "cpu: 8"),
     ]
