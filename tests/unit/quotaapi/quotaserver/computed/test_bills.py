@@ -88,6 +88,21 @@ async def test_every_grouping_has_all_spending(world: World, later) -> None:
     assert "total" not in by_quota["inUse"]
 
 
+@pytest.mark.parametrize(
+    ("label", "namespaces"),
+    [("team=vision", ["shop", "vision"]), ("team=", ["loose", "speech"]), ("team=other", [])],
+)
+async def test_a_label_selects_the_namespaces_of_one_row(
+    world: World, later, label: str, namespaces: list[str]
+) -> None:
+    await later(4)
+
+    bill = await world.bill(f"label={label}")
+
+    assert [row["name"] for row in bill["rows"]] == namespaces
+    assert [row["name"] for row in bill["inUse"]["rows"]] == namespaces
+
+
 async def test_a_bill_is_valid_and_covers_this_month_by_default(world: World, later) -> None:
     await later(4)
     await world.correct("credit", "shop", "2026-02-01", "-0.125")

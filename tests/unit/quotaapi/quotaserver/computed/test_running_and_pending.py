@@ -119,3 +119,14 @@ async def test_pods_inside_a_shoot_are_not_added_to_its_machines(world: World) -
     assert await cpus("quota=garden-trial/quota") == [8, 8, 0]
     in_use = (await world.bill("namespace=garden-dev&objectsBy=workload"))["inUse"]
     assert measured(decode(in_use["groupsTotal"]["running"]), "cpu") == (3 + 1) * NANOS
+
+
+@pytest.mark.parametrize("source", ["bill", "usage report"])
+async def test_within_adds_up_only_the_objects_of_one_group(world: World, source: str) -> None:
+    if source == "bill":
+        found = (await world.bill("objectsBy=creator&within=workload=lab/Job/b"))["inUse"]
+    else:
+        parameters = {"groupBy": "creator", "within": "workload=lab/Job/b"}
+        found = await world.page("platform/all", parameters)
+
+    assert (found["groupsTotal"]["runningCount"], found["groupsTotal"]["pendingCount"]) == (1, 1)
