@@ -41,11 +41,13 @@ from quotaapi.console.plugin.remaining import binding_warnings, print_each_limit
 from quotaapi.console.plugin.request_view import currency_for, outcome, print_requests
 from quotaapi.console.plugin.scope import choice_words, chosen_quotas
 from quotaapi.console.plugin.session import Session, connect
+from quotaapi.console.plugin.suggest import read_suggestions
 from quotaapi.console.plugin.view import View, note
 from quotaapi.console.plugin.why.claim_review import quotas_of_claim, review_claim
 from quotaapi.console.plugin.why.explanation import print_review
 from quotaapi.console.plugin.why.object_review import review_object
 from quotaapi.console.plugin.words import counted, time_left
+from quotaapi.console.suggestions import SuggestionQuery
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
 
@@ -214,6 +216,20 @@ async def _review(session: Session, obj: Object) -> Object:
     return {"status": await (review_claim if kind == "QuotaClaim" else review_object)(session, obj)}
 
 
+async def _suggest(session: Session, options: Options) -> int:
+    query = SuggestionQuery(options.by, session.namespace, options.headroom, options.metric)
+    suggestions = await read_suggestions(session, session, query)
+    if options.output == "json":
+        _printed(options, suggestions.quotas)
+    else:
+        sys.stdout.write(suggestions.as_yaml().decode())
+    for text in suggestions.notes:
+        note(text)
+    if not suggestions.quotas:
+        note("There are no quotas to suggest.")
+    return 0
+
+
 async def _request(session: Session, options: Options) -> int:
     made = await requests.ask(session, options.name, options.quota, _terms(options), options.reason)
     if not _printed(options, [made], single=True):
@@ -272,6 +288,7 @@ _COMMANDS: Final[Mapping[str, Callable[[Session, Options], Awaitable[int]]]] = {
     "report": _report,
     "correct": _correct,
     "why": _why,
+    "suggest": _suggest,
     "request": _request,
     "requests": _requests,
     "approve": _decide,

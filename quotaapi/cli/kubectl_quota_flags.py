@@ -14,6 +14,7 @@ from apis.meta.types.selectors import LabelSelector
 from quotaapi.cli.connection_flags import add_connection_flags
 from quotaapi.cli.kubectl_quota_help import COMMANDS, OVERVIEW, description
 from quotaapi.cli.parser import CommandParser, non_negative, positive
+from quotaapi.cli.suggestion_flags import add_suggestion_flags
 from quotaapi.console.names import metric_named
 from quotaapi.console.plugin.words import parse_time
 
@@ -62,6 +63,8 @@ def _fault(options: argparse.Namespace) -> str:
     # A correction cannot be deleted, so it must not go to the context's namespace by accident.
     if options.command == "correct" and not options.namespace:
         return "name the namespace whose spending was wrong, with -n NAMESPACE"
+    if options.all_namespaces and options.command == "suggest":
+        return "suggest always reads all namespaces: leave out -A, and use -n to say where the quotas go"
     if options.all_namespaces and options.command not in _LISTS:
         return f"{options.command} works in one namespace: use -n instead of -A"
     if options.selector and (options.quota or options.which or options.command not in _LISTS):
@@ -103,6 +106,7 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     )  # fmt: skip
     _add_expiry_flags(commands["expiring"], commands["extend"])
     _add_request_flags(commands["request"], commands["approve"], commands["deny"])
+    add_suggestion_flags(commands["suggest"])
     commands["why"].add_argument(
         "-f",
         "--filename",

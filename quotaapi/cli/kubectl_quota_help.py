@@ -9,6 +9,7 @@ COMMANDS: Final = {
     "refusals": "list the workloads that exceeded a limit or a budget",
     "report": "show the bill, by namespace, label or quota",
     "correct": "add to or subtract from a namespace's spending on one day",
+    "suggest": "print a Quota for each team or namespace, based on its usage",
     "request": "request a higher limit or a larger budget",
     "requests": "list quota requests and their decisions",
     "approve": "grant a quota request, in full or in part",
@@ -45,6 +46,10 @@ _EXAMPLES: Final = {
     "correct": {
         "correct -n vision --date 2026-11-09 --metric cost=-120 --reason 'Wrong price'": "Credit a namespace with 120 of your currency",
         "correct -n vision --date 2026-11-09 --metric gpu=-8 --reason 'Broken node' --dry-run": "Preview a credit of 8 GPU hours",
+    },
+    "suggest": {
+        "suggest --by label:team -n quotas": "Suggest a quota for each team, to be kept in the namespace quotas",
+        "suggest --headroom 50 --metric requests.storage": "Suggest storage limits that are 50% above each namespace's usage",
     },
     "request": {
         "request more --metric requests.cpu=8 --reason 'Load test'": "Request 8 more CPUs",

@@ -5,7 +5,7 @@ Every sum comes from the server, so that the plugin and the web UI cannot disagr
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import Final
 
@@ -57,13 +57,14 @@ class BillRow:
 
 @dataclass(frozen=True, slots=True)
 class InUse:
-    """The present usage of one group. `quotas` are those that apply to it, if the group is a namespace."""
+    """The present usage of one group. If the group is a namespace, it has its `quotas` and its billing `labels`."""
 
     name: str
     charged: Amounts
     running: Amounts
     pending: Amounts
     quotas: Sequence[str] = ()
+    labels: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,8 +215,9 @@ def _in_use(row: Object) -> InUse:
         running=_nanos(row, "running"),
         pending=_nanos(row, "pending"),
         quotas=row.get("quotas", ()),
+        labels=row.get("labels", {}),
     )
 
 
-def _nanos(parent: Object, field: str) -> dict[str, int]:
-    return {metric: nanos_of(text) for metric, text in parent.get(field, {}).items()}
+def _nanos(parent: Object, name: str) -> dict[str, int]:
+    return {metric: nanos_of(text) for metric, text in parent.get(name, {}).items()}

@@ -104,6 +104,20 @@ def test_why_adds_up_a_workload_and_prices_it_without_a_cluster(demo: Demo, clon
     assert why("identity", 1, cpu="many").startswith("Error: ")
 
 
+def test_suggest_knows_only_billing_labels_without_a_cluster(demo: Demo, clone: Path) -> None:
+    def suggest(arguments: str) -> str:
+        return in_second_shell(f"kubectl quota suggest -n finance {arguments}", demo, clone)
+
+    printed = suggest("--by label:team --metric pods --headroom 100% -o json 2>/dev/null")
+    quotas = decode_json(printed.encode()).value["items"]
+    assert {quota["metadata"]["name"]: quota["spec"]["metrics"] for quota in quotas} == {
+        "analytics": {"pods": "4"},
+        "marketing": {"pods": "2"},
+        "support": {"pods": "4"},
+    }
+    assert suggest("--by label:floor").startswith("Error: --by label:floor ")
+
+
 def test_the_plugin_prints_what_its_guide_shows(demo: Demo, clone: Path) -> None:
     for name in ("plugin-left", "plugin-list", "plugin-show", "plugin-top"):
         for step in example("docs/kubectl-quota.md", name).split("$ ")[1:]:

@@ -254,6 +254,10 @@ _IN_USE = Struct(
                         f"Present only with `groupBy={BY_NAMESPACE}`.",
                         "A quota, as `NAMESPACE/NAME`.",
                     ),
+                    "labels": MapOf(
+                        doc=f"The namespace's billing labels. Present only with `groupBy={BY_NAMESPACE}`.",
+                        values=String(doc="The value of the label."),
+                    ),
                 },
             ),
         ),

@@ -23,9 +23,13 @@ from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, o
 from quotaapi.cli.observe import counting, preflight
 from quotaapi.cli.observe.summary import print_summary
 from quotaapi.cli.parser import CommandParser
+from quotaapi.cli.suggestion_flags import add_suggestion_flags
 from quotaapi.console.bills import BillQuery, read_bill
 from quotaapi.console.display import time_words
 from quotaapi.console.plugin.session import Session
+from quotaapi.console.plugin.suggest import read_suggestions
+from quotaapi.console.plugin.words import counted
+from quotaapi.console.suggestions import SuggestionQuery
 from quotaapi.controllers.manager import run_controllers
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
@@ -50,6 +54,19 @@ _NEW_DEVICES_SECONDS: Final = 5.0
 def run(arguments: Sequence[str]) -> int:
     parser = CommandParser("quotaapi observe", description=_ABOUT)
     temporary.add_port_flags(parser)
+    parser.add_argument(
+        "--suggest",
+        type=Path,
+        metavar="FILE",
+        help="write suggested Quota manifests to this file, like `kubectl quota suggest`",
+    )
+    add_suggestion_flags(parser)
+    parser.add_argument(
+        "-n",
+        "--namespace",
+        metavar="NAMESPACE",
+        help="the namespace of the suggested quotas; default: that of the context",
+    )
     add_connection_flags(parser)
     # These warnings say that the cluster can no longer be read, as when credentials expire.
     logging.getLogger("quotaapi.kube").setLevel(logging.WARNING)
@@ -73,7 +90,8 @@ async def _observe(options: argparse.Namespace) -> None:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(run_controllers(server))
                 tasks.create_task(_copy_namespaces(cluster, directory))
-                await _show(cluster, AdminAccess.of(config, port), versions, left_out, listener)
+                admin = AdminAccess.of(config, port)
+                await _show(cluster, admin, versions, left_out, listener, options)
 
         await serve(config, stop, post_start, utc_now)
     print(_FAREWELL)
@@ -101,6 +119,7 @@ async def _show(
     versions: Mapping[str, str],
     left_out: Sequence[str],
     listener: socket.socket,
+    options: argparse.Namespace,
 ) -> None:
     """Runs the meter and, once everything is counted, the page, until it is cancelled."""
     name = urlsplit(cluster.server).netloc
@@ -116,11 +135,23 @@ async def _show(
         uncounted = await counting.until_counted(server, service)
         print(*uncounted, f"\n{_HEADING}", sep="\n", flush=True)
         print_summary(await read_bill(Session(server, namespace=""), BillQuery()))
+        suggested = await _suggest(server, cluster, options) if options.suggest else ""
         notice = f"Observing {name} since {since}. Nothing is limited or changed there."
         notice = " ".join((notice, "The prices are examples.", *left_out, *uncounted))
         page = temporary.showing_page(listener, admin, notice, "kubectl quota top -A")
         directions = await stack.enter_async_context(page)
-        print(f"{counting.PRICES_TEXT}\n\n{directions}\n\nPress Ctrl-C to stop.", flush=True)
+        print(f"{counting.PRICES_TEXT}\n\n{suggested}{directions}")
+        print("\nPress Ctrl-C to stop.", flush=True)
         while True:
             await asyncio.sleep(_NEW_DEVICES_SECONDS)
             await counting.price_new_devices(server, service)
+
+
+async def _suggest(server: KubeClient, cluster: KubeClient, options: argparse.Namespace) -> str:
+    """Writes the file that `--suggest` names, and returns a paragraph about it. Raises OSError and KubeError."""
+    namespace = options.namespace or cluster.namespace
+    query = SuggestionQuery(options.by, namespace, options.headroom, options.metric)
+    suggestions = await read_suggestions(Session(server, ""), Session(cluster, ""), query)
+    await asyncio.to_thread(options.suggest.write_bytes, suggestions.as_yaml())
+    written = f"Wrote {counted(len(suggestions.quotas), 'suggested quota')} to {options.suggest}."
+    return "\n".join((written, *suggestions.notes)) + "\n\n"

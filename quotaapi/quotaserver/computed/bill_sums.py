@@ -158,7 +158,7 @@ class PresentUsage:
         self._query = query
         self._total: Usage = {}
         self._groups: defaultdict[str, Usage] = defaultdict(dict)
-        self._quotas: dict[str, list[str]] = {}
+        self._owners: dict[str, Object] = {}
         for share in shares(query, owners):
             # A stored charge also has adjustments, such as `-cpu`, and those add up like metrics.
             inside = inside_shoots.get(share.account, {})
@@ -171,7 +171,8 @@ class PresentUsage:
             for name in share.groups:
                 _add(self._groups[name], charge)
                 if query.group_by == BY_NAMESPACE:
-                    self._quotas[name] = [quota.name for quota in share.quotas]
+                    quotas = [quota.name for quota in share.quotas]
+                    self._owners[name] = {"quotas": quotas, "labels": dict(share.labels)}
 
     def metrics(self) -> set[str]:
         """Returns all metrics of the rows."""
@@ -188,8 +189,7 @@ class PresentUsage:
     def rows(self) -> Iterator[Object]:
         """Yields the field `inUse.rows`, one item at a time."""
         for name, charge in sorted(self._groups.items()):
-            row = {"name": name} | _in_use(charge)
-            yield row | {"quotas": self._quotas[name]} if name in self._quotas else row
+            yield {"name": name} | _in_use(charge) | self._owners.get(name, {})
 
     def totals(self) -> Object:
         """Returns the field `inUse.total`, which rows by quota do not have."""

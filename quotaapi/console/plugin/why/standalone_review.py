@@ -30,7 +30,7 @@ async def review_manifest(session: Session, obj: Object, verdict: ObjectVerdict)
     for template in _templates(session, obj):
         meter = await session.read_if_possible(path_of("meters", name=template.plural))
         charge = _charge(template, meter["spec"] if meter else {})
-        if meter is None or list_at(meter, "spec", "charges"):
+        if list_at(meter, "spec", "charges"):
             verdict.unchecked = priced_by_meters(applied)
         total.update({metric: nanos * template.count for metric, nanos in charge.items()})
         total[CLAIM_COUNT] += template.count * NANOS

@@ -1,0 +1,10 @@
+# A pod that exceeds the quotas in docs/rollout.md.
+apiVersion: v1
+kind: Pod
+metadata: {name: large}
+spec:
+  containers:
+  - name: main
+    image: nginx
+    resources:
+      requests: {cpu: "16"}

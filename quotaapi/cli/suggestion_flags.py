@@ -1,0 +1,53 @@
+"""The flags for suggesting quotas, which `kubectl quota suggest` and `quotaapi observe` share."""
+
+import argparse
+from typing import Final
+
+from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA, is_bill_grouping
+from apis.garden.v1beta1.metric_names import canonical_metric
+from quotaapi.cli.parser import non_negative
+from quotaapi.console.names import metric_named
+
+_GROUPINGS: Final = "namespace or label:KEY"
+
+
+def add_suggestion_flags(parser: argparse.ArgumentParser) -> None:
+    """Adds `--by`, `--headroom` and `--metric`."""
+    parser.add_argument(
+        "--by",
+        type=_grouping,
+        default=BY_NAMESPACE,
+        metavar="TEAMS",
+        help=f"suggest one quota for each {_GROUPINGS}; default: %(default)s",
+    )
+    parser.add_argument(
+        "--headroom",
+        type=_percent,
+        default=25,
+        metavar="PERCENT",
+        help="how much the suggested limits exceed the current usage; default: %(default)s",
+    )
+    parser.add_argument(
+        "--metric",
+        action="append",
+        default=[],
+        type=_metric,
+        metavar="METRIC",
+        help="a metric to limit; repeatable; default: requests.cpu, requests.memory and GPUs",
+    )
+
+
+def _grouping(text: str) -> str:
+    if text == BY_QUOTA or not is_bill_grouping(text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not {_GROUPINGS}")
+    return text
+
+
+def _percent(text: str) -> int:
+    return non_negative(text.removesuffix("%"))
+
+
+def _metric(text: str) -> str:
+    if (metric := canonical_metric(metric_named(text))) is None:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a metric, such as requests.storage")
+    return metric

@@ -1,0 +1,189 @@
+"""Suggests a first Quota for each team or namespace, from its current usage. Nothing here does any I/O.
+
+The manifests are meant to be applied as they are, or committed to Git. So they are sorted, contain neither times nor
+measurements, and have rounded limits that small changes of the usage rarely move.
+
+Pending pods count, because they count against limits too. Without them, a team could exceed its quota from the start.
+
+A team that already has a quota gets no suggestion. Applying one could otherwise switch that quota from Deny back to Warn.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+from zlib import crc32
+
+from apis.garden.v1beta1.amounts import is_size
+from apis.garden.v1beta1.bill import BY_NAMESPACE, LABEL_PREFIX
+from apis.garden.v1beta1.common import Action, some_names
+from apis.garden.v1beta1.metric_names import counts_as
+from apis.garden.v1beta1.quota import QUOTA, selector_of
+from apis.meta.encoding import codec
+from apis.meta.types.names import dns1123_label
+from apis.meta.types.quantity import NANOS
+from apis.meta.values import Object
+from quotaapi.console.bill_values import InUse
+from quotaapi.console.calls import new_object
+from quotaapi.console.names import key_of
+
+_NAME_LABEL: Final = "kubernetes.io/metadata.name"
+_NEVER_METERED: Final = "kube-system"
+_GIBIBYTE: Final = 2**30
+
+
+@dataclass(frozen=True, slots=True)
+class SuggestionQuery:
+    """What to suggest. `group_by` is `namespace` or `label:KEY`, and the quotas go into `namespace`.
+
+    Without `metrics`, the quotas limit CPUs, memory and GPUs.
+    """
+
+    group_by: str
+    namespace: str
+    headroom_percent: int
+    metrics: Sequence[str] = ()
+
+    @property
+    def label(self) -> str:
+        """The key of the label by which each quota selects its namespaces."""
+        if self.group_by == BY_NAMESPACE:
+            return _NAME_LABEL
+        return self.group_by.removeprefix(LABEL_PREFIX)
+
+
+@dataclass(frozen=True, slots=True)
+class Suggestions:
+    """Quota manifests in the order of their names, and sentences about what they leave out."""
+
+    quotas: Sequence[Object]
+    notes: Sequence[str]
+
+    def as_yaml(self) -> bytes:
+        """Returns the manifests. Each begins with `---`, so that they can be appended to a file."""
+        return b"".join(b"---\n" + codec.encode_yaml(quota) for quota in self.quotas)
+
+
+@dataclass(slots=True)
+class _Group:
+    """The namespaces that have the same value of the label, and the sum of their usage."""
+
+    namespaces: set[str] = field(default_factory=set)
+    used: Counter[str] = field(default_factory=Counter)
+    has_pending: bool = False
+
+
+def suggest(
+    query: SuggestionQuery,
+    usage: Sequence[InUse],
+    labels: Mapping[str, Mapping[str, str]],
+    existing: Sequence[Object],
+) -> Suggestions:
+    """Returns the suggestions, given the `usage` and the `labels` of each namespace, and the `existing` Quotas."""
+    usage = [row for row in usage if row.name != _NEVER_METERED]
+    metrics = query.metrics or _default_metrics(usage)
+    groups = _groups(query, usage, labels)
+    unlabelled = groups.pop("", _Group())
+    quotas = {}
+    idle = []
+    covered = []
+    for value, group in groups.items():
+        quota = _quota(query, value, group, metrics)
+        if any(_is_same_quota(quota, stored) for stored in existing):
+            covered.append(value)
+        elif any(group.used[metric] for metric in metrics):
+            quotas[value] = quota
+        else:
+            idle.append(value)
+    findings = {
+        f"Left out, because they have no label {query.label}": unlabelled.namespaces,
+        "Left out, because they already have a quota": covered,
+        "Left out, because they request nothing or are not metered": idle,
+        "The limits include pending pods of": [name for name in quotas if groups[name].has_pending],
+    }
+    notes = [f"{text}: {some_names(names)}." for text, names in findings.items() if names]
+    if any(query.namespace in groups[value].namespaces for value in quotas):
+        notes.append(
+            f"Warning: the quotas are in {query.namespace}, which one of them limits. "
+            "Use -n to choose a namespace that no team can write to."
+        )
+    return Suggestions(sorted(quotas.values(), key=key_of), notes)
+
+
+def limit_for(metric: str, used_nanos: int, headroom_percent: int) -> str:
+    """Returns the usage plus the headroom, rounded up to a whole number with two significant digits. Sizes are in Gi."""
+    unit = NANOS * (_GIBIBYTE if is_size(metric) else 1)
+    whole = _divide_up(used_nanos * (100 + headroom_percent), 100 * unit)
+    step = 10 ** max(len(str(whole)) - 2, 0)
+    return f"{_divide_up(whole, step) * step}{'Gi' if is_size(metric) else ''}"
+
+
+def _divide_up(dividend: int, divisor: int) -> int:
+    return -(-dividend // divisor)
+
+
+def _default_metrics(usage: Iterable[InUse]) -> list[str]:
+    """Returns the requests for CPUs and memory, and each kind of GPU that the pods of any namespace use."""
+    # Plain `gpu` counts machines, and has no slash.
+    used = {metric for row in usage for metric in row.charged if "/" in metric}
+    gpus = (metric for metric in used if counts_as(metric, "gpu"))
+    return ["requests.cpu", "requests.memory", *sorted(gpus)]
+
+
+def _groups(
+    query: SuggestionQuery, usage: Iterable[InUse], labels: Mapping[str, Mapping[str, str]]
+) -> dict[str, _Group]:
+    """Returns the group of each value of the label. The empty value has the namespaces that lack it but use something."""
+
+    def value_of(namespace: str) -> str:
+        is_name = query.label == _NAME_LABEL
+        return namespace if is_name else labels.get(namespace, {}).get(query.label, "")
+
+    groups: dict[str, _Group] = {}
+    for namespace in filter(value_of, labels):
+        groups.setdefault(value_of(namespace), _Group()).namespaces.add(namespace)
+    for row in usage:
+        if row.charged:
+            group = groups.setdefault(value_of(row.name), _Group())
+            group.namespaces.add(row.name)
+            group.used.update(row.charged)
+            group.has_pending |= bool(row.pending)
+    return groups
+
+
+def _quota(query: SuggestionQuery, value: str, group: _Group, metrics: Iterable[str]) -> Object:
+    selector: Object = {"matchLabels": {query.label: value}}
+    if _NEVER_METERED in group.namespaces:
+        # A quota that selects this namespace would never report that it is enforced.
+        exclusion = {"key": _NAME_LABEL, "operator": "NotIn", "values": [_NEVER_METERED]}
+        selector["matchExpressions"] = [exclusion]
+    spec = {
+        "action": Action.WARN.value,
+        "scope": "shared",
+        "namespaceSelector": selector,
+        "metrics": dict(_limits(group.used, metrics, query.headroom_percent)),
+    }
+    metadata = {"namespace": query.namespace, "name": _name_for(value)}
+    return new_object(QUOTA.kind, spec=spec) | {"metadata": metadata}
+
+
+def _limits(
+    used: Counter[str], metrics: Iterable[str], headroom_percent: int
+) -> Iterator[tuple[str, str]]:
+    """Yields a limit for each metric in use. Unused GPUs get 0, because a metric without a limit is unlimited."""
+    for metric in metrics:
+        if used[metric] or counts_as(metric, "gpu"):
+            yield metric, limit_for(metric, used[metric], headroom_percent)
+
+
+def _name_for(value: str) -> str:
+    """Returns a valid name for the value of a label. A checksum keeps values such as `ML` and `ml` apart."""
+    if not dns1123_label(value):
+        return value
+    return f"{re.sub('[^a-z0-9]', '-', value.lower())[:54]}-{crc32(value.encode()):08x}"
+
+
+def _is_same_quota(suggested: Object, stored: Object) -> bool:
+    """Reports whether a stored quota has the name or the selector of a suggested one."""
+    return key_of(stored) == key_of(suggested) or selector_of(stored) == selector_of(suggested)

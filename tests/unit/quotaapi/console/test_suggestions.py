@@ -1,0 +1,121 @@
+"""The quotas that `kubectl quota suggest` prints. tests/e2e/test_rollout_guide.py applies them."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from admission.quota.usage import decode
+from apis.meta.encoding.codec import decode_yaml_stream
+from apis.meta.types.names import dns1123_label
+from apis.meta.types.quantity import NANOS, nanos_of
+from apis.meta.values import Object
+from quotaapi.console.bill_values import InUse
+from quotaapi.console.suggestions import SuggestionQuery, Suggestions, limit_for, suggest
+
+CPU = "requests.cpu"
+GPU = "requests.nvidia.com/gpu"
+BY_TEAM = SuggestionQuery("label:team", "quotas", 25)
+
+
+def in_use(namespace: str, metrics: Mapping[str, str], *, pending: bool = False) -> InUse:
+    amounts = decode(metrics)
+    return InUse(namespace, amounts, {} if pending else amounts, amounts if pending else {})
+
+
+def for_teams(
+    teams: Mapping[str, str], *usage: InUse, existing: Sequence[Object] = ()
+) -> Suggestions:
+    """Returns the suggestions, given the team of each namespace."""
+    labels = {namespace: {"team": team} for namespace, team in teams.items()}
+    return suggest(BY_TEAM, usage, labels, existing)
+
+
+def limits(suggestions: Suggestions) -> dict[str, Object]:
+    return {quota["metadata"]["name"]: quota["spec"]["metrics"] for quota in suggestions.quotas}
+
+
+@pytest.mark.parametrize(
+    ("metric", "used", "limit"),
+    [
+        (CPU, "100m", "1"),
+        (CPU, "8", "10"),
+        (CPU, "130", "170"),
+        (GPU, "1", "2"),
+        ("requests.memory", "100Mi", "1Gi"),
+        ("requests.memory", "1Ti", "1300Gi"),
+    ],
+)
+def test_limits_are_round_numbers(metric: str, used: str, limit: str) -> None:
+    assert limit_for(metric, nanos_of(used), 25) == limit
+
+
+@given(st.integers(1, 10**6 * NANOS), st.integers(0, 500))
+def test_a_limit_has_the_headroom_and_not_much_more(used: int, percent: int) -> None:
+    wanted = used * (100 + percent)
+    limit = 100 * nanos_of(limit_for(CPU, used, percent))
+    assert wanted <= limit <= wanted * 1.1 + 110 * NANOS
+
+
+def test_a_team_gets_the_sum_of_its_namespaces_including_pending_pods() -> None:
+    found = for_teams(
+        {"train": "vision", "serve": "vision", "shop": "shop"},
+        in_use("train", {CPU: "4", GPU: "4"}, pending=True),
+        in_use("serve", {CPU: "4", "requests.memory": "8Gi", "pods": "2"}),
+        in_use("shop", {CPU: "800m"}),
+    )
+    assert limits(found) == {
+        "shop": {CPU: "1", GPU: "0"},
+        "vision": {CPU: "10", "requests.memory": "10Gi", GPU: "5"},
+    }
+    (note,) = found.notes
+    assert note.endswith(": vision.")
+
+
+def test_whatever_is_left_out_is_named() -> None:
+    usage = [in_use(name, {CPU: "1"}) for name in ("new", "stray", "named", "selected")]
+    teams = {name: name for name in ("new", "idle", "named", "selected")}
+    selector = {"matchLabels": {"team": "selected"}}
+    existing: list[Object] = [
+        {"metadata": {"namespace": "quotas", "name": "named"}, "spec": {}},
+        {"metadata": {"namespace": "other", "name": "x"}, "spec": {"namespaceSelector": selector}},
+    ]
+    found = for_teams(teams, *usage, existing=existing)
+    assert list(limits(found)) == ["new"]
+    named = [note.rpartition(": ")[2] for note in found.notes]
+    assert named == ["stray.", "named, selected.", "idle."]
+
+
+def test_kube_system_is_neither_counted_nor_selected() -> None:
+    usage = in_use("kube-system", {CPU: "80"}), in_use("tools", {CPU: "8"})
+    (quota,) = for_teams({"kube-system": "platform", "tools": "platform"}, *usage).quotas
+    assert quota["spec"]["metrics"] == {CPU: "10"}
+    assert quota["spec"]["namespaceSelector"]["matchExpressions"][0]["values"] == ["kube-system"]
+
+    labels: dict[str, dict[str, str]] = {"kube-system": {}, "tools": {}}
+    by_namespace = suggest(replace(BY_TEAM, group_by="namespace"), usage, labels, ())
+    assert list(limits(by_namespace)) == ["tools"]
+
+
+def test_a_team_that_could_edit_its_own_quota_causes_a_warning() -> None:
+    (note,) = for_teams({"quotas": "shop"}, in_use("quotas", {CPU: "1"})).notes
+    assert note.startswith("Warning: ")
+
+
+@given(st.permutations(["ml", "ML", "m_l", "m.l", "true", "123", "X" * 63]))
+def test_any_label_values_give_valid_names_and_the_same_file_in_any_order(
+    values: list[str],
+) -> None:
+    def manifests(ordered: Sequence[str]) -> bytes:
+        teams = {f"of-{value}": value for value in ordered}
+        return for_teams(teams, *(in_use(name, {CPU: "1"}) for name in teams)).as_yaml()
+
+    assert manifests(values) == manifests(sorted(values))
+    quotas = [document.value for document in decode_yaml_stream(manifests(values))]
+    selected = {quota["spec"]["namespaceSelector"]["matchLabels"]["team"] for quota in quotas}
+    names = {quota["metadata"]["name"] for quota in quotas}
+    assert selected == set(values)
+    assert len(names) == len(values)
+    assert not any(map(dns1123_label, names))
