@@ -107,13 +107,6 @@ class Bill:
         return self.quota or self.namespace
 
     @property
-    def main_units(self) -> Mapping[str, PlainUnit]:
-        """The columns of a table for people: the cost and the restricted metrics, or else all metrics."""
-        wanted = {COST, *self.restricted}
-        main = {metric: unit for metric, unit in self.units.items() if metric in wanted}
-        return main or self.units
-
-    @property
     def group_noun(self) -> str:
         """What a row stands for: `namespace`, `quota`, or the key of a label."""
         return self.group_by.removeprefix(LABEL_PREFIX)

@@ -46,6 +46,8 @@ async def breakdown(visit: Visit) -> Screen:
     if not (visit.everywhere or visit.home or await visit.may("list", "bills")):
         return await start.choose(visit)
     filters = Filters.parse("/bill", visit.query)
+    if filters.within or filters.workload is not None:
+        raise ConsoleError("The bill can be filtered only by quota, label and namespace.", 400)
     # Without a choice, the server's clock decides which month it is.
     is_chosen = any(map(visit.query.get, PERIOD_PARAMETERS))
     asked = period_of(visit.query, visit.clock().date()) if is_chosen else None
