@@ -8,6 +8,7 @@ import csv
 import re
 from collections.abc import Callable, Iterator
 from datetime import UTC, date, datetime, timedelta
+from operator import itemgetter
 
 import pytest
 
@@ -192,17 +193,20 @@ def test_a_sponsor_learns_what_a_project_cost_last_month(sponsor) -> None:
 
 
 def test_a_sponsor_finds_the_workload_and_the_person_that_use_most(sponsor) -> None:
-    def first_named(title: str) -> tuple[str, str]:
-        """Clusters have neither a workload nor labels."""
-        return next((it[title], it["CPUs"]) for it in sponsor.table() if "(no" not in it[title])
+    def largest(title: str) -> tuple[str, int]:
+        """Pods never start here, because there is no kubelet."""
+        *rows, _total = sponsor.table()
+        cpus = {row[title]: row["Pending CPUs"] for row in rows if "(no" not in row[title]}
+        return max(
+            ((name, int(text)) for name, text in cpus.items() if text.isdigit()), key=itemgetter(1)
+        )
 
     sponsor.click("Usage")
     sponsor.click("By workload")
-    sponsor.click("CPUs", shows=("CPUs", "th[aria-sort=descending]"))
-    assert first_named("Workload") == ("web", "6")
+    assert largest("Workload") == ("web", 6)
 
     sponsor.click("By label owner")
-    assert first_named("owner") == ("ben", "8")
+    assert largest("owner") == ("ben", 8)
 
 
 def test_a_sponsor_exports_the_last_quarter(sponsor) -> None:
