@@ -87,8 +87,9 @@ def first_in_the_plugin(site: Installation, user: str, arguments: str) -> str:
     """Returns the first row of `kubectl quota top`."""
     with contextlib.redirect_stdout(io.StringIO()) as printed:
         assert site.plugin(user, "top", *arguments.split()) == 0
-    _, rows = printed.getvalue().split("CPUS", 1)
-    return " ".join(rows.splitlines()[1].split())
+    lines = printed.getvalue().splitlines()
+    heading = next(number for number, line in enumerate(lines) if line.isupper())
+    return " ".join(lines[heading + 1].split())
 
 
 def _cpu_seconds(pid: int) -> float:

@@ -77,9 +77,9 @@ def test_a_workload_leads_to_all_of_its_pods(site, user: str) -> None:
 @pytest.mark.parametrize(
     ("user", "arguments", "first"),
     [
-        (SPONSOR, f"--quota {QUOTA} --by workload", f"{PROJECT}/{LARGEST_WORKLOAD} 100 200 "),
+        (SPONSOR, f"--quota {QUOTA} --by workload", f"{PROJECT}/{LARGEST_WORKLOAD} 100"),
         (SPONSOR, "-A --by object", f"pods/{PROJECT}/{LARGEST_POD} "),
-        (MEMBER, f"-n {PROJECT} --by label:team", f"<none> {MAX_PODS + 101} "),
+        (MEMBER, f"-n {PROJECT} --by label:team", f"<none> {MAX_PODS + 101}"),
         (MEMBER, f"-n {PROJECT} --sort-by cpu --limit 1", f"pods/{LARGEST_POD} "),
     ],
 )

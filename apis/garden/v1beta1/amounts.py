@@ -97,7 +97,7 @@ def amount_phrase(metric: str, amount: str, before: str = "") -> str:
     A metric without a noun loses its domain, so example.com/licenses gives `5 licenses`.
     """
     noun = metric_noun(metric, before=before)
-    if amount == "1" and noun != metric:
+    if amount == "1" and (noun != metric or metric in _NOUNS):
         noun = noun.removesuffix("s")
     return f"{amount} {noun.rpartition('/')[2] if noun.startswith(metric) else noun}"
 

@@ -209,8 +209,8 @@ async def test_a_table_shows_the_charge_and_the_object(api: Api) -> None:
 
     (row,) = (await api.request("GET", CLAIM, headers=accept)).body["rows"]
 
-    assert row["cells"][1] == f"{LICENSES}: 1"
-    assert row["cells"][2:5] == ["deployments.apps/web", "", "2999-01-01T00:00:00Z"]
+    assert row["cells"][1:3] == ["1 licenses", f"{LICENSES}: 1"]
+    assert row["cells"][3:6] == ["deployments.apps/web", "", "2999-01-01T00:00:00Z"]
 
 
 async def test_a_grant_raises_the_limit_of_a_qualified_metric(api: Api) -> None:
