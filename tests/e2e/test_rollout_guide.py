@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from apis.meta.encoding.codec import decode_yaml_stream
+from apis.meta.encoding.codec import decode_json, decode_yaml_stream, encode
 from tests.builders import a_core, a_pod
 from tests.documented import example
 from tests.e2e.cluster import Object, RealCluster
@@ -40,13 +40,13 @@ class Terminal:
         """Runs each command of an example, and checks that it prints what the page shows."""
         for step in example(PAGE, name).split("$ ")[1:]:
             command, _, shown = step.partition("\n")
-            done = self._run(command)
+            done = self.run(command)
             printed = " ".join(re.sub(r"\x1b\[[0-9;]*m", "", done.stdout).split())
             pattern = re.escape(" ".join(shown.split())).replace("…", ".*")
             assert re.search(pattern, printed), done.stdout
             assert bool(done.returncode) == shown.startswith("Error"), done.stdout
 
-    def _run(self, command: str) -> subprocess.CompletedProcess[str]:
+    def run(self, command: str) -> subprocess.CompletedProcess[str]:
         environment = {
             "HOME": str(self.clone),
             "KUBECONFIG": str(self.cluster.admin),
@@ -122,6 +122,18 @@ def is_enforced(quota: Object) -> bool:
     return bool(conditions["Enforced"]["status"] == "True")
 
 
+def assert_why_warns_about_all_replicas(terminal: Terminal) -> None:
+    """Checks a Deployment under Warn, of which one pod fits but all pods together don't."""
+    deployment = a_deployment("more", "speech", replicas=5)
+    (container,) = deployment["spec"]["template"]["spec"]["containers"]
+    container["resources"] = {"requests": {"cpu": "500m"}}
+    (terminal.clone / "more.json").write_bytes(encode(deployment))
+    printed = terminal.run("kubectl quota why -f more.json -o json").stdout
+    verdict = decode_json(printed.encode()).value["status"]
+    assert verdict["allowed"]
+    assert any("exceeded quota: speech" in warning for warning in verdict["warnings"])
+
+
 def test_thirty_teams_get_quotas_that_are_enforced_one_at_a_time(
     own_cluster: RealCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -153,6 +165,7 @@ def test_thirty_teams_get_quotas_that_are_enforced_one_at_a_time(
     terminal.follow("meter-deny")
     terminal.follow("team-deny")
     terminal.follow("refused")
+    assert_why_warns_about_all_replicas(terminal)
     terminal.follow("other-team")
 
     later = {("quotas/vision", "Pod/large", "Deny"), ("quotas/speech", "Pod/large", "Warn")}

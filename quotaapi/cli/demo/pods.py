@@ -51,7 +51,7 @@ class Pods:
         for days in reversed(range(int(job.age))):
             day = midnight - timedelta(days=days)
             quarters = _load(job, day)
-            if quarters != previous:
+            if quarters != previous and day < self._now:
                 size = job._replace(cpus=job.cpus * quarters // 4, gpus=job.gpus * quarters // 4)
                 yield writes.set_running(
                     day, claim, encode(self._usage(size)) if quarters else None, _node_labels(job)

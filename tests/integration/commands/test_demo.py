@@ -35,7 +35,7 @@ async def read_demo(directory: Path, now: datetime) -> dict[str, Object]:
         queries |= {
             BUILDS: {"to": str(last_month_end), "interval": "day"},
             "bills": {"from": str(now.date() - timedelta(days=1)), "groupBy": "label:cost-center"},
-            "namespaces/analytics/bills": {},
+            "namespaces/analytics/bills": {"from": str(last_month_end)},
             "appliedquotas": {},
             "refusals": {},
         }
@@ -52,10 +52,10 @@ async def read_demo(directory: Path, now: datetime) -> dict[str, Object]:
 @pytest.mark.parametrize(
     "now",
     [
-        datetime(2026, 6, 1, 10, 0, 30, tzinfo=UTC),
+        datetime(2026, 6, 1, tzinfo=UTC),
         pytest.param(datetime(2025, 8, 31, 23, 59, tzinfo=UTC), marks=pytest.mark.slow),
     ],
-    ids=["a Monday that begins a month", "a Sunday that ends the longest two months"],
+    ids=["midnight on a Monday that begins a month", "a Sunday that ends the longest two months"],
 )
 async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now: datetime) -> None:
     found = await read_demo(tmp_path, now)
