@@ -13,7 +13,13 @@ from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.secretbindings import quotas_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
+from quotaapi.console.limits import (
+    AppliedBudget,
+    AppliedLimit,
+    applied_budgets,
+    applied_limits,
+    is_requestable,
+)
 from quotaapi.console.names import canonical, quota_name_of
 
 
@@ -105,6 +111,21 @@ def allowances(applied: Sequence[Object], bindings: Sequence[Object] = ()) -> li
     if any(not one.closed for one in found):
         rest = replace(rest, limits=[it for it in rest.limits if it.metric not in bound])
     return [*found, rest] if rest.limits or not found else found
+
+
+def quota_to_request(found: Iterable[Allowance]) -> str:
+    """Returns the quota that a namespace most likely needs more of, as `namespace/name`, or "" if none can be raised.
+
+    Of the limits that set the remaining quota, and of the budgets, it takes the one that is closest to its end.
+    """
+    usable = [allowance for allowance in found if not allowance.closed]
+    restrictions: list[AppliedLimit | AppliedBudget] = []
+    for allowance in usable:
+        restrictions += (*allowance.limits, *applied_budgets(allowance.quotas))
+    restrictions.sort(key=lambda restriction: restriction.percent, reverse=True)
+    quotas = [restriction.quota for restriction in restrictions]
+    quotas += (quota for allowance in usable for quota in allowance.quotas)
+    return next((quota_name_of(quota) for quota in quotas if is_requestable(quota)), "")
 
 
 def grants_of(allowance: Allowance, requests: Iterable[Object]) -> list[Object]:

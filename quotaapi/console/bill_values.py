@@ -15,6 +15,7 @@ from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
+from quotaapi.console.outlook_values import Outlook, Team, parse_outlook, parse_teams
 from quotaapi.console.periods import DayRange
 
 Amounts = Mapping[str, int]
@@ -75,6 +76,7 @@ class Bill:
     `units` has every metric that was spent, with the cost first. `restricted` has the metrics with a limit or a budget.
     Rows by quota overlap, so such a bill has no `total`, no `days` and no `in_use_total`.
     `in_use` is empty unless the period includes today. `next_page` is a token if a bill by day continues.
+    `teams` is empty unless the bill is by team, and `outlook` is None unless it was requested.
     `body` is the Bill as the API returned it.
     """
 
@@ -95,6 +97,8 @@ class Bill:
     quota: str = ""
     namespace: str = ""
     next_page: str = ""
+    teams: Mapping[str, Team] = field(default_factory=dict)
+    outlook: Outlook | None = None
 
     @property
     def today(self) -> date:
@@ -171,6 +175,8 @@ def parse_bill(body: Object, *, quota: str = "", namespace: str = "", next_page:
         quota=quota,
         namespace=namespace,
         next_page=next_page,
+        teams=parse_teams(body),
+        outlook=parse_outlook(body),
     )
 
 

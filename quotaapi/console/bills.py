@@ -21,7 +21,7 @@ from quotaapi.console.bill_values import Bill, parse_bill
 from quotaapi.console.calls import if_allowed, if_readable, path_of
 from quotaapi.console.names import key_of
 from quotaapi.console.periods import DayRange
-from quotaapi.console.reader import Asker, QuotaKey, own_quotas
+from quotaapi.console.reader import Asker, QuotaKey, divisible_quotas, own_quotas
 from quotaapi.console.reads import BillRead
 from quotaapi.console.usage_reports import usage_path
 from quotaapi.kube.errors import Forbidden
@@ -69,6 +69,7 @@ class BillQuery:
     by_day: bool = False
     metrics: tuple[str, ...] = ()
     objects: ObjectGrouping | None = None
+    outlook: bool = False
 
 
 def scope_of(bill: Bill) -> BillQuery:
@@ -127,11 +128,11 @@ async def read_quota_bills(asker: Asker, query: BillQuery, *, past: bool = False
 async def read_topmost_quotas(asker: Asker, read: Callable[[QuotaKey], Awaitable[T]]) -> list[T]:
     """Returns the result of `read` for each of the person's own quotas, unless it succeeds for a quota above.
 
-    Their parents are tried first, because department admins may read the usage of the quota that they divide, even
+    Their parents and the quotas that they may divide are tried first, because department admins may read the usage of the quota that they divide, even
     though they cannot list it.
     """
     parents = {key_of(quota): parent_of(quota) for quota in await own_quotas(asker)}
-    outside = {parent for parent in parents.values() if parent and parent not in parents}
+    outside = {*filter(None, parents.values()), *await divisible_quotas(asker)} - parents.keys()
     waiting = sorted({*outside, *(key for key, parent in parents.items() if not parent)})
     answers = []
     while waiting:
@@ -181,6 +182,7 @@ def _common_parameters(query: BillQuery) -> dict[str, str]:
         "label": query.label,
         "groupBy": query.group_by,
         "interval": DAY if query.by_day else "",
+        "outlook": "true" if query.outlook else "",
         "metrics": ",".join(query.metrics),
         **(query.objects.parameters if query.objects else {}),
     }

@@ -11,7 +11,7 @@ from typing import Protocol
 
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.register import QUOTA_USAGE
+from apis.garden.v1beta1.register import DIVISIBLE_QUOTA, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of
 from apis.garden.v1beta1.usagereport import APPLIED_QUOTAS, OWN_QUOTA
 from apis.meta.unstructured import own_namespace
@@ -78,6 +78,16 @@ async def own_quotas(asker: Asker, namespace: str = "") -> list[Object]:
     if not (namespace or asker.everywhere or asker.home):
         return []
     return await if_allowed(asker.items("quotas", namespace or asker.home)) or []
+
+
+async def divisible_quotas(asker: Asker) -> list[QuotaKey]:
+    """Returns the quotas that a department admin may divide. Those who may list all quotas have no need to ask."""
+    if asker.everywhere or not asker.home:
+        return []
+    read = ListRead(asker.visitor, DIVISIBLE_QUOTA.plural, asker.home, watched=False)
+    found = await if_allowed(asker.fetch(read))
+    references = [item["quotaRef"] for item in found.items] if found else []
+    return [(reference["namespace"], reference["name"]) for reference in references]
 
 
 async def reports(asker: Asker, quotas: Iterable[QuotaKey], **parameters: str) -> list[Object]:

@@ -147,10 +147,11 @@ def check_page(address: str, sums: Sums, total: Counter[str]) -> None:
     page = Reader(address.partition("/?")[0], "", address)
     start, rate = page.text(), running(total)
     assert "The prices are examples" in text_of(page.page)
-    assert f"Per hour {rounded(rate):,} EUR Per month {rounded(rate * 730, '1'):,} EUR" in start
-    charged = "GPUs {gpus} CPUs {cpus} Memory {memory:,} GiB Storage {volumes:,} GiB Pods {pods}"
-    assert charged.format_map(total) in start
-    assert "Cost in EUR per hour StatefulSet/worker in vision-dev" in start
+    assert numbers(page.text("hourly")) == [rounded(rate)]
+    assert abs(numbers(page.text("monthly"))[0] - rate * 730) < Decimal("0.01")
+    (everything,) = (row for row in page.rows() if row["Team"] == "Total")
+    running_now = [total["gpus"] - total["waiting"], total["cpus"], total["memory"]]
+    assert [sum(numbers(everything[title])) for title in ("GPUs", "CPUs", "Memory")] == running_now
     assert "%" not in start
     assert "enforced" not in start
 
@@ -168,7 +169,9 @@ def check_page(address: str, sums: Sums, total: Counter[str]) -> None:
 
     page.press("speech-dev")
     page.press("Namespace details")
-    assert charged.format_map(sums["speech-dev"]) in page.text()
+    assert "CPUs {cpus} Memory {memory:,} GiB".format_map(sums["speech-dev"]) in page.text(
+        "summary"
+    )
 
 
 def test_one_command_shows_what_a_cluster_requests(

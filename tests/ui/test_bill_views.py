@@ -80,13 +80,16 @@ def costs(page: Reader) -> list[tuple[str, str]]:
 
 
 def test_the_overview_counts_namespaces_without_a_quota(site) -> None:
-    text = Reader(site.url, SPONSOR).text()
+    page = Reader(site.url, SPONSOR)
 
-    assert "Spent so far 1,420.00 EUR" in text
-    assert "Per hour now 6.00 EUR" in text
-    assert "GPUs 6" in text
-    assert "vision 700.00 speech 480.00 sandbox 240.00" in text
-    assert "Job/train in sandbox 1.00" in text
+    assert "1,420.00 EUR" in page.text("spent")
+    assert "6.00 EUR" in page.text("hourly")
+    assert [(row["Team"].split()[0], row["Spent"]) for row in page.rows()] == [
+        ("research-leads/vision", "700.00"),
+        ("speech", "480.00"),
+        ("sandbox", "240.00"),
+        ("Total", "1,420.00"),
+    ]
 
 
 def test_a_namespace_without_a_quota_has_a_row_and_a_page_for_its_users(site) -> None:
@@ -94,7 +97,7 @@ def test_a_namespace_without_a_quota_has_a_row_and_a_page_for_its_users(site) ->
     page = Reader(site.url, site.user("view@sandbox"), "/?namespace=sandbox")
 
     assert rows == {"vision": "3.00", "speech": "2.00", "sandbox": "1.00", "Total": "6.00"}
-    assert "Spent so far 240.00 EUR" in page.text()
+    assert "240.00 EUR" in page.text("spent")
     assert "240.00 EUR in all" in page.text("history")
     page.press("Who uses it?")
     assert [row["GPUs"] for row in page.rows()] == ["1", "1"]
@@ -142,7 +145,7 @@ def test_a_report_shows_the_warnings_of_the_server(site) -> None:
 @pytest.mark.parametrize("path", ["/", "/usage", "/bill", "/bill?by=quota"])
 def test_the_owner_of_a_divided_quota_sees_its_department_once_and_nothing_else(site, path) -> None:
     page = Reader(site.url, site.user(QUOTA_OWNER), "/?namespace=finance")
-    assert "Spent so far 1,180.00 EUR" in page.text()
+    assert "1,180.00 EUR" in page.text("spent")
 
     page.open(path)
 

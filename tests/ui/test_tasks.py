@@ -59,13 +59,13 @@ def test_an_open_page_shows_a_quota_that_is_created_bound_and_raised(site, brows
     page.fill({"Namespace": home, "Name": "trial", "cpu": "3000", "memory": "200G"})
     page.fill({"Bind to namespace": "newcomer", "Account": "account"})
     page.press("Create")
-    browser.sees("0 of 3000")
+    browser.sees("0 of 3,000")
     page.press("Edit")
     page.fill({"cpu": "4000"})
     page.press("Save")
 
-    browser.sees("0 of 4000")
-    browser.sees("0 of 200G")
+    browser.sees("0 of 4,000")
+    browser.sees("0 of 186.26")  # GiB
     (applied,) = site.api("GET", "namespaces/newcomer/appliedquotas").json()["items"]
     assert applied["status"]["hard"] == {"cpu": "4k", "memory": "200G"}
 
@@ -92,8 +92,8 @@ def test_the_focus_follows_a_link_that_moves(site, browser, home, project) -> No
     browser.is_live()
     browser.run("arguments[0].focus()", browser.control(f"{home}/share"))
 
-    site.api("PATCH", f"namespaces/{home}/quotas/total", {"spec": {"metrics": {"cpu": "9"}}})
-    browser.sees(f"{home}/total", "article:first-child")
+    site.have(a_quota(name="first", namespace=home))
+    browser.sees(f"{home}/first", "#quotas tbody tr")
 
     assert browser.run("return document.activeElement.textContent") == f"{home}/share"
 

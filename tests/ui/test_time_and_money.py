@@ -137,10 +137,12 @@ def test_a_chart_covers_last_month_or_any_days(site) -> None:
 
 
 def test_the_start_page_has_the_spending_of_the_month_and_counts_nothing_twice(site) -> None:
-    text = Reader(site.url, SPONSOR).text()
+    page = Reader(site.url, SPONSOR)
 
-    assert f"Spent so far {3 * 228}.00 Forecast {3 * 24 * 31:,} " in text
-    assert "Cost this month red 456.00 blue 228.00" in text
+    assert f"{3 * 228}.00" in page.text("spent")
+    assert f"{3 * 24 * 31:,}.00" in page.text("forecast")
+    spent = [(row["Team"].split()[0], row["Spent"]) for row in page.rows()]
+    assert spent == [("red", "456.00"), ("blue", "228.00"), ("Total", "684.00")]
 
 
 def test_the_report_has_the_csv_of_the_plugin(site, capsys) -> None:

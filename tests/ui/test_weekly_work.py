@@ -14,7 +14,7 @@ from tests.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_sh
 from tests.harness.api import path_of
 from tests.ui.hostile import HOSTILE
 from tests.ui.installation import SPONSOR, Installation, fetch
-from tests.ui.reader import Reader
+from tests.ui.reader import Reader, text_of
 from tests.waiting import until
 
 pytestmark = pytest.mark.integration
@@ -94,17 +94,18 @@ def expiration(site: Installation, project: str) -> datetime:
 def test_the_start_page_has_all_that_needs_attention(site, user) -> None:
     page = Reader(site.url, site.user(user), "/?namespace=lab")
 
-    for text in (
-        "Requests to decide 1 vision/more",
-        "vision lab/share · GPUs: 2 of 2 Used up",
-        "web lab/share · CPUs: 90 of 100 90%",
-        "Expires this week 1 preview",
-        "uses the account lab/account without counting against lab/total",
-    ):
-        assert text in page.text("attention")
-    assert "training" not in page.text("attention")
+    def subjects(topic: str) -> list[str]:
+        page.open(f"/?namespace=lab&attention={topic}")
+        (items,) = (found for found in page.page.iter("ul") if found.get("class") == "items")
+        return [text_of(item[0]) for item in items]
+
+    assert subjects("Requests") == ["vision/more"]
+    assert subjects("Limits") == ["vision", "web"]
+    assert "2 of 2" in page.text("attention")
+    assert subjects("Expiring") == ["preview"]
     # Meters have no namespace, so a role in one does not show them.
-    assert ("Meter pods No meter runs yet" in page.text("attention")) == (user == SPONSOR)
+    assert subjects("Enforcement") == (["Meter pods", "web"] if user == SPONSOR else ["web"])
+    assert "lab/total" in page.text("attention")
 
 
 def test_the_start_page_is_calm_if_nothing_needs_attention(site, own) -> None:
@@ -122,7 +123,15 @@ def test_a_namespace_is_asked_for_once_and_no_page_lacks_a_right(site) -> None:
     page.fill({"Namespace": "lab"})
     page.press("Open")
 
-    for link in ("lab/share", "vision", "training", "Requests", "vision/more", "Overview"):
+    for link in (
+        "Quotas",
+        "lab/share",
+        "vision",
+        "training",
+        "Requests",
+        "vision/more",
+        "Overview",
+    ):
         page.press(link)
         assert page.status == 200
         assert "need permission" not in page.text()

@@ -1,132 +1,248 @@
-"""Finds what needs attention: limits and budgets near their end, missing totals, and what is not ready."""
+"""Finds what needs attention, and ranks it: budgets, limits, enforcement, quota requests and things that expire.
+
+The functions yield items of one topic each. `shortlist` picks the few that a start page shows.
+"""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from enum import IntEnum, StrEnum, auto
 from typing import Final
+from urllib.parse import urlencode
 
 from apis.garden.v1beta1.amounts import metric_title
-from apis.garden.v1beta1.common import enforced_condition
+from apis.garden.v1beta1.common import QUOTA_ONLY_WARNS, enforced_condition
 from apis.garden.v1beta1.meter_status import clusters_of, ready_condition
 from apis.garden.v1beta1.quota import Scope
+from apis.garden.v1beta1.quotarequest import is_granted
+from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.secretbindings import quotas_of, secret_of
-from apis.meta.types.times import format_rfc3339
+from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.console.display import unenforced
-from quotaapi.console.limits import applied_budgets, applied_limits
-from quotaapi.console.names import full_name
+from quotaapi.console.charged import ChargedObject
+from quotaapi.console.display import why_not_enforced
+from quotaapi.console.grant_effects import more_text
+from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
+from quotaapi.console.names import full_name, quota_name_of
 
 WEEK: Final = timedelta(weeks=1)
+SHORTLIST_SIZE: Final = 6
+MAX_LISTED: Final = 100
 
-_LIMIT_BADGES: Final = {"full": "Used up", "over": "Over limit"}
+_MAX_WITH_ONE_CAUSE: Final = 2
+"""If more quotas are not enforced for the same reason, they become one item."""
+
+
+class Topic(StrEnum):
+    """What an item is about. The values are the titles of the filters."""
+
+    BUDGETS = "Budgets"
+    LIMITS = "Limits"
+    REQUESTS = "Requests"
+    ENFORCEMENT = "Enforcement"
+    EXPIRING = "Expiring"
+
+
+class Rank(IntEnum):
+    """How urgent an item is, the most urgent first."""
+
+    BUDGET_SPENT = auto()
+    OVER_LIMIT = auto()
+    NOT_ENFORCED = auto()
+    BUDGET_RUNS_OUT = auto()
+    REQUEST = auto()
+    LIMIT_REACHED = auto()
+    EXPIRES = auto()
+    IN_DOUBT = auto()
+    NEAR_LIMIT = auto()
+    ONLY_WARNS = auto()
+
+    @property
+    def level(self) -> str:
+        """The class of the item's badge."""
+        if self in (Rank.REQUEST, Rank.ONLY_WARNS):
+            return "info"
+        return "over" if self <= Rank.NOT_ENFORCED or self is Rank.LIMIT_REACHED else "near"
 
 
 @dataclass(frozen=True, slots=True)
-class RunningOut:
-    """A limit or budget near its end. `project` is empty if all projects share it.
+class Item:
+    """One thing that needs attention. `time` is in RFC 3339 or empty, and is shown after the `text`.
 
-    `runs_out` is the time at which a budget will be spent, in RFC 3339, or "".
+    `link` leads to the subject's page, which only administrators can open if it is a quota or a Meter.
+    `remedy` has the text and the address of a link that solves the problem.
     """
 
-    quota: str
-    project: str
-    text: str
-    level: str
+    topic: Topic
+    rank: Rank
     badge: str
-    percent: int
-    runs_out: str = ""
-
-
-@dataclass(frozen=True, slots=True)
-class MissingTotal:
-    """A binding that lacks the total which the other bindings of its account name. Both are `namespace/name`."""
-
-    project: str
-    binding: str
-    account: str
-    total: str
-
-
-@dataclass(frozen=True, slots=True)
-class Doubt:
-    """A quota or a Meter, the address of its page, and why a limit may not be in force."""
-
-    name: str
+    subject: str
     link: str
-    why: str
-    is_certain: bool = False
+    text: str
+    time: str = ""
+    percent: int = 0
+    remedy: tuple[str, str] | None = None
 
 
-def running_out(applied: Iterable[Object], now: datetime) -> list[RunningOut]:
-    """Returns what is near its end in the AppliedQuotas, the most urgent first."""
-    return sorted((it for quota in applied for it in _near_end(quota, now)), key=_urgency)
+def ranked(items: Iterable[Item]) -> list[Item]:
+    """Sorts items by their rank, and then the earliest or the fullest first."""
+    return sorted(items, key=lambda item: (item.rank, item.time, -item.percent, item.subject))
 
 
-def missing_totals(bindings: Iterable[Object], quotas: Iterable[Object]) -> list[MissingTotal]:
-    """Returns the bindings through which a project can use an account beyond its total, if that is one of `quotas`."""
-    quotas = list(quotas)
+def shortlist(items: Sequence[Item]) -> list[Item]:
+    """Returns the most urgent of the ranked items. Each topic's first is among them, unless it is only a warning."""
+    firsts: dict[Topic, int] = {}
+    for index, item in enumerate(items):
+        if item.rank <= Rank.EXPIRES:
+            firsts.setdefault(item.topic, index)
+    candidates = dict.fromkeys((*firsts.values(), *range(len(items))))
+    return [items[index] for index in sorted(list(candidates)[:SHORTLIST_SIZE])]
+
+
+def shortages(applied: Iterable[Object], now: datetime, *, of_one: bool = False) -> Iterator[Item]:
+    """Yields the fullest limit of each AppliedQuota if it is nearly reached, and each budget that is running out.
+
+    If all quotas are those `of_one` namespace, the subjects are the quotas rather than the namespaces.
+    """
+    for quota in applied:
+        if limits := [limit for limit in applied_limits([quota]) if limit.level != "ok"]:
+            fullest = max(limits, key=lambda limit: (limit.level == "over", limit.percent))
+            yield _limit_item(fullest, of_one)
+        for budget in applied_budgets([quota], now):
+            end = budget.use.runs_out
+            if budget.falls_short or budget.level != "ok" or (end and end < now + WEEK):
+                yield _budget_item(budget, of_one)
+
+
+def request_items(requests: Iterable[Object], now: datetime, currency: str) -> Iterator[Item]:
+    """Yields the QuotaRequests that are waiting for a decision, and the grants that end within a week."""
+    for request in requests:
+        name = full_name(request)
+        link = f"/requests/{name}"
+        until = text_at(request, "status", "granted", "until")
+        if request["status"]["phase"] == PENDING:
+            text = f"{more_text(request['spec'], currency)}, requested"
+            created = request["metadata"]["creationTimestamp"]
+            yield Item(Topic.REQUESTS, Rank.REQUEST, "Request", name, link, text, created)
+        elif is_granted(request) and until and parse_rfc3339(until) < now + WEEK:
+            text = f"{more_text(request['status']['granted'], currency)}, ends"
+            yield Item(Topic.EXPIRING, Rank.EXPIRES, "Grant ends", name, link, text, until)
+
+
+def expiring_items(objects: Iterable[ChargedObject], now: datetime) -> Iterator[Item]:
+    """Yields the clusters and claims that expire within a week."""
+    for found in objects:
+        if found.expires_before(now + WEEK):
+            link = found.link or f"/namespaces/{found.project}"
+            owner = f" by {found.owner}" if found.owner else ""
+            text = f"{found.type} in {found.project}{owner}, expires"
+            yield Item(
+                Topic.EXPIRING, Rank.EXPIRES, "Expires", found.name, link, text, found.expires
+            )
+
+
+def missing_totals(
+    bindings: Iterable[Object], quotas: Sequence[Object], *, may_bind: bool
+) -> Iterator[Item]:
+    """Yields the bindings through which a namespace can use an account beyond its total, if that is one of `quotas`."""
     known = set(map(full_name, quotas))
-    totals = {full_name(it) for it in quotas if it["spec"]["scope"] == Scope.SECRET}
-    usual: defaultdict[str, Counter[str]] = defaultdict(Counter)
+    totals = {full_name(quota) for quota in quotas if quota["spec"]["scope"] == Scope.SECRET}
+    usual: defaultdict[tuple[str, str], Counter[str]] = defaultdict(Counter)
     lacking = []
     for binding in bindings:
-        account = "/".join(secret_of(binding))
         named = set(map("/".join, quotas_of(binding)))
-        usual[account].update(named & totals)
+        usual[secret_of(binding)].update(named & totals)
         # A quota that the visitor cannot see may be a total.
         if named <= known - totals and "deletionTimestamp" not in binding["metadata"]:
-            lacking.append((own_namespace(binding), binding["metadata"]["name"], account))
-    return [
-        MissingTotal(project, name, account, usual[account].most_common(1)[0][0])
-        for project, name, account in sorted(lacking)
-        if usual[account]
-    ]
+            lacking.append(binding)
+    for binding in lacking:
+        account = secret_of(binding)
+        namespace = own_namespace(binding)
+        for total, _ in usual[account].most_common(1):
+            address = (
+                f"/quotas/{total}/bind?{urlencode({'project': namespace, 'account': account[1]})}"
+            )
+            yield Item(
+                Topic.ENFORCEMENT,
+                Rank.IN_DOUBT,
+                "No total",
+                namespace,
+                f"/namespaces/{namespace}",
+                f"Its binding {binding['metadata']['name']} uses the account {'/'.join(account)} without counting against {total}.",
+                remedy=("Add the total", address) if may_bind else None,
+            )
 
 
-def not_ready(quotas: Iterable[Object], meters: Iterable[Object]) -> Iterator[Doubt]:
-    """Yields each quota that is not enforced or may not be, and each Meter that is not ready."""
-    quotas = list(quotas)
-    failing = dict(
-        unenforced(it for it in quotas if text_at(enforced_condition(it), "status") == "False")
-    )
-    for name, why in unenforced(quotas):
-        yield Doubt(name, f"/quotas/{name}", f"It {why}.", is_certain=name in failing)
+def unenforced_items(quotas: Iterable[Object]) -> Iterator[Item]:
+    """Yields the Quotas or AppliedQuotas that are not enforced, or may not be."""
+    by_cause = defaultdict[tuple[Rank, str, str], list[str]](list)
+    for quota in quotas:
+        if why_not_enforced(quota) and (condition := enforced_condition(quota)):
+            name = quota_name_of(quota) if "quotaRef" in quota["spec"] else full_name(quota)
+            by_cause[*_doubt(condition), condition["message"]].append(name)
+    for (rank, badge, message), names in by_cause.items():
+        subjects = {name: f"/quotas/{name}" for name in names}
+        if len(subjects) > _MAX_WITH_ONE_CAUSE:
+            subjects = {f"{len(subjects):,} quotas": "/quotas?quotas-sort=-enforced"}
+        for subject, link in subjects.items():
+            yield Item(Topic.ENFORCEMENT, rank, badge, subject, link, message)
+
+
+def meter_items(meters: Iterable[Object]) -> Iterator[Item]:
+    """Yields each Meter that is not ready in a cluster."""
     for meter in meters:
         name = meter["metadata"]["name"]
         clusters = clusters_of(meter)
-        if not clusters:
-            yield Doubt(
-                f"Meter {name}", f"/meters/{name}", "No meter runs yet, so nothing is counted."
-            )
+        faults = {} if clusters else {"": "No meter is running yet, so nothing is counted."}
         for cluster in clusters:
             if (condition := ready_condition(cluster)).get("status") != "True":
                 place = f" in {cluster['name']}" if len(clusters) > 1 else ""
-                why = condition.get("message") or "No report yet."
-                yield Doubt(f"Meter {name}{place}", f"/meters/{name}", why)
-
-
-def _near_end(quota: Object, now: datetime) -> Iterator[RunningOut]:
-    """Yields the fullest limit of an AppliedQuota if it is near its end, and each such budget."""
-    if limits := [it for it in applied_limits([quota]) if it.level != "ok"]:
-        limit = max(limits, key=lambda it: (it.level == "over", it.percent))
-        badge = _LIMIT_BADGES.get(limit.level, f"{limit.percent}%")
-        text = f"{metric_title(limit.name, quota['status']['hard'])}: {limit.used} of {limit.hard}{limit.unit}"
-        yield RunningOut(limit.quota_name, limit.project, text, limit.level, badge, limit.percent)
-    for it in applied_budgets([quota], now):
-        text = f"{metric_title(it.name, before='budget')}: {it.spent} of {it.hard}{it.unit}"
-        end = it.use.runs_out
-        if it.use.is_exhausted:
-            yield RunningOut(it.quota_name, it.project, text, "over", "Budget spent", it.percent)
-        elif it.level != "ok" or (end is not None and end < now + WEEK):
-            runs_out = format_rfc3339(end) if end else ""
-            yield RunningOut(
-                it.quota_name, it.project, text, "near", "Budget low", it.percent, runs_out
+                faults[place] = condition.get("message") or "The meter has not reported yet."
+        for place, why in faults.items():
+            subject = f"Meter {name}{place}"
+            yield Item(
+                Topic.ENFORCEMENT, Rank.NOT_ENFORCED, "Not ready", subject, f"/meters/{name}", why
             )
 
 
-def _urgency(it: RunningOut) -> tuple[int, str, int, str, str]:
-    """Returns the sort key. A budget that will run out comes before a limit that may never be reached."""
-    level = ("over", "full", "near").index(it.level)
-    return level, it.runs_out or "never", -it.percent, it.quota, it.project
+def _doubt(condition: Object) -> tuple[Rank, str]:
+    if condition.get("reason") == QUOTA_ONLY_WARNS:
+        return Rank.ONLY_WARNS, "Only warns"
+    if condition["status"] == "False":
+        return Rank.NOT_ENFORCED, "Not enforced"
+    return Rank.IN_DOUBT, "May not be enforced"
+
+
+def _subject(
+    restriction: AppliedLimit | AppliedBudget, text: str, of_one: bool
+) -> tuple[str, str, str]:
+    """Returns the subject, the link and the text of an item about a limit or a budget."""
+    if of_one or not restriction.project:
+        return restriction.quota_name, f"/quotas/{restriction.quota_name}", text
+    namespace = restriction.project
+    return namespace, f"/namespaces/{namespace}", f"{restriction.quota_name} · {text}"
+
+
+def _limit_item(limit: AppliedLimit, of_one: bool) -> Item:
+    rank, badge = {
+        "over": (Rank.OVER_LIMIT, "Over limit"),
+        "full": (Rank.LIMIT_REACHED, "At limit"),
+    }.get(limit.level, (Rank.NEAR_LIMIT, "Near limit"))
+    title = metric_title(limit.name, limit.quota["status"]["hard"])
+    text = f"{title}: {limit.used} of {limit.hard}{limit.unit} in use"
+    return Item(Topic.LIMITS, rank, badge, *_subject(limit, text, of_one), percent=limit.percent)
+
+
+def _budget_item(budget: AppliedBudget, of_one: bool) -> Item:
+    text = f"{metric_title(budget.name, before='budget')}: {budget.spent} of {budget.hard}{budget.unit}"
+    rank, badge = Rank.NEAR_LIMIT, "Budget low"
+    time = ""
+    if budget.use.is_exhausted:
+        rank, badge = Rank.BUDGET_SPENT, "Budget spent"
+    elif budget.use.runs_out:
+        rank, badge = Rank.BUDGET_RUNS_OUT, "Running out"
+        text = f"{text}, runs out"
+        time = format_rfc3339(budget.use.runs_out)
+    return Item(Topic.BUDGETS, rank, badge, *_subject(budget, text, of_one), time, budget.percent)

@@ -1,22 +1,16 @@
-"""The columns of the tables whose rows are API objects: requests, bindings and quotas."""
+"""The columns of the tables whose rows are API objects: requests and bindings."""
 
 from collections.abc import Sequence
-from decimal import Decimal
 from typing import Final
 
-from apis.garden.v1beta1.amounts import metric_noun
 from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition
-from apis.garden.v1beta1.quota import parent_of
 from apis.garden.v1beta1.secretbindings import secret_of
 from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.display import with_end
-from quotaapi.console.fullness import Fullness
 from quotaapi.console.grant_effects import more_text
-from quotaapi.console.limits import is_shared
 from quotaapi.console.names import full_name, quota_name_of
 from quotaapi.console.page.models.columns import project_cell
-from quotaapi.console.page.models.form_fields import selector_text
 from quotaapi.console.page.models.tables import Cell, TableColumn
 
 _PHASE_LEVELS: Final = {"Pending": "near", "Granted": "ok", "Denied": "over"}
@@ -62,24 +56,6 @@ def enforcement(quota: Object) -> Cell:
     return _ENFORCEMENT[condition["status"]] if condition else Cell()
 
 
-def _applies_to(row: Fullness) -> Cell:
-    labels = selector_text(row.source["spec"])
-    parent = parent_of(row.source)
-    text = {"": "its bound namespaces", "*": "all namespaces"}.get(labels, labels)
-    text = text if is_shared(row.source) else f"each of {text}"
-    return Cell(text, note=f"within {'/'.join(parent)}" if parent else "")
-
-
-def _fullest(row: Fullness) -> Cell:
-    used = [(it.percent, metric_noun(it.name)) for it in row.limits]
-    used += [(it.percent, metric_noun(it.name, before="budget")) for it in row.budgets]
-    if not (used and row.measured):
-        return Cell()
-    percent, noun = max(used)
-    level = "" if row.level == "ok" else row.level
-    return Cell(f"{percent}%", Decimal(percent), note=noun, level=level)
-
-
 def request_columns(currency: str) -> Sequence[TableColumn[Object]]:
     return (
         TableColumn("name", "Request", _request_name),
@@ -107,11 +83,4 @@ BINDING_COLUMNS: Final[Sequence[TableColumn[Object]]] = (
     TableColumn("name", "Binding", _binding_name),
     TableColumn("account", "Account", lambda it: Cell("/".join(secret_of(it)))),
     _exported("Access ended", "metadata", "deletionTimestamp"),
-)
-QUOTA_COLUMNS: Final[Sequence[TableColumn[Fullness]]] = (
-    TableColumn("name", "Quota", lambda it: Cell(it.name, link=f"/quotas/{it.name}")),
-    TableColumn("selects", "Applies to", _applies_to),
-    TableColumn("fullest", "Highest usage", _fullest, "number"),
-    TableColumn("enforced", "Enforcement", lambda it: enforcement(it.source)),
-    TableColumn("contact", "Contact", lambda it: Cell(it.source["spec"].get("contact", ""))),
 )

@@ -17,7 +17,9 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from typing import Generic, Literal, TypeVar
 
-from apis.garden.v1beta1.amounts import PlainUnit, rounded_parts
+from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, rounded_parts
+from apis.garden.v1beta1.budget_use import BudgetUse
+from apis.garden.v1beta1.period import Period
 from quotaapi.console.display import visible
 from quotaapi.console.page.models.paging import PAGE_SIZE, Excerpt, excerpt, matching
 
@@ -25,11 +27,21 @@ T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
+class Gauge:
+    """A bar below an amount. `limit` is shown next to the amount, and `pending` is the fraction of the bar that is lighter."""
+
+    percent: int
+    level: str
+    limit: str = ""
+    pending: float = 0
+
+
+@dataclass(frozen=True, slots=True)
 class Cell:
     """A value in a table. If there is a `number`, it is sorted and exported instead of the text.
 
     `note` is shown below the text, and `level` (`ok`, `near`, `full` or `over`) makes the text a badge.
-    `bar` is the length of a bar before the text, in percent.
+    `bar` is the length of a bar before the text, in percent. A badge shows its `label` instead of the text, if it has one.
     """
 
     text: str = ""
@@ -38,6 +50,8 @@ class Cell:
     note: str = ""
     level: str = ""
     bar: float | None = None
+    gauge: Gauge | None = None
+    label: str = ""
 
 
 @dataclass(frozen=True)
@@ -158,6 +172,21 @@ def _sorted(rows: Sequence[T], column: TableColumn[T], *, descending: bool) -> l
 def amount_cell(unit: PlainUnit, nanos: int) -> Cell:
     """Returns the cell for an amount. That of 0 is empty."""
     return Cell(unit.text(nanos) if nanos else "", unit.number(nanos))
+
+
+def budget_cell(use: BudgetUse, period: Period, level: str) -> Cell:
+    """Returns the cell that says how much of a budget is spent. A note marks any but the usual one, in money a month."""
+    notes = [] if use.unit.is_money else [metric_noun(use.name, before=use.unit.name_over_time)]
+    if notes or period is not Period.MONTH:
+        notes.append(period.phrase)
+    gauge = Gauge(use.percent, level, use.unit.text(use.hard).removesuffix(".00"))
+    return Cell(f"{use.percent}%", Decimal(use.percent), note=" ".join(notes), gauge=gauge)
+
+
+def budget_column(cell: Callable[[T], Cell], currency: str) -> TableColumn[T]:
+    """Returns the column for the cells of `budget_cell`."""
+    unit = f"{currency} a month".strip()
+    return TableColumn("budget", "Budget", cell, "number", unit, style="gauged")
 
 
 def summed_column(

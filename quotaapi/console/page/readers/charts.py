@@ -15,7 +15,6 @@ from typing import Final
 
 from admission.quota.history import KEPT_DAYS
 from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.bill import BY_QUOTA
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.budget import period_of as budget_period
 from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST, canonical_metric
@@ -28,7 +27,7 @@ from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import PRESENT, BillQuery, later_pages, read_bill, scope_of
 from quotaapi.console.calls import if_readable
 from quotaapi.console.limits import as_whole
-from quotaapi.console.names import canonical, full_name, key_of, quota_name_of
+from quotaapi.console.names import canonical, key_of, quota_name_of
 from quotaapi.console.page.models.history import (
     MAX_SERIES,
     RANGES,
@@ -43,8 +42,6 @@ from quotaapi.console.periods import DayRange, period_of, presets
 
 MAX_PROJECT_DAYS: Final = 40_000
 """The maximum for a chart's number of namespaces times its number of days. Reading that many takes the server about two seconds."""
-MAX_PROJECTS_OF_A_LIST: Final = 200
-"""A list of quotas has no sparklines if the server would have to read the history of more projects for them."""
 
 Trend = Callable[[str], str]
 """Returns the sparkline of a metric, or "" if there is none."""
@@ -112,24 +109,6 @@ async def of_project(visit: Visit, project: str, applied: Sequence[Object]) -> H
     shown = chart(history, metric, _lowest_levels(metric, _covering(bill, applied)), shared=True)
     days = _chosen_days(visit, recent.today)
     return HistoryPanel(shown, days, metrics, bill, bills, recent, costs=await _costs(visit, bill))
-
-
-async def trends(visit: Visit, bills: Sequence[Bill], quotas: Sequence[Object]) -> dict[str, Trend]:
-    """Returns the sparklines of listed quotas, by `namespace/name`. It sends one request for each of the bills."""
-    metrics = tuple(_restricted([quota["spec"] for quota in quotas]))
-    found = {full_name(quota): _trend(None, "") for quota in quotas}
-    projects = 0
-    for bill in bills if metrics else ():
-        projects += len(bill.rows)
-        if projects > MAX_PROJECTS_OF_A_LIST:
-            break
-        if bill.namespace:
-            continue  # it has only a part of each quota
-        query = replace(scope_of(bill), group_by=BY_QUOTA, metrics=metrics)
-        history = await _history(visit, query, _recent_days(bill.today))
-        known = {bill.quota, *history.groups} if bill.quota else found.keys()
-        found |= {name: _trend(history, name) for name in known & found.keys()}
-    return found
 
 
 def _trend(history: History | None, group: str, *, shared: bool = True) -> Trend:

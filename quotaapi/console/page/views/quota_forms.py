@@ -48,6 +48,7 @@ async def create(visit: Visit) -> Screen:
     if not visit.posted:
         quotas = [it for it in await reader.own_quotas(visit) if selector_of(it) is not None]
         parents = {"/".join(key) for it in quotas if (key := parent_of(it))}
+        parents = parents or set(map("/".join, await reader.divisible_quotas(visit)))
         is_department_admin = len(parents) == 1 and not await visit.may("update", "quotas")
         parent = visit.form[PARENT] = visit.query.get(
             "parent", min(parents) if is_department_admin else ""
@@ -154,7 +155,7 @@ async def _screen(
     may_bind = not (visit.name or selects) and await visit.may("create", "secretbindings")
     namespace = visit.form.get("metadata.namespace", "")
     quotas = await reader.own_quotas(visit)
-    parents = {*filter(None, map(parent_of, quotas))}
+    parents = {*filter(None, map(parent_of, quotas)), *await reader.divisible_quotas(visit)}
     parents.update(key_of(it) for it in quotas if it["spec"]["scope"] == Scope.SHARED)
     return Screen(
         "quota_form",

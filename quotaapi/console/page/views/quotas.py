@@ -1,5 +1,8 @@
 """The list of quotas, and what it shares with the page of one: trees, and the Meters that a quota needs."""
 
+from collections.abc import Sequence
+from typing import Final
+
 from admission.meter_pricing.charged_metrics import meter_for
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.meter import PODS
@@ -8,25 +11,45 @@ from apis.garden.v1beta1.quota import Scope
 from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import if_allowed
-from quotaapi.console.division import Tree, read_trees
-from quotaapi.console.fullness import of_quota
+from quotaapi.console.division import Tree, read_tree
+from quotaapi.console.fullness import Fullness, of_quota
 from quotaapi.console.limits import is_shared
 from quotaapi.console.names import key_of
-from quotaapi.console.page.models.object_columns import QUOTA_COLUMNS
-from quotaapi.console.page.models.tables import table
+from quotaapi.console.page.models.paging import LONG_PAGE
+from quotaapi.console.page.models.quota_columns import in_tree_order, quota_columns
+from quotaapi.console.page.models.tables import Table, table
 from quotaapi.console.page.visit import Screen, Visit
+
+_MAX_DEPARTMENTS: Final = 10
+"""Each takes an API request. The form for a new quota offers the others too."""
 
 
 async def index(visit: Visit) -> Screen:
     quotas = await reader.own_quotas(visit)
-    projects = await reader.projects_of(visit, [it for it in quotas if not is_shared(it)])
-    rows = [of_quota(it, projects.get(key_of(it)), visit.clock(), visit.currency) for it in quotas]
     return Screen(
         "quotas",
-        quotas=table("quotas", QUOTA_COLUMNS, rows, visit.query, order="name"),
-        trees=[await shown(visit, it) for it in await read_trees(visit, quotas)],
+        quotas=await quota_table(visit, quotas),
+        departments=await read_departments(visit, quotas),
         may_create=await visit.may("create", "quotas", visit.home),
     )
+
+
+async def quota_table(visit: Visit, quotas: Sequence[Object]) -> Table[Fullness]:
+    """Returns the table of Quotas with their limits and usage."""
+    projects = await reader.projects_of(visit, [quota for quota in quotas if not is_shared(quota)])
+    now = visit.clock()
+    rows = [
+        of_quota(quota, projects.get(key_of(quota)), now, visit.currency)
+        for quota in in_tree_order(quotas)
+    ]
+    return table("quotas", quota_columns(visit.currency), rows, visit.query, page_size=LONG_PAGE)
+
+
+async def read_departments(visit: Visit, quotas: Sequence[Object]) -> dict[str, Tree | None]:
+    """Returns the quotas that the visitor may divide but not list, by name. Each has its tree, if that may be read."""
+    listed = set(map(key_of, quotas))
+    keys = [key for key in await reader.divisible_quotas(visit) if key not in listed]
+    return {"/".join(key): await read_tree(visit, key) for key in keys[:_MAX_DEPARTMENTS]}
 
 
 async def shown(visit: Visit, tree: Tree) -> tuple[Tree, bool]:

@@ -10,7 +10,7 @@ from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import object_reader, reader
-from quotaapi.console.allowances import allowances, grants_of
+from quotaapi.console.allowances import allowances, grants_of, quota_to_request
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.charged import ChargedObject
 from quotaapi.console.display import missing_quotas
@@ -131,6 +131,7 @@ async def project_detail(visit: Visit, namespace: str = "") -> Screen:
             (it, grants_of(it, requests))
             for it in allowances(applied, bindings if complete else ())
         ],
+        to_request=quota_to_request(allowances(applied, bindings if complete else ())),
         bindings=bindings,
         complete=complete,
         missing=missing_quotas(bindings, applied) if complete else [],
@@ -154,7 +155,7 @@ async def _observed(
     bills = await consumers.this_month(visit, project)
     if not applied and not any(bill.rows or bill.in_use for bill in bills):
         return None
-    return await consumers.summary(visit, bills, observing=True)
+    return await consumers.summary(visit, bills)
 
 
 def _selected(

@@ -1,0 +1,94 @@
+"""Reads what needs the attention of an administrator or of a team member.
+
+The query parameter `attention` lists all items of one topic, instead of the most urgent of all topics.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from apis.meta.values import Object
+from quotaapi.console import object_reader, reader
+from quotaapi.console.calls import if_allowed
+from quotaapi.console.limits import as_whole, is_shared
+from quotaapi.console.object_reader import ChargedObjects
+from quotaapi.console.page.models import attention
+from quotaapi.console.page.models.attention import MAX_LISTED, WEEK, Item, Topic
+from quotaapi.console.page.visit import Visit
+
+
+@dataclass(frozen=True, slots=True)
+class Attention:
+    """The items to show, and the number of all items by topic. `topic` is the chosen one, or empty.
+
+    `cut_off` is a sentence if not all objects that expire could be read.
+    """
+
+    items: Sequence[Item]
+    counts: Mapping[Topic, int]
+    topic: str
+    cut_off: str
+
+    @property
+    def total(self) -> int:
+        return sum(self.counts.values())
+
+    @property
+    def unlisted(self) -> int:
+        """The number of the chosen topic's items that are too many to show."""
+        return self.counts[Topic(self.topic)] - len(self.items) if self.topic else 0
+
+
+async def for_administrator(
+    visit: Visit, quotas: Sequence[Object], *, everything: bool
+) -> Attention:
+    """Returns what needs attention under the Quotas, which are all that exist if `everything` is set."""
+    now = visit.clock()
+    projects = await reader.projects_of(visit, [quota for quota in quotas if not is_shared(quota)])
+    ledgers = [as_whole(quota, visit.currency) for quota in quotas if is_shared(quota)]
+    ledgers += (applied for of_quota in projects.values() for applied in of_quota)
+    requests = await reader.requests_for(visit, quotas) or []
+    expiring = await _expiring(visit, None if everything else quotas)
+    may_bind = await visit.may("create", "secretbindings")
+    items = (
+        *attention.shortages(ledgers, now),
+        *attention.request_items(requests, now, visit.currency),
+        *attention.expiring_items(expiring.objects, now),
+        *attention.missing_totals(await reader.bindings(visit), quotas, may_bind=may_bind),
+        *attention.unenforced_items(quotas),
+        *attention.meter_items(await if_allowed(visit.items("meters")) or ()),
+    )
+    return _chosen(visit, items, expiring.cut_off)
+
+
+async def for_member(visit: Visit, applied: Sequence[Object]) -> Attention:
+    """Returns what needs attention in the visitor's own namespace, given its AppliedQuotas."""
+    now = visit.clock()
+    expiring = await _expiring(visit, namespace=visit.home)
+    items = (
+        *attention.shortages(applied, now, of_one=True),
+        *attention.request_items(await reader.requests(visit, visit.home), now, visit.currency),
+        *attention.expiring_items(expiring.objects, now),
+        *attention.unenforced_items(applied),
+    )
+    return _chosen(visit, items, expiring.cut_off)
+
+
+async def _expiring(
+    visit: Visit, quotas: Sequence[Object] | None = None, namespace: str = ""
+) -> ChargedObjects:
+    """Returns at least the objects that expire within a week. Metered objects never expire."""
+    end = (visit.clock() + WEEK).date()
+    selections = (object_reader.CLUSTERS, object_reader.PLAIN_CLAIMS)
+    return await object_reader.charged(
+        visit, selections, project=namespace, quotas=quotas, until=end, amounts=False
+    )
+
+
+def _chosen(visit: Visit, found: Iterable[Item], cut_off: str) -> Attention:
+    items = attention.ranked(found)
+    counts = Counter(item.topic for item in items)
+    topic = visit.query.get("attention", "")
+    if of_topic := [item for item in items if item.topic == topic]:
+        return Attention(of_topic[:MAX_LISTED], counts, topic, cut_off)
+    return Attention(attention.shortlist(items), counts, "", cut_off)

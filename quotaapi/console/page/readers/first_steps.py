@@ -1,0 +1,59 @@
+"""Finds out which steps of setting up an installation are done."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from apis.garden.v1beta1.meter import PODS
+from apis.meta.unstructured import dict_at, list_at
+from apis.meta.values import Object
+from quotaapi.console.calls import if_allowed
+from quotaapi.console.page.models.selections import selected
+from quotaapi.console.page.readers import pickers
+from quotaapi.console.page.visit import Visit
+
+_USUAL_SELECTOR: Final = {"matchLabels": {"quota.garden.sapcloud.io/metered": "true"}}
+
+
+@dataclass(frozen=True, slots=True)
+class FirstSteps:
+    """The state of an installation in which no quota limits anything yet.
+
+    `meter` names the Meter for pods, or else any other, and is empty if there is none. `labels` make a namespace metered.
+    `namespaces` counts the metered ones, and is None if the visitor may not list namespaces.
+    """
+
+    meter: str
+    labels: Sequence[str]
+    namespaces: int | None
+    has_usage: bool
+    prices: int
+
+    @property
+    def is_labelled(self) -> bool:
+        return (
+            bool(self.meter) and self.has_usage
+            if self.namespaces is None
+            else bool(self.namespaces)
+        )
+
+    @property
+    def done(self) -> int:
+        return sum((bool(self.meter), self.is_labelled, bool(self.prices)))
+
+
+async def read_first_steps(visit: Visit, *, has_usage: bool) -> FirstSteps | None:
+    """Returns the state of the first steps, or None if the visitor may not list Meters."""
+    meters = await if_allowed(visit.items("meters"))
+    if meters is None:
+        return None
+    meter: Object = max(meters, key=lambda meter: meter["metadata"]["name"] == PODS, default={})
+    selector = dict(dict_at(meter, "spec", "namespaceSelector")) if meter else _USUAL_SELECTOR
+    namespaces = await pickers.namespaces(visit)
+    return FirstSteps(
+        meter=meter["metadata"]["name"] if meter else "",
+        labels=[f"{key}={value}" for key, value in dict_at(selector, "matchLabels").items()],
+        namespaces=None if namespaces is None else len(selected(selector, namespaces)),
+        has_usage=has_usage,
+        prices=sum(len(list_at(found, "spec", "prices")) for found in meters),
+    )

@@ -1,0 +1,55 @@
+"""Reads the month's bill by team for the overview. The number of API requests does not depend on the number of teams."""
+
+from collections.abc import Container, Sequence
+from dataclasses import dataclass
+from functools import partial
+from urllib.parse import urlencode
+
+from apis.garden.v1beta1.bill import BY_TEAM
+from apis.meta.values import Object
+from quotaapi.console.bill_values import Bill
+from quotaapi.console.bills import BillQuery, read_bills, scope_of
+from quotaapi.console.calls import if_allowed
+from quotaapi.console.names import full_name
+from quotaapi.console.page.models.month_chart import MonthChart, month_chart
+from quotaapi.console.page.models.paging import LONG_PAGE
+from quotaapi.console.page.models.tables import Table, table
+from quotaapi.console.page.models.team_table import TeamRow, team_columns, team_rows
+from quotaapi.console.page.readers import consumers
+from quotaapi.console.page.visit import Visit
+from quotaapi.console.refusals import RefusalQuery, count_by_namespace
+
+
+@dataclass(frozen=True, slots=True)
+class TeamsOverview:
+    """The chart and the table of `bill`, which is one of the `choices` that the visitor may read."""
+
+    bill: Bill
+    choices: Sequence[Bill]
+    chart: MonthChart | None
+    table: Table[TeamRow]
+
+
+async def read_teams(visit: Visit, quotas: Sequence[Object]) -> TeamsOverview | None:
+    """Returns the teams, or None if the visitor may read no bill. `quotas` are those whose pages they can open."""
+    query = BillQuery(group_by=BY_TEAM, outlook=True)
+    if not (bills := await if_allowed(read_bills(visit, query, past=True))):
+        return None
+    bill = await consumers.with_present_usage(visit, consumers.chosen(visit, bills))
+    scope = scope_of(bill)
+    asked = RefusalQuery(quota=scope.quota, namespace=scope.namespace)
+    rows = team_rows(bill, await if_allowed(count_by_namespace(visit, asked)) or {})
+    columns = team_columns(bill, rows, partial(_link, bill, set(map(full_name, quotas))))
+    shown = table("teams", columns, rows, visit.query, page_size=LONG_PAGE)
+    return TeamsOverview(bill, bills, month_chart(bill), shown)
+
+
+def _link(bill: Bill, quotas: Container[str], row: TeamRow) -> str:
+    """Returns the page of a team's quota or namespace or, if the visitor cannot open that, its usage or its bill."""
+    if row.is_quota and row.name in quotas:
+        return f"/quotas/{row.name}"
+    if not row.is_quota and row.team and (not bill.quota or row.team.quota in quotas):
+        return f"/namespaces/{row.name}"
+    filters = {"quota": row.name} if row.is_quota else {"quota": bill.quota, "namespace": row.name}
+    query = urlencode({name: value for name, value in filters.items() if value}, safe="/")
+    return f"/usage?{query}" if row.team else f"/bill?{query}"

@@ -1,0 +1,226 @@
+"""The overview: its table of teams, the month's numbers, and the first steps of each kind of user.
+
+The server's clock stands at midnight on 11 December 2090. Since 1 November, each namespace has paid its `HOURLY` cost.
+"""
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from urllib.parse import parse_qs, urlsplit
+
+import pytest
+
+from tests.builders import a_claim, a_meter, a_quota
+from tests.harness.api import Object
+from tests.harness.set_clock import SetClock
+from tests.ui.installation import RULES, SPONSOR, Installation, installed
+from tests.ui.reader import Reader
+from tests.ui.totals import comparisons, number_in
+from tests.waiting import wait_until
+
+pytestmark = pytest.mark.integration
+
+GPU = "requests.nvidia.com/gpu"
+HOURLY = {"train": 3, "notebooks": 1, "speech": 2, "shop": 5, "sandbox": 1}
+LABELS = {
+    "train": {"department": "research", "team": "vision"},
+    "notebooks": {"department": "research", "team": "vision"},
+    "speech": {"department": "research", "team": "speech"},
+    "shop": {"department": "sales"},
+    "sandbox": {},
+}
+EMPTY = "\N{EN DASH}"
+DEPARTMENT_ADMIN = "dora"
+"""Has the shipped role in the empty namespace `sales-leads`, and may divide `finance/sales`."""
+
+
+def a_team_quota(
+    key: str, gpus: int, budget: int = 0, parent: str | None = None, **selects: str
+) -> Object:
+    namespace, name = key.split("/")
+    metrics = {GPU: str(gpus)}
+    quota = a_quota(
+        name=name,
+        namespace=namespace,
+        scope="shared",
+        metrics=metrics,
+        selects=selects,
+        parent=parent,
+    )
+    if budget:
+        quota["spec"]["budget"] = {"period": "Month", "metrics": {"cost": str(budget)}}
+    return quota
+
+
+def allow_department_admin(site: Installation) -> None:
+    others = site.cluster.may
+
+    def may(spec: Object) -> bool:
+        if spec["user"] != DEPARTMENT_ADMIN or "resourceAttributes" not in spec:
+            return bool(others(spec))
+        asked = spec["resourceAttributes"]
+        resource = "/".join(filter(None, (asked["resource"], asked.get("subresource"))))
+        if (asked.get("namespace"), asked.get("name")) == ("finance", "sales"):
+            return (asked["verb"], resource) in {("divide", "quotas"), ("get", "quotas/usage")}
+        rules = (
+            RULES["quotaapi:department-admin"] if asked.get("namespace") == "sales-leads" else ()
+        )
+        return any(
+            resource in rule["resources"] and asked["verb"] in rule["verbs"] for rule in rules
+        )
+
+    site.cluster.may = may
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
+    directory = tmp_path_factory.mktemp("ui")
+    clock = SetClock(directory / "now", datetime(2090, 11, 1, tzinfo=UTC))
+    with installed(directory, program=clock.program(), arguments=["--currency=EUR"]) as site:
+        allow_department_admin(site)
+        for name, labels in LABELS.items():
+            site.cluster.add_namespace(name, labels=labels)
+        site.have(
+            a_team_quota("finance/research", 20, department="research"),
+            a_team_quota("finance/sales", 10, budget=9000, department="sales"),
+            a_team_quota("leads/vision", 8, 2400, "finance/research", team="vision"),
+            a_team_quota("leads/speech", 4, 960, "finance/research", team="speech"),
+            *(
+                a_claim("job", {"cost": str(size), GPU: str(size)}, namespace=name, binding=None)
+                for name, size in HOURLY.items()
+            ),
+        )
+        clock.set(datetime(2090, 12, 11, tzinfo=UTC))
+        pending = a_claim(
+            "queued", {"cost": "50", GPU: "3", "pods": "1"}, namespace="train", binding=None
+        )
+        pending["spec"]["objectRef"] = {"cluster": "main", "resource": "pods", "name": "queued"}
+        site.have(pending)
+        yield site
+
+
+def teams(page: Reader) -> dict[str, dict[str, str]]:
+    return {row["Team"].split()[0]: row for row in page.rows()}
+
+
+def done_steps(page: Reader) -> list[str]:
+    steps = (step for step in page.page.iter("li") if "done" in step.get("class", "").split())
+    return [step.attrib["id"].removeprefix("step-") for step in steps]
+
+
+def test_teams_come_in_the_order_in_which_their_budgets_run_out(site) -> None:
+    rows = teams(Reader(site.url, SPONSOR))
+
+    assert [(name, row["Runs out"]) for name, row in rows.items()][:-1] == [
+        ("leads/speech", "21 Dec"),
+        ("leads/vision", "26 Dec"),
+        ("finance/sales", EMPTY),
+        ("sandbox", EMPTY),
+    ]
+
+
+def test_a_row_keeps_pending_pods_out_of_its_usage_and_its_forecast(site) -> None:
+    vision = teams(Reader(site.url, SPONSOR))["leads/vision"]
+
+    assert (vision["GPUs"], vision["Pending"]) == ("4 of 8", "1 3 GPUs")
+    assert number_in(vision["Spent"]) == 4 * 24 * 10
+    assert number_in(vision["Forecast"]) == 4 * 24 * 31
+    assert vision["Budget"] == "40% of 2,400"
+
+
+@pytest.mark.parametrize("query", ["", "?teams=notebooks", "?teams-sort=gpu"])
+def test_the_totals_and_the_headlines_are_the_sums_of_the_rows(site, query: str) -> None:
+    found = {
+        check.what: check for check in comparisons(Reader(site.url, SPONSOR, f"/{query}").page)
+    }
+
+    assert all(check.adds_up for check in found.values())
+    assert found["column GPUs"].total == sum(HOURLY.values())
+    assert found["headline Spent"].total == 12 * 24 * 10
+    assert found["headline Forecast"].total == 12 * 24 * 31
+
+
+def test_the_month_is_compared_with_the_previous_one(site) -> None:
+    page = Reader(site.url, SPONSOR)
+
+    assert f"{12 * 24 * 30:,}.00 EUR" in page.text("previous")
+    assert "3%" in page.text("forecast")
+    assert "12.00 EUR" in page.text("hourly")
+
+
+def test_a_refusal_is_counted_for_the_team_of_its_namespace(site) -> None:
+    too_large = a_claim("large", {GPU: "5"}, namespace="notebooks", binding=None)
+    assert site.api("POST", "namespaces/notebooks/quotaclaims", too_large).status_code == 403
+
+    wait_until(lambda: "Refusals" in Reader(site.url, SPONSOR).rows()[0])
+
+    counts = {name: row["Refusals"] for name, row in teams(Reader(site.url, SPONSOR)).items()}
+    assert {name: count for name, count in counts.items() if count != EMPTY} == {
+        "leads/vision": "1",
+        "Total": "1",
+    }
+
+
+def test_the_list_of_quotas_has_children_below_their_parents_and_counts_pending_pods(site) -> None:
+    rows = Reader(site.url, SPONSOR, "/quotas").rows()
+
+    assert [(row["Quota"].split()[0], row["GPUs"]) for row in rows] == [
+        ("finance/research", "9 of 20"),
+        ("leads/speech", "2 of 4"),
+        ("leads/vision", "7 of 8"),
+        ("finance/sales", "5 of 10"),
+    ]
+
+
+def test_a_department_admin_without_quotas_sees_the_one_to_divide_and_no_other(site) -> None:
+    user = site.user(DEPARTMENT_ADMIN)
+    page = Reader(site.url, user, "/?namespace=sales-leads")
+
+    assert list(teams(page)) == ["finance/sales", "Total"]
+    assert "research" not in page.text()
+    page.press("finance/sales")
+    assert page.status == 200
+    page.open("/")
+    page.press("New quota")
+    assert page.control("Parent quota").get("value") == "finance/sales"
+
+
+def test_the_main_button_of_a_member_requests_more_of_the_tightest_quota(site) -> None:
+    member, viewer = (
+        Reader(site.url, site.user(f"{role}@train"), "/?namespace=train")
+        for role in ("edit", "view")
+    )
+
+    def main_links(page: Reader) -> list[str]:
+        return [
+            link.attrib["href"]
+            for link in page.page.iter("a")
+            if "primary" in link.get("class", "")
+        ]
+
+    (link,) = map(urlsplit, main_links(member))
+    assert (link.path, parse_qs(link.query)) == (
+        "/namespaces/train/ask",
+        {"quota": ["leads/vision"]},
+    )
+    assert main_links(viewer) == []
+
+
+def test_an_empty_installation_shows_which_first_steps_are_done(tmp_path) -> None:
+    with installed(tmp_path) as site:
+
+        def overview() -> Reader:
+            return Reader(site.url, SPONSOR)
+
+        assert overview().text("first-steps")
+        assert done_steps(overview()) == []
+        meter = a_meter()
+        meter["spec"]["namespaceSelector"] = {"matchLabels": {"metered": "true"}}
+        site.have(meter)
+        assert done_steps(overview()) == ["meter"]
+        assert "metered=true" in overview().text("step-namespaces")
+        site.cluster.add_namespace("shop", labels={"metered": "true"})
+        prices = {"spec": {"prices": [{"metric": "requests.cpu", "perHour": "0.04"}]}}
+        site.api("PATCH", "meters/pods", prices).raise_for_status()
+        assert done_steps(overview()) == ["meter", "namespaces", "prices"]
+        site.have(a_team_quota("platform/shop", 1, metered="true"))
+        assert done_steps(overview()) == []
