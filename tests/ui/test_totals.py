@@ -18,7 +18,7 @@ from tests.builders import a_claim, a_meter, a_quota, an_object
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
 from tests.ui.installation import SPONSOR, Installation, installed
-from tests.ui.reader import Reader
+from tests.ui.reader import Reader, text_of
 from tests.ui.totals import comparisons, number_in, wrong_totals
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
@@ -147,7 +147,17 @@ def test_every_total_is_the_sum_of_its_rows(site, user: str) -> None:
             wrong[page.url] = faults
 
     assert wrong == {}
-    assert checked >= {"/usage", "/bill"}
+    # A team member's overview has no table of teams.
+    assert checked >= {"/usage", "/bill"} | (set() if user.startswith("view@") else {"/"})
+
+
+def test_the_hourly_cost_on_the_overview_is_the_total_of_the_usage_table(site) -> None:
+    page = Reader(site.url, SPONSOR)
+    (hourly,) = (tile for tile in page.page.iter() if tile.get("data-total-of") == "Per hour")
+
+    page.press("Usage")
+
+    assert number_in(text_of(hourly)) == number_in(page.rows()[-1]["Cost"]) > 0
 
 
 @pytest.mark.parametrize(
@@ -167,8 +177,9 @@ def test_a_workload_that_has_never_started_is_ranked_last(site, by: str) -> None
 
     named = {next(iter(row.values())): row for row in rows}
     (queued,) = (row for name, row in named.items() if name.startswith("queued"))
-    assert (queued["Cost"], queued["GPUs"], queued["Pending GPUs"]) == ("–", "–", "8")
-    assert [row["Cost"] for row in rows[: rows.index(queued)]].count("–") <= 1
+    assert [number_in(queued[title]) for title in ("Cost", "GPUs", "Pending GPUs")] == [0, 0, 8]
+    ranked = [number_in(row["Cost"]) for name, row in named.items() if name != "Total"]
+    assert ranked == sorted(ranked, reverse=True)
     assert number_in(rows[0]["Cost"]) > 0
 
 

@@ -169,11 +169,6 @@ def _sorted(rows: Sequence[T], column: TableColumn[T], *, descending: bool) -> l
     return [row for _, row in filled] + [row for cell, row in cells if not cell.text]
 
 
-def amount_cell(unit: PlainUnit, nanos: int) -> Cell:
-    """Returns the cell for an amount. That of 0 is empty."""
-    return Cell(unit.text(nanos) if nanos else "", unit.number(nanos))
-
-
 def budget_cell(use: BudgetUse, period: Period, level: str) -> Cell:
     """Returns the cell that says how much of a budget is spent. A note marks any but the usual one, in money a month."""
     notes = [] if use.unit.is_money else [metric_noun(use.name, before=use.unit.name_over_time)]
