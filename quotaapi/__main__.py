@@ -17,6 +17,7 @@ _COMMANDS = {
     "serve": "run the API server",
     "meter": "count a cluster's pods and other objects against quotas",
     "ui": "serve the web UI",
+    "doctor": "check an installation in a cluster, and say how to fix its problems",
     "verify": "check that the recorded usage is correct at every revision in etcd's history",
     "backup": "save a snapshot of etcd to a file",
     "restore": "create a data directory from a backup",
@@ -32,6 +33,7 @@ _MODULES = {
     "serve": "serve.command",
     "meter": "meter.command",
     "ui": "ui",
+    "doctor": "doctor.command",
     "verify": "verify.command",
     "backup": "backup",
     "restore": "backup",
@@ -76,7 +78,7 @@ def _run(command: str, arguments: Sequence[str]) -> int:
     gc.set_threshold(*GC_THRESHOLDS)
     # Each command imports only what it needs, since imports are most of the start-up time.
     run: Callable[..., int] = import_module(f"quotaapi.cli.{_MODULES[command]}").run
-    if command in ("demo", "observe", "serve", "meter", "ui", "verify"):
+    if command in ("demo", "doctor", "observe", "serve", "meter", "ui", "verify"):
         return run(arguments)
     return run(command, arguments)  # modules with two commands
 

@@ -1,0 +1,209 @@
+"""Decides what is wrong with an installation. Each check looks at the cluster's state and yields its findings."""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+from apis.garden.v1beta1.common import QUOTA_ONLY_WARNS
+from apis.garden.v1beta1.meter import OBSERVE
+from apis.garden.v1beta1.meter_status import EMERGENCY_ANNOTATION, ready_condition
+from apis.meta.types.selectors import LabelSelector
+from apis.meta.unstructured import dict_at, find_condition, list_at, text_at
+from apis.meta.values import Object
+from quotaapi.cli.doctor.dependencies import dependencies
+from quotaapi.cli.doctor.state import API_SERVICE, ClusterState
+from quotaapi.meter.installation.configuration import NAME as WEBHOOK_NAME
+
+_NAMES_SHOWN: Final = 5
+_SWITCH_HINT: Final = 'To admit pods meanwhile, see docs/operations.md, "The emergency switch".'
+
+
+class Severity(StrEnum):
+    """An error means that quotaapi isn't working. A warning is a risk that you may have accepted."""
+
+    WARNING = "warning"
+    ERROR = "error"
+
+
+@dataclass(frozen=True)
+class Finding:
+    """A problem and its remedy. `reason` identifies the kind of problem, like the reason of a condition."""
+
+    severity: Severity
+    reason: str
+    problem: str
+    remedy: str
+
+
+def check_api(state: ClusterState) -> Iterator[Finding]:
+    available = find_condition(dict_at(state.api_service, "status"), "Available") or {}
+    namespace = state.server_namespace
+    if state.api_service is None:
+        problem = f"The APIService {API_SERVICE} doesn't exist."
+        yield Finding(
+            Severity.ERROR,
+            "NotRegistered",
+            problem,
+            "Install the Helm chart, or run `quotaapi register`.",
+        )
+    elif namespace and namespace not in state.namespaces:
+        problem = (
+            f"The namespace {namespace} was deleted, but the APIService still points to it. "
+            "As long as it does, no namespace in the cluster can finish deleting."
+        )
+        remedy = f"Install quotaapi again, or run `kubectl delete apiservice {API_SERVICE}`."
+        yield Finding(Severity.ERROR, "NamespaceDeleted", problem, remedy)
+    elif available.get("status") != "True" or state.api_error:
+        cause = available.get("message") if available.get("status") == "False" else state.api_error
+        remedy = (
+            f"Check the servers with `kubectl -n {namespace} get pods` and `kubectl -n {namespace} logs deploy/quotaapi`. "
+            "If they are ready, kube-apiserver can't reach their port: check your firewall and NetworkPolicies."
+        )
+        yield Finding(
+            Severity.ERROR,
+            "Unavailable",
+            f"The API is unavailable: {cause or 'no status yet'}",
+            remedy,
+        )
+
+
+def check_webhook(state: ClusterState) -> Iterator[Finding]:
+    service = state.meter_service
+    if EMERGENCY_ANNOTATION in dict_at(state.webhook_configuration, "metadata", "annotations"):
+        problem = "The emergency switch is on, so pods are admitted regardless of any quota."
+        remedy = f"Turn it off with `kubectl annotate validatingwebhookconfiguration {WEBHOOK_NAME} {EMERGENCY_ANNOTATION}-`."
+        yield Finding(Severity.ERROR, "EmergencySwitch", problem, remedy)
+    elif service and service["namespace"] not in state.namespaces:
+        problem = f"The namespace {service['namespace']} was deleted, but kube-apiserver still calls the meter there."
+        remedy = f"Install quotaapi again, or run `kubectl delete validatingwebhookconfiguration {WEBHOOK_NAME}`."
+        yield Finding(Severity.ERROR, "WebhookLeftBehind", problem, remedy)
+    elif service and not state.ready_meters:
+        remedy = f"Check `kubectl -n {service['namespace']} logs deploy/{service['name']}`. {_SWITCH_HINT}"
+        yield Finding(Severity.ERROR, "MeterDown", "No replica of the meter is ready.", remedy)
+    elif not state.webhooks and any(meter["spec"]["action"] != OBSERVE for meter in state.meters):
+        problem = (
+            "The meter hasn't installed its webhook in this cluster, so nothing is refused here."
+        )
+        remedy = (
+            "Set the Helm value meter.enabled=true. If it is set already, check the meter's log."
+        )
+        yield Finding(Severity.ERROR, "NoWebhook", problem, remedy)
+
+
+def check_meters(state: ClusterState) -> Iterator[Finding]:
+    if state.api_service is None or state.api_error:
+        return
+    if not state.meters:
+        remedy = (
+            "Create one, for example with `kubectl apply -f hack/meter-catalog/kubernetes.yaml`."
+        )
+        yield Finding(
+            Severity.WARNING, "NoMeters", "There is no Meter, so pods aren't counted.", remedy
+        )
+    elif not _metered_namespaces(state, state.meters):
+        remedy = "Label a namespace so that it matches the namespaceSelector in `kubectl get meters -o yaml`."
+        yield Finding(Severity.WARNING, "NoNamespaces", "No namespace is metered.", remedy)
+    for meter in state.meters:
+        name = meter["metadata"]["name"]
+        ready = ready_condition(meter.get("status"))
+        if ready.get("status") != "True":
+            remedy = f"See `kubectl describe meter {name}`."
+            if _restricts_clients(state.network_policy):
+                remedy += " If the webhook isn't being called, check that meter.clients includes kube-apiserver."
+            problem = f"The Meter {name} isn't ready: {ready.get('message', 'no status yet')}"
+            yield Finding(Severity.ERROR, "MeterNotReady", problem, remedy)
+
+
+def check_clients(state: ClusterState) -> Iterator[Finding]:
+    if state.ready_meters and not _restricts_clients(state.network_policy):
+        problem = "Any pod can connect to the meter, so a tenant could reserve other teams' quota."
+        remedy = 'Set the Helm value meter.clients to the addresses of kube-apiserver and Prometheus. See docs/install.md, "The meter".'
+        yield Finding(Severity.WARNING, "OpenToAll", problem, remedy)
+
+
+def check_dependencies(state: ClusterState) -> Iterator[Finding]:
+    blocking = [webhook for webhook in state.webhooks if webhook.get("failurePolicy") == "Fail"]
+    for namespace, component in sorted(dependencies(state).items()):
+        labels = state.namespaces.get(namespace)
+        if labels is not None and any(_selects(webhook, labels) for webhook in blocking):
+            problem = (
+                f"The namespace {namespace} is metered, but quotaapi depends on {component} there. "
+                "If both go down, neither can start again."
+            )
+            remedy = f"Add --exclude-namespace={namespace} to the Helm value meter.extraArgs."
+            yield Finding(Severity.ERROR, "CircularDependency", problem, remedy)
+
+
+def check_deletion_policy(state: ClusterState) -> Iterator[Finding]:
+    priced = [meter for meter in state.meters if meter["spec"].get("prices")]
+    resources = dict_at(state.policy_binding, "spec", "matchResources")
+    if priced and state.policy_binding is None:
+        problem = "Meters have prices, but the deletion policy isn't installed. A tenant can keep a pod running without paying for it."
+        remedy = 'Set the Helm value meter.deletionPolicy=true. First read docs/security.md, "The deletion policy".'
+        yield Finding(Severity.WARNING, "NoDeletionPolicy", problem, remedy)
+    elif uncovered := [
+        name
+        for name in _metered_namespaces(state, priced)
+        if not _selects(resources, state.namespaces[name])
+    ]:
+        problem = f"The deletion policy doesn't apply to these namespaces, which are billed: {_some(uncovered)}."
+        remedy = "Label them with quota.garden.sapcloud.io/metered=true."
+        yield Finding(Severity.WARNING, "NotCoveredByPolicy", problem, remedy)
+
+
+def check_quotas(state: ClusterState) -> Iterator[Finding]:
+    names = []
+    for quota in state.quotas:
+        enforced = find_condition(dict_at(quota, "status"), "Enforced") or {}
+        if enforced.get("status") == "False" and enforced.get("reason") != QUOTA_ONLY_WARNS:
+            names.append(f"{text_at(quota, 'metadata', 'namespace')}/{quota['metadata']['name']}")
+    if names:
+        remedy = "The condition Enforced in `kubectl describe squota -n NAMESPACE NAME` gives the reason."
+        yield Finding(
+            Severity.WARNING,
+            "NotEnforced",
+            f"These quotas aren't enforced: {_some(names)}.",
+            remedy,
+        )
+
+
+CHECKS: Final[Mapping[str, Callable[[ClusterState], Iterable[Finding]]]] = {
+    "API": check_api,
+    "Webhook": check_webhook,
+    "Meters": check_meters,
+    "Access to the meter": check_clients,
+    "Dependencies": check_dependencies,
+    "Deletion policy": check_deletion_policy,
+    "Quotas": check_quotas,
+}
+"""All checks, by their titles."""
+
+NEED_THE_API: Final = (check_meters, check_deletion_policy, check_quotas)
+"""These checks can't find anything while the API is unavailable."""
+
+
+def _selects(holder: Object, labels: Mapping[str, str]) -> bool:
+    return LabelSelector.of_object(dict_at(holder, "namespaceSelector")).matches(labels)
+
+
+def _metered_namespaces(state: ClusterState, meters: Iterable[Object]) -> list[str]:
+    """Returns the namespaces that any of the Meters selects, except the two that are never metered."""
+    specs = [meter["spec"] for meter in meters]
+    return [
+        name
+        for name, labels in sorted(state.namespaces.items())
+        if name not in ("kube-system", state.server_namespace)
+        and any(_selects(spec, labels) for spec in specs)
+    ]
+
+
+def _restricts_clients(policy: Object | None) -> bool:
+    return policy is not None and all(
+        rule.get("from") for rule in list_at(policy, "spec", "ingress")
+    )
+
+
+def _some(names: list[str]) -> str:
+    more = len(names[_NAMES_SHOWN:])
+    return ", ".join(names[:_NAMES_SHOWN]) + (f" and {more} more" if more else "")

@@ -1,0 +1,72 @@
+"""Finds the namespaces whose pods quotaapi needs in order to run.
+
+If such a namespace is metered, an outage can become permanent: quotaapi can't work until those pods are replaced, and the
+replacements are refused until quotaapi works.
+"""
+
+from urllib.parse import urlsplit
+
+from apis.group import GROUP
+from apis.meta.types.selectors import LabelSelector
+from apis.meta.unstructured import dict_at, list_at, text_at
+from apis.meta.values import Object
+from quotaapi.cli.doctor.state import ClusterState
+
+
+def dependencies(state: ClusterState) -> dict[str, str]:
+    """Returns a description of one component that quotaapi depends on, for each namespace that has any."""
+    found = {}
+    for daemon_set in state.daemon_sets:
+        # Network plugins, kube-proxy and storage drivers run with this priority.
+        if (
+            text_at(daemon_set, "spec", "template", "spec", "priorityClassName")
+            == "system-node-critical"
+        ):
+            found[daemon_set["metadata"]["namespace"]] = (
+                f"the DaemonSet {daemon_set['metadata']['name']}"
+            )
+    for webhook in state.other_webhooks:
+        namespace = text_at(webhook, "clientConfig", "service", "namespace")
+        if namespace and _can_block_quotaapi(webhook, state):
+            found[namespace] = f"the webhook {webhook['name']}"
+    for namespace in _etcd_namespaces(state.server_deployment):
+        found[namespace] = "its etcd"
+    return found
+
+
+def _can_block_quotaapi(webhook: Object, state: ClusterState) -> bool:
+    """Reports whether an outage of a webhook would refuse quotaapi's own pods, or the meter's claims."""
+    if webhook.get("failurePolicy") != "Fail":
+        return False
+    selector = LabelSelector.of_object(dict_at(webhook, "namespaceSelector"))
+    sees_our_pods = selector.matches(state.namespaces.get(state.server_namespace, {}))
+    return (sees_our_pods and _intercepts(webhook, "", "pods")) or _intercepts(
+        webhook, GROUP, "quotaclaims"
+    )
+
+
+def _intercepts(webhook: Object, group: str, resource: str) -> bool:
+    return any(
+        {"*", group} & set(list_at(rule, "apiGroups"))
+        and {"*", "*/*", resource} & set(list_at(rule, "resources"))
+        and {"*", "CREATE"} & set(list_at(rule, "operations"))
+        for rule in list_at(webhook, "rules")
+    )
+
+
+def _etcd_namespaces(deployment: Object | None) -> set[str]:
+    """Returns the namespaces in the servers' `--etcd-servers`, for names such as `etcd.NAMESPACE.svc`."""
+    containers = list_at(deployment, "spec", "template", "spec", "containers")
+    arguments = [argument for container in containers for argument in list_at(container, "args")]
+    namespaces = set()
+    for argument in arguments:
+        flag, _, urls = argument.partition("=")
+        if flag != "--etcd-servers":
+            continue
+        for url in urls.split(","):
+            labels = (urlsplit(url).hostname or "").split(".")
+            if "svc" in labels[1:]:
+                namespaces.add(labels[labels.index("svc", 1) - 1])
+            elif len(labels) == 2:
+                namespaces.add(labels[1])
+    return namespaces

@@ -1,0 +1,118 @@
+"""Reads the objects that `quotaapi doctor` examines. It changes nothing in the cluster."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from apis.group import GARDEN_V1BETA1, GROUP, VERSION
+from apis.meta.unstructured import dict_at, list_at, text_at
+from apis.meta.values import Object
+from quotaapi.cli.register.objects import NAME
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeUnavailable, NotFound
+from quotaapi.kube.listing import list_all
+from quotaapi.kube.objects import find
+from quotaapi.meter.installation import configuration
+
+API_SERVICE: Final = f"{VERSION}.{GROUP}"
+
+_ADMISSION: Final = "/apis/admissionregistration.k8s.io/v1"
+
+
+@dataclass(frozen=True)
+class ClusterState:
+    """The parts of a cluster that matter for an installation. An object that doesn't exist is None.
+
+    `namespaces` maps each name to its labels. `api_error` says why the Meters and quotas couldn't be read, if so.
+    `webhooks` belong to the meter, and `other_webhooks` to everyone else. `ready_meters` is the number of ready pods
+    behind the meter's Service.
+    """
+
+    namespaces: Mapping[str, Mapping[str, str]]
+    api_service: Object | None = None
+    api_error: str = ""
+    meters: Sequence[Object] = ()
+    quotas: Sequence[Object] = ()
+    server_deployment: Object | None = None
+    webhook_configuration: Object | None = None
+    other_webhooks: Sequence[Object] = ()
+    ready_meters: int = 0
+    network_policy: Object | None = None
+    policy_binding: Object | None = None
+    daemon_sets: Sequence[Object] = ()
+
+    @property
+    def webhooks(self) -> Sequence[Object]:
+        return list_at(self.webhook_configuration, "webhooks")
+
+    @property
+    def server_namespace(self) -> str:
+        return text_at(self.api_service, "spec", "service", "namespace")
+
+    @property
+    def meter_service(self) -> Object:
+        """The Service through which kube-apiserver calls the meter. It is empty if the meter is called by URL."""
+        return dict_at(self.webhooks[0], "clientConfig", "service") if self.webhooks else {}
+
+
+async def read_state(client: KubeClient) -> ClusterState:
+    """Reads the state of a cluster. Raises KubeError, except for an outage of quotaapi itself."""
+    namespaces = await _items(client, "/api/v1/namespaces")
+    configurations = await _items(client, configuration.CONFIGURATIONS)
+    configurations += await _items(client, f"{_ADMISSION}/mutatingwebhookconfigurations")
+    ours = [obj for obj in configurations if obj["metadata"]["name"] == configuration.NAME]
+    others = [obj for obj in configurations if obj not in ours]
+    state = ClusterState(
+        namespaces={
+            obj["metadata"]["name"]: dict_at(obj, "metadata", "labels") for obj in namespaces
+        },
+        api_service=await find(
+            client, f"/apis/apiregistration.k8s.io/v1/apiservices/{API_SERVICE}"
+        ),
+        webhook_configuration=next(iter(ours), None),
+        other_webhooks=[webhook for obj in others for webhook in list_at(obj, "webhooks")],
+        policy_binding=await find(
+            client, f"{_ADMISSION}/validatingadmissionpolicybindings/quotaapi-pod-deletion"
+        ),
+        daemon_sets=await _items(client, "/apis/apps/v1/daemonsets"),
+    )
+    return await _with_meter(client, await _with_server(client, state))
+
+
+async def _with_server(client: KubeClient, state: ClusterState) -> ClusterState:
+    if not state.server_namespace:
+        return state
+    path = f"/apis/apps/v1/namespaces/{state.server_namespace}/deployments/{NAME}"
+    state = replace(state, server_deployment=await find(client, path))
+    try:
+        meters = await _items(client, f"/apis/{GARDEN_V1BETA1}/meters")
+        quotas = await _items(client, f"/apis/{GARDEN_V1BETA1}/quotas")
+    except (KubeUnavailable, NotFound) as error:
+        return replace(state, api_error=error.message.strip())
+    return replace(state, meters=meters, quotas=quotas)
+
+
+async def _with_meter(client: KubeClient, state: ClusterState) -> ClusterState:
+    if not (service := state.meter_service):
+        return state
+    in_namespace = f"v1/namespaces/{service['namespace']}"
+    of_service = {"labelSelector": f"kubernetes.io/service-name={service['name']}"}
+    slices = await _items(
+        client, f"/apis/discovery.k8s.io/{in_namespace}/endpointslices", of_service
+    )
+    endpoints = [endpoint for found in slices for endpoint in list_at(found, "endpoints")]
+    policy_path = f"/apis/networking.k8s.io/{in_namespace}/networkpolicies/{configuration.NAME}"
+    return replace(
+        state,
+        ready_meters=sum(
+            dict_at(endpoint, "conditions").get("ready", True) for endpoint in endpoints
+        ),
+        network_policy=await find(client, policy_path),
+    )
+
+
+async def _items(
+    client: KubeClient, path: str, selection: Mapping[str, str] | None = None
+) -> list[Object]:
+    items, _ = await list_all(client, path, selection or {}, lambda obj: obj)
+    return list(items)

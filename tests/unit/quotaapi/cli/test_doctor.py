@@ -1,0 +1,116 @@
+"""`quotaapi doctor` finds each problem, and nothing in a sound installation. `tests/node` runs it in a real cluster."""
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from apis.garden.v1beta1.common import QUOTA_ONLY_WARNS
+from apis.garden.v1beta1.meter_status import EMERGENCY_ANNOTATION
+from apis.meta.values import Object
+from quotaapi.cli.doctor.checks import CHECKS
+from quotaapi.cli.doctor.state import ClusterState
+from tests.builders import a_meter, a_quota
+
+LABEL = {"quota.garden.sapcloud.io/metered": "true"}
+METERED = {"namespaceSelector": {"matchLabels": LABEL}}
+
+
+def status(kind: str, value: str, reason: str = "Reason") -> Object:
+    return {"status": {"conditions": [{"type": kind, "status": value, "reason": reason}]}}
+
+
+def webhook(namespace: str, policy: str = "Fail", group: str = "", **fields: object) -> Object:
+    return {
+        "name": "webhook",
+        "clientConfig": {"service": {"namespace": namespace, "name": "service"}},
+        "failurePolicy": policy,
+        "rules": [{"apiGroups": [group], "resources": ["*"], "operations": ["CREATE"]}],
+        **fields,
+    }
+
+
+def workload(namespace: str, **pod: object) -> Object:
+    return {
+        "metadata": {"namespace": namespace, "name": "agent"},
+        "spec": {"template": {"spec": pod}},
+    }
+
+
+def using_etcd(url: str) -> Object:
+    return workload("quotaapi", containers=[{"args": ["serve", f"--etcd-servers={url}"]}])
+
+
+PRICED = a_meter("pods", action="Deny", prices=[{"metric": "pods", "perHour": "1"}], **METERED)
+SERVICE = {"spec": {"service": {"namespace": "quotaapi"}}}
+SOUND = ClusterState(
+    namespaces={"quotaapi": {}, "kube-system": {}, "vision": LABEL},
+    api_service=SERVICE | status("Available", "True"),
+    meters=[PRICED | status("Ready", "True")],
+    quotas=[a_quota() | status("Enforced", "False", QUOTA_ONLY_WARNS)],
+    server_deployment=using_etcd("https://quotaapi-etcd-0.quotaapi.svc:2379"),
+    webhook_configuration={"webhooks": [webhook("quotaapi", **METERED)]},
+    ready_meters=2,
+    network_policy={"spec": {"ingress": [{"from": [{"ipBlock": {"cidr": "10.0.0.0/28"}}]}]}},
+    policy_binding={"spec": {"matchResources": METERED}},
+)
+CIRCULAR = ["CircularDependency"]
+
+
+@pytest.mark.parametrize(
+    ("change", "reasons"),
+    [
+        ({}, []),
+        ({"api_service": None, "meters": []}, ["NotRegistered"]),
+        ({"api_service": SERVICE | status("Available", "False")}, ["Unavailable"]),
+        ({"api_error": "etcd is down", "meters": []}, ["Unavailable"]),
+        ({"namespaces": {"vision": LABEL}}, ["NamespaceDeleted", "WebhookLeftBehind"]),
+        ({"webhook_configuration": None, "ready_meters": 0}, ["NoWebhook"]),
+        (
+            {"webhook_configuration": {"metadata": {"annotations": {EMERGENCY_ANNOTATION: ""}}}},
+            ["EmergencySwitch"],
+        ),
+        ({"ready_meters": 0}, ["MeterDown"]),
+        ({"meters": []}, ["NoMeters"]),
+        ({"meters": [PRICED | status("Ready", "False")]}, ["MeterNotReady"]),
+        ({"namespaces": {"quotaapi": LABEL}, "server_deployment": None}, ["NoNamespaces"]),
+        ({"network_policy": None}, ["OpenToAll"]),
+        ({"network_policy": {"spec": {"ingress": [{"ports": []}]}}}, ["OpenToAll"]),
+        (
+            {"server_deployment": using_etcd("https://etcd-0.etcd.vision.svc.cluster.local:2379")},
+            CIRCULAR,
+        ),
+        (
+            {"server_deployment": using_etcd("https://10.0.0.1:2379,https://etcd.vision:2379")},
+            CIRCULAR,
+        ),
+        ({"other_webhooks": [webhook("vision")]}, CIRCULAR),
+        ({"other_webhooks": [webhook("vision", group="*", **METERED)]}, CIRCULAR),
+        ({"other_webhooks": [webhook("vision", **METERED)]}, []),
+        ({"other_webhooks": [webhook("vision", "Ignore"), webhook("vision", group="apps")]}, []),
+        ({"daemon_sets": [workload("vision", priorityClassName="system-node-critical")]}, CIRCULAR),
+        (
+            {
+                "daemon_sets": [
+                    workload("vision"),
+                    workload("kube-system", priorityClassName="system-node-critical"),
+                ]
+            },
+            [],
+        ),
+        ({"policy_binding": None}, ["NoDeletionPolicy"]),
+        (
+            {
+                "policy_binding": {
+                    "spec": {"matchResources": {"namespaceSelector": {"matchLabels": {"a": "b"}}}}
+                }
+            },
+            ["NotCoveredByPolicy"],
+        ),
+        ({"quotas": [a_quota() | status("Enforced", "False")]}, ["NotEnforced"]),
+    ],
+)
+def test_each_problem_is_found(change: dict[str, Any], reasons: list[str]) -> None:
+    state = replace(SOUND, **change)
+
+    assert [finding.reason for check in CHECKS.values() for finding in check(state)] == reasons
