@@ -27,7 +27,7 @@ _SIMILARITY: Final = 0.85
 
 _NO_SELECTOR: Final = (
     "spec.namespaceSelector: is not set, so this quota does not limit pods in any namespace, not "
-    "even its own. Unless it is meant for Gardener's trial clusters, delete it and create it "
+    "even its own. Unless it is meant for trial clusters, delete it and create it "
     "again with a selector"
 )
 

@@ -267,7 +267,7 @@ def _selector_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
             if at(new, "spec", name) is not None:
                 why = (
                     f"not allowed together with {_SELECTOR}, because it applies only to "
-                    "Gardener's trial clusters"
+                    "trial clusters"
                 )
                 yield field_errors.forbidden(f"spec.{name}", why)
 
