@@ -255,7 +255,7 @@ def applied_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
     ]
 
 
-def _hard(quota: Object) -> Object:
+def _hard(quota: Object) -> Mapping[str, str]:
     """Returns the limits including grants. A Quota with scope `project` has limits only in its spec."""
     return dict_at(quota, "status", "hard") or dict_at(quota, "spec", "metrics")
 

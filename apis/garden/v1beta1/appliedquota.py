@@ -126,7 +126,7 @@ _STATUS = Struct(
 
 def with_currency(obj: Object, currency: str) -> Object:
     """Returns an AppliedQuota or a UsageReport with `spec.currency`, unless `currency` is empty."""
-    return obj | {"spec": dict_at(obj, "spec") | {"currency": currency}} if currency else obj
+    return obj | {"spec": {**dict_at(obj, "spec"), "currency": currency}} if currency else obj
 
 
 def currency_of(*objects: Object) -> str:
