@@ -147,8 +147,8 @@ def test_every_total_is_the_sum_of_its_rows(site, user: str) -> None:
             wrong[page.url] = faults
 
     assert wrong == {}
-    # A team member's overview has no table of teams.
-    assert checked >= {"/usage", "/bill"} | (set() if user.startswith("view@") else {"/"})
+    # The others see only one team at a time on their overview.
+    assert checked >= {"/usage", "/bill"} | ({"/"} if user == SPONSOR else set())
 
 
 def test_the_hourly_cost_on_the_overview_is_the_total_of_the_usage_table(site) -> None:
