@@ -10,8 +10,8 @@ The stored condition, the AppliedQuota and the warnings of a write all come from
 namespaces that they pass, and a verdict names no others. Its readers may have no right to read Meters, so it quotes
 nothing from a Meter's status, which names objects of any namespace.
 
-A Meter withdraws `Ready` after each edit and during a backlog. That counts only after `PATIENCE`, so the condition does
-not flap. A Meter that has never been ready gets no such credit: until `PATIENCE` is over, the status is Unknown.
+A Meter withdraws `Ready` after each edit and during a backlog. That counts only after `UNREADY_GRACE_PERIOD`, so the condition does
+not flap. A Meter that has never been ready gets no such credit: until `UNREADY_GRACE_PERIOD` is over, the status is Unknown.
 """
 
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
@@ -40,7 +40,7 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 
-PATIENCE: Final = timedelta(minutes=2)
+UNREADY_GRACE_PERIOD: Final = timedelta(minutes=2)
 
 _NEVER_METERED: Final = "kube-system"
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
@@ -270,7 +270,7 @@ def _of_meter(meter: MeterState, now: datetime) -> Iterator[Verdict]:
         yield Verdict("False", "OnlyObserves", message)
     elif meter.spec["failurePolicy"] == IGNORE:
         yield Verdict("True", "FailsOpen", f"{subject} admits all API requests during an outage")
-    if meter.unready_since is not None and now >= meter.unready_since + PATIENCE:
+    if meter.unready_since is not None and now >= meter.unready_since + UNREADY_GRACE_PERIOD:
         yield Verdict("False", "MeterNotReady", f"{subject} is not ready: {see}")
     elif meter.unready_since is not None and not meter.was_ready:
         yield Verdict("Unknown", "MeterStarting", f"{subject} is not ready yet: {see}")

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from apis.garden.v1beta1.common import Action, action_of, quota_of
+from apis.garden.v1beta1.metric_names import canonical_name
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.secretbindings import quotas_of
 from apis.meta.unstructured import dict_at
@@ -20,7 +21,7 @@ from quotaapi.console.limits import (
     applied_limits,
     is_requestable,
 )
-from quotaapi.console.names import canonical, quota_name_of
+from quotaapi.console.names import quota_name_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,7 +136,7 @@ def grants_of(allowance: Allowance, requests: Iterable[Object]) -> list[Object]:
 
     def counts(request: Object) -> bool:
         raised = dict_at(request, "status", "granted", "metrics")
-        return not raised or not metrics.isdisjoint(map(canonical, raised))
+        return not raised or not metrics.isdisjoint(map(canonical_name, raised))
 
     found = (each for each in requests if is_granted(each) and quota_of(each) in quotas)
     return sorted(

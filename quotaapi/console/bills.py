@@ -19,7 +19,7 @@ from apis.garden.v1beta1.bill import BILL, BY_NAMESPACE, DAY
 from apis.garden.v1beta1.quota import parent_of
 from quotaapi.console.bill_values import Bill, parse_bill
 from quotaapi.console.calls import if_allowed, if_readable, path_of
-from quotaapi.console.names import key_of
+from quotaapi.console.names import namespace_and_name
 from quotaapi.console.periods import DayRange
 from quotaapi.console.reader import Asker, QuotaKey, divisible_quotas, own_quotas
 from quotaapi.console.reads import BillRead
@@ -131,7 +131,7 @@ async def read_topmost_quotas(asker: Asker, read: Callable[[QuotaKey], Awaitable
     Their parents and the quotas that they may divide are tried first, because department admins may read the usage of the quota that they divide, even
     though they cannot list it.
     """
-    parents = {key_of(quota): parent_of(quota) for quota in await own_quotas(asker)}
+    parents = {namespace_and_name(quota): parent_of(quota) for quota in await own_quotas(asker)}
     outside = {*filter(None, parents.values()), *await divisible_quotas(asker)} - parents.keys()
     waiting = sorted({*outside, *(key for key, parent in parents.items() if not parent)})
     answers = []

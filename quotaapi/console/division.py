@@ -10,12 +10,13 @@ from dataclasses import dataclass
 from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit, parsed_nanos
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.metric_names import canonical_name
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
 from apis.garden.v1beta1.usagereport import DESCENDANTS
 from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.values import Object
 from quotaapi.console import reader
-from quotaapi.console.names import canonical, key_of
+from quotaapi.console.names import namespace_and_name
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +39,7 @@ class DividedLimit:
     @property
     def key(self) -> tuple[str, str]:
         """The canonical metric and the period, which identify the same limit in other quotas."""
-        return canonical(self.metric), self.period
+        return canonical_name(self.metric), self.period
 
     @property
     def percent(self) -> int:
@@ -98,14 +99,14 @@ class Tree:
 
 async def read_trees(asker: reader.Asker, quotas: Sequence[Object]) -> list[Tree]:
     """Returns the trees of the Quotas and of their parents, as far as the user may read them. Raises KubeError."""
-    known = {key_of(quota): quota for quota in quotas}
+    known = {namespace_and_name(quota): quota for quota in quotas}
     keys = set(filter(None, map(parent_of, quotas)))
     # In a list of all namespaces, the children have named every parent.
     if not asker.everywhere or len(quotas) == 1:
         keys.update(key for key, quota in known.items() if quota["spec"]["scope"] == Scope.SHARED)
     reports = await reader.reports(asker, sorted(keys), include=DESCENDANTS)
     divided = [report for report in reports if report.get(DESCENDANTS)]
-    below = {key_of(child) for report in divided for child in report[DESCENDANTS]}
+    below = {namespace_and_name(child) for report in divided for child in report[DESCENDANTS]}
     return [
         _tree(report, known.get(quota_of(report)))
         for report in divided
@@ -127,7 +128,7 @@ def _tree(report: Object, quota: Object | None) -> Tree:
 def _below(parent: Branch, descendants: Sequence[Object]) -> Iterator[Branch]:
     for child in descendants:
         if parent_of(child) == parent.key:
-            branch = _branch(key_of(child), parent.depth + 1, child, child)
+            branch = _branch(namespace_and_name(child), parent.depth + 1, child, child)
             yield branch
             yield from _below(branch, descendants)
 

@@ -14,7 +14,7 @@ from apis.garden.v1beta1.common import quota_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.console.names import key_of
+from quotaapi.console.names import namespace_and_name
 from quotaapi.console.reader import Asker, QuotaKey
 from quotaapi.console.reads import ReportsRead
 from quotaapi.console.usage_reports import usage_path
@@ -72,7 +72,7 @@ async def read_evictions(asker: Asker, quotas: Iterable[Object]) -> Evictions:
 def _report_of(quota: Object) -> tuple[QuotaKey, str]:
     if "quotaRef" in quota["spec"]:
         return quota_of(quota), usage_path(*quota_of(quota), member_of=own_namespace(quota))
-    return key_of(quota), usage_path(*key_of(quota))
+    return namespace_and_name(quota), usage_path(*namespace_and_name(quota))
 
 
 def _eviction(item: Object) -> Eviction:

@@ -17,14 +17,14 @@ from apis.garden.v1beta1.amounts import (
 )
 from apis.garden.v1beta1.budget import budget_metrics, unit_of
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import COST, format_of
+from apis.garden.v1beta1.metric_names import COST, canonical_name, format_of
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.meta.types.quantity import NANOS, Quantity, nanos_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.allowances import bindings_of
 from quotaapi.console.limits import AppliedLimit, applied_limits
-from quotaapi.console.names import canonical, metric_word, quota_name_of
+from quotaapi.console.names import metric_word, quota_name_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,4 +174,4 @@ def _shorter_lifetimes(others: Sequence[Object], days: int) -> Iterator[Room]:
 
 def _nanos(terms: Object, path: Sequence[str]) -> dict[str, int]:
     amounts = dict_at(terms, *path).items()
-    return {canonical(metric): parsed_nanos(text) or 0 for metric, text in amounts}
+    return {canonical_name(metric): parsed_nanos(text) or 0 for metric, text in amounts}

@@ -20,7 +20,7 @@ from apis.garden.v1beta1.budget import (
 )
 from apis.garden.v1beta1.budget_use import BudgetUse, uses_at
 from apis.garden.v1beta1.common import Action, action_of
-from apis.garden.v1beta1.metric_names import COST, format_of_limit
+from apis.garden.v1beta1.metric_names import COST, canonical_name, format_of_limit
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.meta.types.quantity import Quantity, nanos_of
@@ -28,7 +28,7 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.display import day_text
-from quotaapi.console.names import canonical, full_name, quota_name_of
+from quotaapi.console.names import full_name, quota_name_of
 
 Severity = Literal["ok", "near", "full", "over"]
 
@@ -45,7 +45,7 @@ class _Restriction:
     @property
     def metric(self) -> str:
         """The canonical name. Two quotas may call one metric by different names."""
-        return canonical(self.name)
+        return canonical_name(self.name)
 
     @property
     def quota_name(self) -> str:

@@ -4,31 +4,26 @@ from collections.abc import Mapping
 from typing import Final
 
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.metric_names import canonical_name
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 
 _METRICS: Final = {"shoots": "clusters", "quotaclaims": "claims"}
 
 
-def key_of(obj: Object) -> tuple[str, str]:
+def namespace_and_name(obj: Object) -> tuple[str, str]:
     """Returns the namespace and the name of an object."""
     return own_namespace(obj), obj["metadata"]["name"]
 
 
 def full_name(obj: Object) -> str:
     """Returns an object's `namespace/name`."""
-    return "/".join(key_of(obj))
+    return "/".join(namespace_and_name(obj))
 
 
 def quota_name_of(obj: Object) -> str:
     """Returns the `namespace/name` of the quota in an object's `spec.quotaRef`."""
     return "/".join(quota_of(obj))
-
-
-def canonical(metric: str) -> str:
-    """Returns a metric's canonical name. A name that only a newer server knows is returned unchanged."""
-    return canonical_metric(metric) or metric
 
 
 def metric_word(metric: str) -> str:
@@ -38,7 +33,7 @@ def metric_word(metric: str) -> str:
 
 def metric_named(word: str) -> str:
     """Returns the canonical name of a metric that is given by any of its names, or as it is shown."""
-    return next((name for name, shown in _METRICS.items() if shown == word), canonical(word))
+    return next((name for name, shown in _METRICS.items() if shown == word), canonical_name(word))
 
 
 def worded(amounts: Mapping[str, str]) -> dict[str, str]:

@@ -19,7 +19,7 @@ from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.charged import ChargedObject, of_report_item, once_each
-from quotaapi.console.names import key_of
+from quotaapi.console.names import namespace_and_name
 from quotaapi.console.reader import Asker, report_paths
 from quotaapi.console.reads import Listing, ListRead, ReportsRead
 from quotaapi.console.usage_reports import usage_path
@@ -166,10 +166,12 @@ async def _reported(
     if quotas is None:
         paths = await report_paths(asker, parameters["project"])
     else:
-        paths = tuple(usage_path(*key_of(each)) for each in quotas)
+        paths = tuple(usage_path(*namespace_and_name(each)) for each in quotas)
         if asker.home and parameters["project"] == asker.home:
             # Team members can read only their own namespace's part of a quota's report.
-            paths += tuple(usage_path(*key_of(quota), member_of=asker.home) for quota in quotas)
+            paths += tuple(
+                usage_path(*namespace_and_name(quota), member_of=asker.home) for quota in quotas
+            )
     fields = ",".join((f"kind={BY_PLURAL[query.plural].kind}", *query.terms))
     asked = {**parameters, "fieldSelector": fields} | (
         {"limit": str(query.limit)} if query.limit else {}

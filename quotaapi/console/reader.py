@@ -17,7 +17,7 @@ from apis.garden.v1beta1.usagereport import APPLIED_QUOTAS, OWN_QUOTA
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.calls import if_allowed
-from quotaapi.console.names import key_of
+from quotaapi.console.names import namespace_and_name
 from quotaapi.console.reads import Caller, Listing, ListRead, Read, ReportsRead
 from quotaapi.console.usage_reports import usage_path
 from quotaapi.kube.errors import Forbidden
@@ -124,14 +124,21 @@ async def report_paths(asker: Asker, project: str = "") -> tuple[str, ...]:
     """
     paths = await _member_paths(asker, project or asker.home)
     if paths is None or not project:
-        own = {key_of(it): usage_path(*key_of(it)) for it in await own_quotas(asker)}
+        own = {
+            namespace_and_name(it): usage_path(*namespace_and_name(it))
+            for it in await own_quotas(asker)
+        }
         paths = (paths or {}) | own
     return tuple(paths.values())
 
 
 async def currency(asker: Asker, project: str = "", quotas: Sequence[Object] | None = None) -> str:
     """Returns the installation's currency, or an empty string. Any report tells it: of `quotas`, or of the project."""
-    paths = (usage_path(*key_of(quotas[0])),) if quotas else await report_paths(asker, project)
+    paths = (
+        (usage_path(*namespace_and_name(quotas[0])),)
+        if quotas
+        else await report_paths(asker, project)
+    )
     asked = (("include", "descendants"),)  # the shortest list
     found = await asker.fetch(ReportsRead(asker.visitor, paths[:1], asked, past=True))
     return currency_of(*found.items)
@@ -142,7 +149,7 @@ async def quotas_of_project(asker: Asker, project: str) -> ProjectQuotas:
     try:
         return ProjectQuotas(await asker.items("appliedquotas", project), complete=True)
     except Forbidden:
-        own = map(key_of, await own_quotas(asker))
+        own = map(namespace_and_name, await own_quotas(asker))
         found = await reports(asker, own, include=APPLIED_QUOTAS, project=project)
         if not any(report[APPLIED_QUOTAS] for report in found):
             raise
@@ -163,7 +170,7 @@ async def quotas_for_decision(asker: Asker, request: Object) -> ProjectQuotas:
 
 async def projects_of(asker: Asker, quotas: Sequence[Object]) -> dict[QuotaKey, list[Object]]:
     """Returns the AppliedQuotas of each Quota in all projects. A Quota whose usage may not be read is left out."""
-    found: dict[QuotaKey, list[Object]] = {key_of(quota): [] for quota in quotas}
+    found: dict[QuotaKey, list[Object]] = {namespace_and_name(quota): [] for quota in quotas}
     read = ListRead(
         asker.visitor, "appliedquotas", "", _referring_to(found), follows=QUOTA_USAGE.plural
     )
@@ -179,7 +186,7 @@ async def projects_of(asker: Asker, quotas: Sequence[Object]) -> dict[QuotaKey, 
 
 async def requests_for(asker: Asker, quotas: Sequence[Object]) -> list[Object] | None:
     """Returns the QuotaRequests for more of the Quotas, or None if the person may see none."""
-    if not (keys := set(map(key_of, quotas))):
+    if not (keys := set(map(namespace_and_name, quotas))):
         return []
     listed = await if_allowed(asker.items("quotarequests", "", _referring_to(keys)))
     if listed is None:
@@ -217,14 +224,16 @@ async def bindings_for(asker: Asker, quota: Object) -> list[Object] | None:
     """Returns the bindings that name a Quota, or None if the person may not see them."""
     if (listed := await if_allowed(listed_bindings(asker))) is None:
         return await _reported(asker, [quota], "bindings")
-    return sorted((it for it in listed if key_of(quota) in quotas_of(it)), key=own_namespace)
+    return sorted(
+        (it for it in listed if namespace_and_name(quota) in quotas_of(it)), key=own_namespace
+    )
 
 
 async def _reported(
     asker: Asker, quotas: Sequence[Object], part: str, project: str = ""
 ) -> list[Object] | None:
     """Returns the `requests` or `bindings` of the quotas' reports, each once, or None if none may be read."""
-    found = await reports(asker, map(key_of, quotas), include=part, project=project)
+    found = await reports(asker, map(namespace_and_name, quotas), include=part, project=project)
     return _unique([item for report in found for item in report[part]]) if found else None
 
 

@@ -26,7 +26,7 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from quotaapi.console.bill_values import InUse
 from quotaapi.console.calls import new_object
-from quotaapi.console.names import key_of
+from quotaapi.console.names import namespace_and_name
 
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _NEVER_METERED: Final = "kube-system"
@@ -108,7 +108,7 @@ def suggest(
             f"Warning: the quotas are in {query.namespace}, which one of them limits. "
             "Use -n to choose a namespace that no team can write to."
         )
-    return Suggestions(sorted(quotas.values(), key=key_of), notes)
+    return Suggestions(sorted(quotas.values(), key=namespace_and_name), notes)
 
 
 def limit_for(metric: str, used_nanos: int, headroom_percent: int) -> str:
@@ -186,4 +186,6 @@ def _name_for(value: str) -> str:
 
 def _is_same_quota(suggested: Object, stored: Object) -> bool:
     """Reports whether a stored quota has the name or the selector of a suggested one."""
-    return key_of(stored) == key_of(suggested) or selector_of(stored) == selector_of(suggested)
+    return namespace_and_name(stored) == namespace_and_name(suggested) or selector_of(
+        stored
+    ) == selector_of(suggested)

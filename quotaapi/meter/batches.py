@@ -4,7 +4,7 @@ A request that finds no batch in flight goes at once. What gathers meanwhile goe
 the load, and nothing waits for a timer. The server answers each item as soon as it has ended
 (`quotaapi.apiserver.filters.batches`), and a caller gets the response or the error of a single request.
 
-A slow item thus delays no other item of its batch, and the next batch by `PATIENCE_SECONDS` at most. Webhook and controller
+A slow item thus delays no other item of its batch, and the next batch by `MAX_BATCH_DELAY_SECONDS` at most. Webhook and controller
 have a `Batcher` each, so that no review queues behind a backlog.
 
 If a response is lost, each caller without an answer gets KubeUnavailable. Its write may be stored or not, and sending it
@@ -25,7 +25,7 @@ from quotaapi.kube.api_client import KubeClient, warning_texts
 from quotaapi.kube.errors import KubeUnavailable, error_of
 from quotaapi.kube.kube_api import BATCH, MAX_BATCH_ITEMS, TIMEOUT_SECONDS, KubeResponse
 
-PATIENCE_SECONDS: Final = 0.1
+MAX_BATCH_DELAY_SECONDS: Final = 0.1
 """The longest time for which a batch in flight holds up the next."""
 
 _FULL_CHARACTERS: Final = 128 * 1024
@@ -91,7 +91,7 @@ class Batcher:
                 await self._has_items.wait()
                 if batch := self._take():
                     sending = tasks.create_task(self._send(batch))
-                    await asyncio.wait([sending], timeout=PATIENCE_SECONDS)
+                    await asyncio.wait([sending], timeout=MAX_BATCH_DELAY_SECONDS)
 
     def _take(self) -> list[_Item]:
         batch = list[_Item]()

@@ -82,7 +82,7 @@ class ClaimStore:
         """Returns the namespace at the server in which an object is charged."""
         return self._settings.shoot[0] if self._settings.shoot else key.namespace
 
-    def key_of(self, claim: Mapping[str, Any]) -> Key | None:
+    def object_key(self, claim: Mapping[str, Any]) -> Key | None:
         """Returns the key of a claim's object, or None if the claim is not the meter's."""
         ref = dict_at(claim, "spec", "objectRef")
         key = Key(text_at(ref, "namespace"), text_at(ref, "name"))

@@ -88,7 +88,7 @@ class Inventory:
             lambda key, _before: self._touch(key),
             listed=lambda: self._find_backlog(self.objects.values),
             selector=self.store.selector,
-            key=self.store.key_of,
+            key=self.store.object_key,
         )
 
     async def run(self) -> None:

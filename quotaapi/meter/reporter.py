@@ -41,7 +41,7 @@ ROUND_SECONDS: Final = 0.5
 QUIET_SECONDS: Final = 3.0
 """The time between two counts of all objects, unless the readiness changes."""
 
-PATIENCE_SECONDS: Final = 15.0
+TRUST_READY_SECONDS: Final = 15.0
 """The time for which a replica that is not ready itself trusts a stored `Ready`, unless it finds a backlog."""
 
 _READY: Final = metrics.gauge(
@@ -105,7 +105,7 @@ class Reporter:
         )
         self._in_force_since = math.inf
         self._webhook_fault = ""
-        self._good_until = time.monotonic() + PATIENCE_SECONDS
+        self._good_until = time.monotonic() + TRUST_READY_SECONDS
         self._failure = ""
         self._uncharged: list[Key] | None = None
         """The objects that `Ready` waits for. Later ones are ordinary lag, which a busy cluster always has."""
@@ -127,7 +127,7 @@ class Reporter:
                 if readiness != _CHARGING:
                     self._uncharged = None
                 if readiness.ready:
-                    self._good_until = instant + PATIENCE_SECONDS
+                    self._good_until = instant + TRUST_READY_SECONDS
                 elif self._inventory.backlog:
                     self._good_until = instant
                 elif self._is_stored_as_ready() and instant < self._good_until:

@@ -36,7 +36,7 @@ from quotaapi.meter.slow_start import Workload, workload_of
 DEADLINE_SECONDS: Final = 8.0
 """The time for one review. It is less than the webhook's timeout, so that the user learns what is wrong."""
 
-PATIENCE_SECONDS: Final = 3.0
+MAX_WAIT_SECONDS: Final = 3.0
 """The time that a backlog gets to end, and an admitted create to land. The deadline ends a review that waits for both."""
 
 _POLL_SECONDS: Final = 0.02
@@ -166,7 +166,7 @@ class Webhook:
             # A server that was away may be back with a restored store. If it has only moved, as in an
             # upgrade, the informer needs the time for two more attempts.
             is_cut_off = claims.has_expired or (claims.synced.is_set() and claims.error is not None)
-            is_late = time.monotonic() > began + PATIENCE_SECONDS * (2 if is_cut_off else 1)
+            is_late = time.monotonic() > began + MAX_WAIT_SECONDS * (2 if is_cut_off else 1)
             if is_late or (not behind and inventory.knows_backlog(key)):
                 break
             await asyncio.sleep(_BUSY_SECONDS)
@@ -195,7 +195,7 @@ class Webhook:
         async with self._locks.setdefault((inventory.name, workload), asyncio.Lock()):
             while earlier := slow_start.begin(workload, key.name, time.monotonic()):
                 earlier_key = Key(key.namespace, earlier.name)
-                if time.monotonic() < earlier.admitted_at + PATIENCE_SECONDS:
+                if time.monotonic() < earlier.admitted_at + MAX_WAIT_SECONDS:
                     await asyncio.sleep(_POLL_SECONDS)
                 elif (await read(self._context.cluster, inventory.resource, earlier_key)).obj:
                     slow_start.landed(workload, earlier.name, time.monotonic())

@@ -11,7 +11,7 @@ from typing import Final
 from aiohttp import ThreadedResolver
 from aiohttp.abc import ResolveResult
 
-_PATIENCE_SECONDS: Final = 0.5
+_DNS_TIMEOUT_SECONDS: Final = 0.5
 """How long a connection waits for DNS if it knows an address. It must fit into the connect timeout."""
 
 _Name = tuple[str, int, socket.AddressFamily]
@@ -39,7 +39,7 @@ class LastKnownResolver(ThreadedResolver):
         if lookup is None or lookup.done():
             lookup = asyncio.create_task(self._look_up(name))  # noqa: TID251 -- `close` ends it
             self._lookups[name] = lookup
-        await asyncio.wait((lookup,), timeout=_PATIENCE_SECONDS if name in self._known else None)
+        await asyncio.wait((lookup,), timeout=_DNS_TIMEOUT_SECONDS if name in self._known else None)
         if name not in self._known and (error := lookup.result()):
             raise error
         return self._known[name]

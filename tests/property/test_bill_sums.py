@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from admission.quota.books import Day, Owners, OwningQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
-from quotaapi.quotaserver.computed.bill_query import BillQuery
+from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
 from quotaapi.quotaserver.computed.bill_sums import (
     BillSums,
     CorrectionLine,
@@ -21,7 +21,7 @@ from quotaapi.quotaserver.computed.bill_sums import (
 )
 
 DATES = [date(2026, 1, 30) + timedelta(number) for number in range(4)]
-WHOLE = BillQuery(datetime(2026, 3, 1, tzinfo=UTC), DATES[0], DATES[-1])
+WHOLE = ParsedBillQuery(datetime(2026, 3, 1, tzinfo=UTC), DATES[0], DATES[-1])
 CENT = NANOS // 100
 
 ROOT = OwningQuota("p/root", "1")
@@ -67,7 +67,7 @@ def histories(draw: st.DrawFn) -> Dates:
     return history
 
 
-def bill_of(history: Dates, query: BillQuery) -> Object:
+def bill_of(history: Dates, query: ParsedBillQuery) -> Object:
     sums = BillSums(query)
     for when, (days, corrections) in history.items():
         if query.first <= when <= query.last:
@@ -84,7 +84,9 @@ def sum_of(items: Iterable[Object]) -> dict[str, Fraction]:
 
 
 @given(histories(), queries)
-def test_rows_days_and_rounded_costs_add_up_to_the_total(history: Dates, query: BillQuery) -> None:
+def test_rows_days_and_rounded_costs_add_up_to_the_total(
+    history: Dates, query: ParsedBillQuery
+) -> None:
     bill = bill_of(history, query)
 
     assert sum_of(bill["rows"]) == sum_of(bill["days"]) == sum_of([bill["total"]])
@@ -106,7 +108,7 @@ def test_the_total_has_each_namespace_and_correction_once(history: Dates, group_
 
 
 @given(histories(), queries, st.sampled_from(DATES[1:]))
-def test_adjacent_ranges_add_up(history: Dates, query: BillQuery, cut: date) -> None:
+def test_adjacent_ranges_add_up(history: Dates, query: ParsedBillQuery, cut: date) -> None:
     earlier = bill_of(history, replace(query, last=cut - timedelta(1)))
     later = bill_of(history, replace(query, first=cut))
 

@@ -18,7 +18,7 @@ from admission.parsed_records import ParsedRecords
 from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE, VOLUME_PRICE
 from apis.garden.v1beta1.workers import PROVIDERS
 from apis.meta.storage.record import Record
-from apis.meta.types.quantity import canonical, coerce, nanos_of, text_of
+from apis.meta.types.quantity import canonical_quantity, coerce, nanos_of, text_of
 from apis.meta.values import Object
 
 _QUANTITIES = ("cpu", "gpu", "memory", "volumeSize")
@@ -139,7 +139,9 @@ def _volume(item: Mapping[str, Any]) -> VolumePrice:
 
 
 def _machine(item: Mapping[str, Any]) -> MachinePrice:
-    listed = {key: canonical(str(item[key])) for key in _QUANTITIES if item.get(key) is not None}
+    listed = {
+        key: canonical_quantity(str(item[key])) for key in _QUANTITIES if item.get(key) is not None
+    }
     if volume_class := item.get("volumeType") or "":
         listed["volumeType"] = volume_class
     if (per_hour := _money(item.get(MACHINE_PRICE))) is not None:

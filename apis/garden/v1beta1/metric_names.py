@@ -194,6 +194,11 @@ def canonical_metric(name: str) -> str | None:
     return None if found is None else found[1]
 
 
+def canonical_name(metric: str) -> str:
+    """Like `canonical_metric`, but returns an unknown name unchanged, because a newer server may know it."""
+    return canonical_metric(metric) or metric
+
+
 def format_of(metric: str) -> Format:
     """Returns the quantity format of a metric, given by name or alias; DecimalSI if it is unknown."""
     found = _resolve(metric)

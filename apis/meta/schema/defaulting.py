@@ -110,7 +110,7 @@ def canonical_quantity(value: Any) -> Any:
     if text is None:
         return value
     try:
-        return quantity.canonical(text)
+        return quantity.canonical_quantity(text)
     except ValueError:
         return value
 

@@ -124,7 +124,7 @@ def _exponential(nanos: int) -> str:
     return f"{nanos}e{exponent}" if exponent else str(nanos)
 
 
-def canonical(text: str) -> str:
+def canonical_quantity(text: str) -> str:
     """Returns the canonical text of a quantity, in the same format. Raises ValueError."""
     return text_of(*_parse(text))
 

@@ -13,7 +13,7 @@ from apis.garden.storage_keys import (
     quota_references_key,
     split_object_key,
 )
-from apis.garden.v1beta1.metric_names import format_of
+from apis.garden.v1beta1.metric_names import canonical_name, format_of
 from apis.meta.types.quantity import nanos_of, text_of
 from quotaapi.cli.verify.state import Affected, QuotaInNamespace, VerifiedState
 from quotaapi.cli.verify.stored_objects import (
@@ -22,7 +22,6 @@ from quotaapi.cli.verify.stored_objects import (
     LedgerViolation,
     StoredQuota,
     Sums,
-    canonical,
     rate_of,
     sums_of,
     text_of_sums,
@@ -212,7 +211,7 @@ def _text_of_grants(grants: Mapping[str, GrantedTerms]) -> str:
 
 
 def _check_shown(key: str, expected: Sums, shown: Mapping[str, str], findings: Findings) -> None:
-    wanted = {name: expected[canonical(name)] for name in shown}
+    wanted = {name: expected[canonical_name(name)] for name in shown}
     found = {name: nanos_of(quantity) for name, quantity in shown.items()}
     if wanted != found:
         findings.add(key, "status.used", text_of_sums(wanted), text_of_sums(found))

@@ -9,7 +9,7 @@ from typing import Any
 from admission.quota.charged_kind import ChargedKind
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.common import NEAR_LIMIT
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_metric, format_of
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_name, format_of
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
 from apis.garden.v1beta1.quotarequest_conditions import GRANTED
@@ -260,13 +260,8 @@ def _near_limit(obj: Object) -> str:
     return ""
 
 
-def canonical(metric: str) -> str:
-    """Returns the canonical name. An unknown one is kept, and then reported as a difference."""
-    return canonical_metric(metric) or metric
-
-
 def sums_of(charge: Charge | None) -> Sums:
-    return Counter({canonical(m): nanos_of(q) for m, q in (charge or {}).items()})
+    return Counter({canonical_name(m): nanos_of(q) for m, q in (charge or {}).items()})
 
 
 def rate_of(charge: Sums) -> Sums:

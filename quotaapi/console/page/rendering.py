@@ -15,7 +15,7 @@ from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
 from apis.garden.v1beta1.budget import unit_of
 from apis.garden.v1beta1.common import enforced_condition, some_names
 from apis.garden.v1beta1.meter_status import ready_condition
-from apis.garden.v1beta1.metric_names import COST, canonical_metric
+from apis.garden.v1beta1.metric_names import COST, canonical_metric, canonical_name
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.secretbindings import secret_of
 from apis.garden.v1beta1.workers import MAX_MACHINES
@@ -40,7 +40,7 @@ from quotaapi.console.limits import (
     is_requestable,
     when_spent_text,
 )
-from quotaapi.console.names import canonical, full_name, quota_name_of
+from quotaapi.console.names import full_name, quota_name_of
 from quotaapi.console.page.home import find_home
 from quotaapi.console.page.models.detail_columns import state_badge
 from quotaapi.console.page.models.fitting import machine_facts
@@ -138,12 +138,12 @@ def usual_first(items: Iterable[T], attribute: str = "") -> list[T]:
 
 def highest_usage(rows: Iterable[InUse], metric: str) -> InUse | None:
     """Returns the row that has the most of a metric in use, or None if there are no rows."""
-    return max(rows, key=lambda row: row.charged.get(canonical(metric), 0), default=None)
+    return max(rows, key=lambda row: row.charged.get(canonical_name(metric), 0), default=None)
 
 
 def only_metrics(usage: Mapping[str, int], names: Iterable[str]) -> dict[str, str]:
     """Returns the amounts of the named metrics as quantities. Those that are zero are left out."""
-    return encode({metric: usage.get(metric, 0) for metric in map(canonical, names)})
+    return encode({metric: usage.get(metric, 0) for metric in map(canonical_name, names)})
 
 
 def _finalize(value: object) -> object:
@@ -164,7 +164,7 @@ _TEMPLATES.filters.update(
     amounts=amounts_words,
     budgets=lambda quotas, now: first_to_run_out(applied_budgets(quotas, now)),
     budget_unit=unit_of,
-    canonical=canonical,
+    canonical_name=canonical_name,
     day=day_text,
     declared_budgets=declared_budgets,
     approver_command=approver_command,

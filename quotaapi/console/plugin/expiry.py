@@ -18,7 +18,7 @@ from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject, once_each
 from quotaapi.console.display import time_words
 from quotaapi.console.extension import Bound, bounds_of
-from quotaapi.console.names import full_name, key_of
+from quotaapi.console.names import full_name, namespace_and_name
 from quotaapi.console.object_reader import charged
 from quotaapi.console.plugin.overview import no_access
 from quotaapi.console.plugin.requests import read_requests
@@ -62,7 +62,9 @@ async def read_endings(session: Session, only: Choice, before: datetime) -> list
         session, ALL_OBJECTS, quotas=quotas or (), until=before.astimezone(UTC).date()
     )
     objects = once_each([*(here or ()), *under_quotas.objects])
-    readable = await reader.reports(session, map(key_of, quotas or ()), include="bindings")
+    readable = await reader.reports(
+        session, map(namespace_and_name, quotas or ()), include="bindings"
+    )
     warn_of_unread(quotas or (), set(map(quota_of, readable)))
     return endings(objects, await read_requests(session, quotas, here=not only) or (), before)
 

@@ -14,7 +14,7 @@ from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.display import unenforced
 from quotaapi.console.division import read_trees
-from quotaapi.console.names import full_name, key_of, quota_name_of
+from quotaapi.console.names import full_name, namespace_and_name, quota_name_of
 from quotaapi.console.plugin.eviction_table import print_evictions
 from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quota_list
 from quotaapi.console.plugin.remaining import binding_warnings, print_remaining
@@ -118,7 +118,12 @@ async def read_summaries(session: Session, quotas: Sequence[Object]) -> list[Quo
     for request in requests:
         by_quota[quota_of(request)].append(request)
     return [
-        QuotaSummary(quota, applied.get(key_of(quota)), by_quota[key_of(quota)], currency)
+        QuotaSummary(
+            quota,
+            applied.get(namespace_and_name(quota)),
+            by_quota[namespace_and_name(quota)],
+            currency,
+        )
         for quota in quotas
     ]
 

@@ -11,7 +11,7 @@ from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.division import read_trees
 from quotaapi.console.limits import applied_limits
-from quotaapi.console.names import key_of
+from quotaapi.console.names import namespace_and_name
 from quotaapi.console.plugin.eviction_table import print_evictions
 from quotaapi.console.plugin.overview import elsewhere, place, read_summaries
 from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quota
@@ -43,7 +43,7 @@ async def find(session: Session, namespace: str, name: str) -> Object:
     applied = {quota_of(quota): quota for quota in listed}
     key = (namespace, name)
     if not namespace:
-        known = {*applied, *map(key_of, await reader.own_quotas(session))}
+        known = {*applied, *map(namespace_and_name, await reader.own_quotas(session))}
         named = known & {(session.namespace, name)} or {
             other for other in known if other[1] == name
         }
@@ -73,7 +73,7 @@ async def describe(session: Session, view: View, quota: Object) -> None:
         (summary,) = await read_summaries(session, [quota])
         currency = summary.currency
         requests = list(summary.requests)
-        _print_facts(view, key_of(quota), quota, _namespaces(view, summary))
+        _print_facts(view, namespace_and_name(quota), quota, _namespaces(view, summary))
         print_quota(view, summary)
         for tree in await read_trees(session, [quota]):
             print_tree(view, tree)

@@ -8,7 +8,7 @@ from datetime import datetime
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric
+from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric, canonical_name
 from apis.garden.v1beta1.quotadecision import DENY, GRANT
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.meta.types.names import dns1123_subdomain
@@ -18,7 +18,7 @@ from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import NAME_RULE, ConsoleError, if_allowed, new_object
 from quotaapi.console.limits import applied_budgets, applied_limits, is_requestable
-from quotaapi.console.names import canonical, full_name, metric_word, quota_name_of
+from quotaapi.console.names import full_name, metric_word, quota_name_of
 from quotaapi.console.plugin.confirmation import confirm
 from quotaapi.console.plugin.scope import warn_of_unread
 from quotaapi.console.plugin.session import Session
@@ -51,8 +51,8 @@ class Terms:
     def can_raise(self, spec: Object) -> bool:
         """Reports whether a quota's spec has every limit and budget that these terms name."""
         return (
-            self.metrics.keys() <= set(map(canonical, dict_at(spec, "metrics")))
-            and self.budget.keys() <= set(map(canonical, budget_metrics(spec)))
+            self.metrics.keys() <= set(map(canonical_name, dict_at(spec, "metrics")))
+            and self.budget.keys() <= set(map(canonical_name, budget_metrics(spec)))
             and (not self.days or "clusterLifetimeDays" in spec)
         )
 
@@ -102,10 +102,10 @@ def check_names(quota: QuotaKey, terms: Terms, applied: Sequence[Object] | None)
         )
     limits = dict_at(spec, "metrics")
     budgets = budget_metrics(spec)
-    for metric in map(canonical, budgets):
+    for metric in map(canonical_name, budgets):
         if metric in terms.metrics and metric not in terms.budget:
             hint = f"To spend more, use --budget {metric_word(metric)}={terms.metrics[metric]}."
-            if metric not in map(canonical, limits):
+            if metric not in map(canonical_name, limits):
                 raise ConsoleError(f"{name} has only a budget for {metric_word(metric)}. {hint}")
             note(f"Warning: --metric raises the limit, not the budget. {hint}")
     _require(terms.metrics, limits, f"{name} does not limit")
@@ -262,12 +262,14 @@ def _missing(session: Session, name: str) -> ConsoleError:
 
 def _replaced(asked: Mapping[str, str], given: Mapping[str, str], what: str) -> dict[str, str]:
     _require(given, asked, f"The request does not ask for {what}")
-    amounts = {metric: given.get(canonical(metric), amount) for metric, amount in asked.items()}
+    amounts = {
+        metric: given.get(canonical_name(metric), amount) for metric, amount in asked.items()
+    }
     return {metric: amount for metric, amount in amounts.items() if parsed_nanos(amount) != 0}
 
 
 def _require(given: Mapping[str, str], known: Mapping[str, str], lack: str) -> None:
     for metric in given:
-        if metric not in map(canonical, known):
+        if metric not in map(canonical_name, known):
             word = metric_word(metric)
             raise ConsoleError(f"{lack} {word}.{suggestion(word, map(metric_word, known))}")

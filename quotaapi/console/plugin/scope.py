@@ -12,7 +12,7 @@ from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import BillQuery, read_bill, read_quota_bills
 from quotaapi.console.calls import ConsoleError, if_allowed
 from quotaapi.console.charged import ChargedObject
-from quotaapi.console.names import full_name, key_of
+from quotaapi.console.names import full_name, namespace_and_name
 from quotaapi.console.object_reader import ObjectQuery, charged
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import note
@@ -71,7 +71,9 @@ async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list
     if isinstance(only, tuple):
         return [await read_bill(session, replace(query, quota=only))]
     if only is not None:
-        quotas = {key_of(quota): quota for quota in await chosen_quotas(session, only) or ()}
+        quotas = {
+            namespace_and_name(quota): quota for quota in await chosen_quotas(session, only) or ()
+        }
         top_most = [key for key, quota in quotas.items() if parent_of(quota) not in quotas]
         return [await read_bill(session, replace(query, quota=key)) for key in top_most]
     if session.everywhere and (whole := await if_allowed(read_bill(session, query))):
@@ -82,7 +84,7 @@ async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list
 def warn_of_unread(quotas: Iterable[Object], read: Container[QuotaKey]) -> None:
     """Warns about each of the quotas that is not in `read`, because the user may not read its usage."""
     for quota in quotas:
-        if key_of(quota) not in read:
+        if namespace_and_name(quota) not in read:
             note(
                 f"Warning: the usage of {full_name(quota)} is hidden, because you can't get quotas/usage."
             )

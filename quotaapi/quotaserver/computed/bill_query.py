@@ -43,7 +43,7 @@ _STANDARD_PARAMETERS: Final = frozenset({
 
 
 @valueclass
-class ObjectGrouping:
+class ParsedGrouping:
     """A request for the first `limit` groups of objects. `sort_by` is a metric, or empty to sort by name.
 
     Unless `within` is empty, only the objects of that group are added up.
@@ -64,7 +64,7 @@ class ProposedPrices:
 
 
 @valueclass
-class BillQuery:
+class ParsedBillQuery:
     """One page of a bill, as it was asked for. It covers the days from `first` to `last` inclusive.
 
     `namespace`, `quota`, `quota_uid` and `metrics` are filters, which are off when they are empty. `quota` has the form
@@ -82,7 +82,7 @@ class BillQuery:
     quota_uid: str = ""
     label: tuple[str, str] | None = None
     metrics: frozenset[str] = frozenset()
-    objects: ObjectGrouping | None = None
+    objects: ParsedGrouping | None = None
     proposed: ProposedPrices | None = None
     outlook: bool = False
     teams: Teams = field(default_factory=Teams)
@@ -91,7 +91,7 @@ class BillQuery:
         return not self.metrics or metric in self.metrics
 
 
-def bill_query(given: Query, now: datetime, continue_token: str = "") -> BillQuery:
+def bill_query(given: Query, now: datetime, continue_token: str = "") -> ParsedBillQuery:
     """Decodes the parameters of a bill. Raises a 400 that names the wrong one.
 
     `continue_token` is that of the previous page, which is the first day of the next one.
@@ -112,7 +112,7 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> BillQue
     if interval not in ("", DAY):
         raise invalid("interval", interval, f"{DAY}, or omitted to get the sum of all days")
     metrics = filter(None, query.first(given, "metrics").split(","))
-    asked = BillQuery(
+    asked = ParsedBillQuery(
         now=now,
         first=first,
         last=last,
@@ -131,7 +131,7 @@ def bill_query(given: Query, now: datetime, continue_token: str = "") -> BillQue
     return asked
 
 
-def _check_outlook(asked: BillQuery) -> None:
+def _check_outlook(asked: ParsedBillQuery) -> None:
     """Raises 400 unless the bill has the sums from which the forecast is computed."""
     today = asked.now.date()
     if (asked.first, asked.last) != (today.replace(day=1), today):
@@ -176,7 +176,7 @@ def invalid(parameter: str, value: str, expected: str) -> StatusError:
     return errors.bad_request(f"invalid {parameter} {go_quote(value[:64])}: must be {expected}")
 
 
-def _object_grouping(given: Query) -> ObjectGrouping | None:
+def _object_grouping(given: Query) -> ParsedGrouping | None:
     if not (by := query.first(given, "objectsBy")):
         return None
     if not is_grouping(by):
@@ -190,7 +190,7 @@ def _object_grouping(given: Query) -> ObjectGrouping | None:
         raise invalid("maxGroups", str(limit), "positive")
     sort_by = query.first(given, "sortBy")
     metric = sort_by and metric_parameter("sortBy", sort_by)
-    return ObjectGrouping(by, metric, min(limit, MAX_GROUPS), within_parameter(given))
+    return ParsedGrouping(by, metric, min(limit, MAX_GROUPS), within_parameter(given))
 
 
 def _proposed_prices(given: Query) -> ProposedPrices | None:

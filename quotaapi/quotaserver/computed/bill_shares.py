@@ -19,11 +19,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from admission.quota.books import Owners, OwningQuota
 from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA, BY_TEAM, LABEL_PREFIX
 from apis.meta.values import valueclass
-from quotaapi.quotaserver.computed.bill_query import BillQuery
+from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
 
 
 @valueclass
-class Share:
+class BilledAccount:
     """An account that a bill includes. `groups` has the names of its rows, and `quotas` has the owners that the bill may name."""
 
     account: str
@@ -32,7 +32,7 @@ class Share:
     quotas: Sequence[OwningQuota]
 
 
-def shares(query: BillQuery, owners: Mapping[str, Owners]) -> Iterator[Share]:
+def shares(query: ParsedBillQuery, owners: Mapping[str, Owners]) -> Iterator[BilledAccount]:
     """Yields the accounts that a bill includes on one day, given the `owners` of each account on that day."""
     for account, recorded in owners.items():
         namespace, _, usage = account.partition("/")
@@ -50,15 +50,15 @@ def shares(query: BillQuery, owners: Mapping[str, Owners]) -> Iterator[Share]:
         if query.label and labels.get(query.label[0], "") != query.label[1]:
             continue
         if quotas or not is_about_quotas(query):
-            yield Share(account, _groups(query, namespace, labels, quotas), labels, quotas)
+            yield BilledAccount(account, _groups(query, namespace, labels, quotas), labels, quotas)
 
 
-def is_about_quotas(query: BillQuery) -> bool:
+def is_about_quotas(query: ParsedBillQuery) -> bool:
     """Reports whether a bill is about quotas. Only then can the accounts of quotas with bindings count."""
     return bool(query.quota) or query.group_by == BY_QUOTA
 
 
-def visible_quotas(query: BillQuery, owners: Owners) -> Sequence[OwningQuota]:
+def visible_quotas(query: ParsedBillQuery, owners: Owners) -> Sequence[OwningQuota]:
     """Returns the owners that a bill may name: all of them, or only the bill's quota and its descendants."""
     if not query.quota:
         return owners.quotas
@@ -75,7 +75,7 @@ def visible_quotas(query: BillQuery, owners: Owners) -> Sequence[OwningQuota]:
 
 
 def _groups(
-    query: BillQuery, namespace: str, labels: Mapping[str, str], quotas: Sequence[OwningQuota]
+    query: ParsedBillQuery, namespace: str, labels: Mapping[str, str], quotas: Sequence[OwningQuota]
 ) -> Sequence[str]:
     group_by = query.group_by
     if group_by == BY_NAMESPACE:

@@ -18,7 +18,7 @@ from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object, valueclass
-from quotaapi.quotaserver.computed.bill_query import BillQuery
+from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
 from quotaapi.quotaserver.computed.bill_shares import shares
 
 _CENT: Final = NANOS // 100
@@ -46,7 +46,7 @@ class _Group:
 class BillSums:
     """The sums of one page of a bill. Add the dates in order, and then read `rows` and `totals`."""
 
-    def __init__(self, query: BillQuery) -> None:
+    def __init__(self, query: ParsedBillQuery) -> None:
         self._query = query
         self._groups: defaultdict[tuple[str, str], _Group] = defaultdict(_Group)
         self._days: dict[date, Amounts] = {}
@@ -150,7 +150,7 @@ class PresentUsage:
 
     def __init__(
         self,
-        query: BillQuery,
+        query: ParsedBillQuery,
         owners: Mapping[str, Owners],
         charges: Mapping[str, Usage],
         inside_shoots: Mapping[str, Usage],

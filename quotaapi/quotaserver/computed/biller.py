@@ -10,7 +10,7 @@ from typing import Final
 from cachetools import TTLCache
 
 from admission.charged_kinds import CHARGED_KINDS
-from admission.enforcement import PATIENCE
+from admission.enforcement import UNREADY_GRACE_PERIOD
 from admission.meter_pricing.price_change import PriceChange
 from admission.quota.books import Books
 from admission.quota.dependencies import Dependencies
@@ -32,7 +32,7 @@ from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.quotaserver.computed.bill_outlook import outlook
-from quotaapi.quotaserver.computed.bill_query import BillQuery, ProposedPrices, invalid
+from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery, ProposedPrices, invalid
 from quotaapi.quotaserver.computed.bill_shares import visible_quotas
 from quotaapi.quotaserver.computed.bill_sums import BillSums, CorrectionLine, PresentUsage
 from quotaapi.quotaserver.computed.days_reader import DaysReader
@@ -78,12 +78,12 @@ class Biller:
         default_factory=lambda: TTLCache(_KEPT_MONTHS, _KEEP_MONTH_SECONDS)
     )
 
-    async def page(self, query: BillQuery) -> BillPage:
+    async def page(self, query: ParsedBillQuery) -> BillPage:
         """Returns a page with all days that match the query. The caller must have the right to see those."""
         days = DaysReader(self.reader, self.backend, query)
         return await self._page(query, days, await days.ledgers(), date.min, [])
 
-    async def page_within_namespace(self, query: BillQuery) -> BillPage:
+    async def page_within_namespace(self, query: ParsedBillQuery) -> BillPage:
         """Returns a page for someone whose right is only in `query.namespace`.
 
         An earlier namespace of the same name may have been another team's. So the days before this namespace was
@@ -113,7 +113,7 @@ class Biller:
 
     async def _page(
         self,
-        query: BillQuery,
+        query: ParsedBillQuery,
         days: DaysReader,
         ledgers: Sequence[Record],
         since: date,
@@ -151,7 +151,7 @@ class Biller:
         return BillPage(heading | fields, token)
 
     async def _previous_month(
-        self, query: BillQuery, days: DaysReader, books: Mapping[str, Books], since: date
+        self, query: ParsedBillQuery, days: DaysReader, books: Mapping[str, Books], since: date
     ) -> Mapping[date, int]:
         """Returns the daily cost of the month before the bill. It is cached, or an overview would take twice as long."""
         last = query.first - timedelta(1)
@@ -172,7 +172,9 @@ class Biller:
             self._previous_months[key] = costs
         return costs
 
-    async def _present_usage(self, query: BillQuery, present: Mapping[str, Books]) -> PresentUsage:
+    async def _present_usage(
+        self, query: ParsedBillQuery, present: Mapping[str, Books]
+    ) -> PresentUsage:
         owners = {account: of_account.owners for account, of_account in present.items()}
         charges = {account: of_account.used for account, of_account in present.items()}
         inside = await requests_inside_shoots(self.reader, self.views, charges)
@@ -200,7 +202,7 @@ class Biller:
         }
 
     async def _sums(
-        self, query: BillQuery, reader: DaysReader, books: Mapping[str, Books], since: date
+        self, query: ParsedBillQuery, reader: DaysReader, books: Mapping[str, Books], since: date
     ) -> tuple[BillSums, date]:
         """Returns the sums of the page, and its last day. No day before `since` counts."""
         today = query.now.date()
@@ -225,7 +227,7 @@ class Biller:
             found[account] = [_correction_line(correction) for correction in corrections]
         return found
 
-    async def _quotas(self, query: BillQuery, books: Mapping[str, Books]) -> list[QuotaView]:
+    async def _quotas(self, query: ParsedBillQuery, books: Mapping[str, Books]) -> list[QuotaView]:
         """Returns the current quotas of the bill's accounts, except for those that the bill may not name."""
         quotas = {
             (quota.name, quota.uid)
@@ -242,7 +244,9 @@ class Biller:
                 found.append(view)
         return found
 
-    def _heading(self, query: BillQuery, metrics: set[str], quotas: Sequence[QuotaView]) -> Object:
+    def _heading(
+        self, query: ParsedBillQuery, metrics: set[str], quotas: Sequence[QuotaView]
+    ) -> Object:
         sizes = _declared_sizes(query, quotas)
         restricted = {limit.metric for quota in quotas for limit in _limits(quota)}
         ordered = sorted(metrics, key=lambda metric: (metric != COST, metric))
@@ -259,7 +263,7 @@ class Biller:
             "restricted": sorted(filter(query.has_metric, restricted)),
         }
 
-    def _warnings(self, query: BillQuery) -> Iterator[str]:
+    def _warnings(self, query: ParsedBillQuery) -> Iterator[str]:
         """Yields the warnings about the query. They do not depend on any spending, so they cannot reveal it."""
         oldest = query.now.date() - timedelta(KEPT_DAYS)
         if query.first < oldest:
@@ -272,7 +276,7 @@ class Biller:
                 "An administrator can add others with the server's flag --billing-labels"
             )
 
-    async def _meter_warnings(self, query: BillQuery) -> list[str]:
+    async def _meter_warnings(self, query: ParsedBillQuery) -> list[str]:
         """Returns a warning for each Meter that is not ready, unless it was ready until after the bill's last day."""
         metering = await self.metered.metering(cached=True)
         return [
@@ -281,7 +285,7 @@ class Biller:
             "details"
             for meter in metering.meters.values()
             if (since := meter.unready_since) is not None
-            and since + PATIENCE <= query.now
+            and since + UNREADY_GRACE_PERIOD <= query.now
             and since.date() <= query.last
         ]
 
@@ -290,7 +294,7 @@ def _limits(quota: QuotaView) -> tuple[QuotaLimit, ...]:
     return (*quota.limits, *(quota.budget.limits if quota.budget else ()))
 
 
-def _declared_sizes(query: BillQuery, quotas: Iterable[QuotaView]) -> set[str]:
+def _declared_sizes(query: ParsedBillQuery, quotas: Iterable[QuotaView]) -> set[str]:
     """Returns the custom metrics, such as example.com/disk, that a limit with a suffix such as Gi marks as sizes.
 
     Clients divide a size by 2^30, so a wrong unit makes a whole column of the bill look like zero. In a bill of several

@@ -42,7 +42,7 @@ from apis.garden.v1beta1.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
 from quotaapi.apiserver.offload import in_parts
-from quotaapi.quotaserver.computed.bill_query import BillQuery
+from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
 from quotaapi.quotaserver.computed.bill_shares import is_about_quotas
 from quotaapi.quotaserver.computed.ledger_indexes import IDLE_BY_USAGE, LEDGERS_BY_QUOTA
 from storage.interface import Backend, Reader
@@ -58,7 +58,7 @@ DaysOfDate = tuple[date, dict[str, Day]]
 class DaysReader:
     """Reads the books and the history for one bill. Its methods raise Unavailable and StorageError."""
 
-    def __init__(self, reader: Reader, backend: Backend, query: BillQuery) -> None:
+    def __init__(self, reader: Reader, backend: Backend, query: ParsedBillQuery) -> None:
         self._reader = reader
         self._backend = backend
         self._query = query

@@ -21,7 +21,7 @@ from apis.garden.v1beta1.bill_outlook import MEASURES
 from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.garden.v1beta1.metric_names import counts_as, measured
 from apis.meta.values import Object
-from quotaapi.quotaserver.computed.bill_query import BillQuery
+from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
 from quotaapi.quotaserver.computed.bill_shares import shares, visible_quotas
 from quotaapi.quotaserver.computed.bill_sums import PresentUsage
 from quotaapi.quotaserver.computed.teams import Team, Teams, form_teams, name_of
@@ -33,7 +33,7 @@ _TEAMS_PER_STEP: Final = 25
 
 
 def present_teams(
-    query: BillQuery, present: Mapping[str, Books], quotas: Sequence[QuotaView]
+    query: ParsedBillQuery, present: Mapping[str, Books], quotas: Sequence[QuotaView]
 ) -> Teams:
     """Returns the teams of the `present` accounts. `quotas` are the existing ones that the bill may name."""
     by_uid = {quota.uid: quota for quota in quotas}

@@ -19,7 +19,7 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
-from quotaapi.quotaserver.computed.bill_query import ObjectGrouping
+from quotaapi.quotaserver.computed.bill_query import ParsedGrouping
 from quotaapi.quotaserver.computed.object_groups import RankedGroups, rank, ranked_groups
 from quotaapi.quotaserver.computed.usage_query import Position, UsageQuery
 
@@ -59,7 +59,7 @@ async def groups(records: Sequence[Record], query: UsageQuery) -> RankedGroups:
     return await ranked_groups(records, wanted, query.group_by, query.sort_by)
 
 
-async def first_groups(records: Sequence[Record], grouping: ObjectGrouping) -> Object:
+async def first_groups(records: Sequence[Record], grouping: ParsedGrouping) -> Object:
     """Adds up all the objects, and returns the fields of a bill's `inUse` that describe their groups."""
     wanted = partial(_item_within, group=grouping.within)
     ranked = await ranked_groups(records, wanted, grouping.by, grouping.sort_by)

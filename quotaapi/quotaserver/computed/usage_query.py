@@ -5,7 +5,7 @@ from datetime import datetime
 
 from apis.meta.types.selectors import FieldSelector
 from apis.meta.values import valueclass
-from quotaapi.quotaserver.computed.bill_query import BillQuery
+from quotaapi.quotaserver.computed.bill_query import ParsedBillQuery
 from quotaapi.quotaserver.computed.refusal_query import RefusalQuery
 
 Position = tuple[str, ...]
@@ -25,7 +25,7 @@ class UsageQuery:
 
     now: datetime
     project: str
-    bill: BillQuery | None
+    bill: ParsedBillQuery | None
     expires_before: datetime | None
     fields: FieldSelector
     group_by: str

@@ -35,7 +35,7 @@ from quotaapi.apiserver.endpoints.request.query import Query
 from quotaapi.apiserver.endpoints.response import respond
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.quotaserver.computed.bill_query import (
-    BillQuery,
+    ParsedBillQuery,
     bill_query,
     invalid,
     metric_parameter,
@@ -103,7 +103,7 @@ def usage_query(given: Query, now: datetime) -> UsageQuery:
     sort_by = query.first(given, "sortBy")
     default = GROUPS if group_by else "objects" if sort_by else ""
     parts = _parts(query.first(given, "include") or default)
-    bill: BillQuery | None = None
+    bill: ParsedBillQuery | None = None
     if BILL in parts:
         refuse_unknown(given, PARAMETERS)
         bill = bill_query(given, now, "/".join(after) if start == BILL else "")

@@ -5,7 +5,7 @@ from typing import get_args
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apis.meta.types.quantity import NANOS, Format, Quantity, canonical, nanos_of, text_of
+from apis.meta.types.quantity import NANOS, Format, Quantity, canonical_quantity, nanos_of, text_of
 
 nanos = st.one_of(
     st.integers(-(10**40), 10**40),
@@ -46,7 +46,7 @@ def test_canonical_text_is_written_once(quantity: Quantity) -> None:
     """Within its format. A binary quantity that is written without a suffix reads as decimal."""
     text = str(quantity)
     assert text_of(nanos_of(text), quantity.format) == text
-    assert nanos_of(canonical(text)) == quantity.nanos
+    assert nanos_of(canonical_quantity(text)) == quantity.nanos
 
 
 @given(texts)

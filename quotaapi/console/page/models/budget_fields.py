@@ -4,11 +4,10 @@ from collections.abc import Mapping
 from typing import Final
 
 from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.metric_names import COST, format_of
+from apis.garden.v1beta1.metric_names import COST, canonical_name, format_of
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError
-from quotaapi.console.names import canonical
 
 _AMOUNTS: Final = "spec.budget.metrics["
 _SETTINGS: Final = ("period", "whenSpent", "gracePeriod")
@@ -48,7 +47,7 @@ def with_budget(spec: Object, form: Mapping[str, str]) -> Object:
 def budget_hints(spec: Object, *, selects: bool) -> dict[str, str]:
     """Returns the metrics that have a field, each with its unit: the usual ones, and all of the stored budget."""
     usual = ("requests.nvidia.com/gpu",) if selects else ("gpu", "cpu")
-    names = {canonical(name): name for name in (COST, *usual, *budget_metrics(spec))}
+    names = {canonical_name(name): name for name in (COST, *usual, *budget_metrics(spec))}
     return {name: _hint(metric) for metric, name in names.items()}
 
 

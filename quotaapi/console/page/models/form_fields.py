@@ -13,13 +13,12 @@ from typing import Final
 from apis.garden.v1beta1.amounts import parsed_nanos, readable
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.common import Action
-from apis.garden.v1beta1.metric_names import COST, METRICS
+from apis.garden.v1beta1.metric_names import COST, METRICS, canonical_name
 from apis.meta.types.names import MAX_SUBDOMAIN, dns1123_subdomain
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.selectors import LabelSelector, label_selector_object
 from apis.meta.values import Object
 from quotaapi.console.calls import NAME_RULE, ConsoleError
-from quotaapi.console.names import canonical
 from quotaapi.console.page.models.budget_fields import budget_form, with_budget
 
 Form = Mapping[str, str]
@@ -217,7 +216,7 @@ def metric_hints(named: Iterable[str], volume_classes: Iterable[str]) -> dict[st
 
     These are the metrics of Shoots, and all that the quota has `named`, under the name that it uses.
     """
-    names = {canonical(name): name for name in named}
+    names = {canonical_name(name): name for name in named}
     stems = tuple(metric.name.removesuffix("<class>") for metric in METRICS if metric.classed)
     of_volumes = (name for name in names if name.startswith(stems) and "/" not in name)
     classes = sorted({*volume_classes, *(name.partition(".")[2] for name in of_volumes)} - {""})

@@ -10,13 +10,13 @@ from typing import Final
 from apis.garden.v1beta1.amounts import PlainUnit, parsed_nanos
 from apis.garden.v1beta1.meter import PODS, VOLUME_CLAIMS
 from apis.garden.v1beta1.meter_prices import price_text
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.metric_names import COST, canonical_name
 from apis.garden.v1beta1.price_confirmation import confirmation_entry
 from apis.meta.field_errors import ErrorType
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError
-from quotaapi.console.names import canonical, metric_word
+from quotaapi.console.names import metric_word
 
 PriceRow = Mapping[str, str]
 
@@ -54,10 +54,10 @@ def posted_rows(form: Mapping[str, str]) -> list[PriceRow]:
         if text and (field := _FIELD.fullmatch(name)):
             found.setdefault(int(field[1]), {})[field[2]] = text
     rows = [row for _, row in sorted(found.items()) if "remove" not in row]
-    metrics = [canonical(row.get("metric", "")) for row in rows]
+    metrics = [canonical_name(row.get("metric", "")) for row in rows]
 
     def place(row: PriceRow) -> tuple[bool, int, bool]:
-        first = metrics.index(canonical(row.get("metric", "")))
+        first = metrics.index(canonical_name(row.get("metric", "")))
         return "perHour" not in row, first, "nodeLabels" not in row
 
     return sorted(rows, key=place)
@@ -88,7 +88,7 @@ def unconfirmed_prices(prices: Sequence[Object], causes: Sequence[Object]) -> li
 
 def confirmation_of(price: Object) -> str:
     """Returns the entry of the annotation that confirms a price."""
-    return confirmation_entry(canonical(price["metric"]), price_text(price))
+    return confirmation_entry(canonical_name(price["metric"]), price_text(price))
 
 
 def cost_change_text(before: int, after: int, currency: str) -> str:

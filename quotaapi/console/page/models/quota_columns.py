@@ -11,7 +11,7 @@ from apis.garden.v1beta1.quota import MAX_DEPTH, parent_of
 from apis.meta.values import Object
 from quotaapi.console.fullness import Fullness
 from quotaapi.console.limits import is_shared
-from quotaapi.console.names import key_of
+from quotaapi.console.names import namespace_and_name
 from quotaapi.console.page.models.form_fields import selector_text
 from quotaapi.console.page.models.object_columns import enforcement
 from quotaapi.console.page.models.tables import Cell, Gauge, TableColumn, budget_cell, budget_column
@@ -94,10 +94,10 @@ def quota_columns(currency: str) -> list[TableColumn[Fullness]]:
 
 def in_tree_order(quotas: Sequence[Object]) -> list[Object]:
     """Sorts Quotas by name, but each divided quota is followed by its descendants."""
-    parents = {key_of(quota): parent_of(quota) for quota in quotas}
+    parents = {namespace_and_name(quota): parent_of(quota) for quota in quotas}
 
     def path(quota: Object) -> list[QuotaKey]:
-        keys = [key_of(quota)]
+        keys = [namespace_and_name(quota)]
         # References are not checked, so they can form a cycle.
         while len(keys) < MAX_DEPTH and (parent := parents.get(keys[0])):
             keys.insert(0, parent)

@@ -9,7 +9,7 @@ from apis.garden.v1beta1.common import quota_of
 from quotaapi.console.bills import BillQuery, read_bill
 from quotaapi.console.calls import if_readable
 from quotaapi.console.limits import AppliedBudget
-from quotaapi.console.names import key_of
+from quotaapi.console.names import namespace_and_name
 from quotaapi.console.page.models.budget_chart import BudgetChart, budget_chart
 from quotaapi.console.page.visit import Visit
 from quotaapi.console.periods import DayRange
@@ -29,7 +29,7 @@ async def _chart(visit: Visit, budget: AppliedBudget, namespace: str) -> BudgetC
     is_applied = "quotaRef" in budget.quota["spec"]
     query = BillQuery(
         DayRange(period[0] if period else today - timedelta(KEPT_DAYS), today),
-        quota=quota_of(budget.quota) if is_applied else key_of(budget.quota),
+        quota=quota_of(budget.quota) if is_applied else namespace_and_name(budget.quota),
         namespace=budget.project,
         metrics=(budget.metric,),
     )

@@ -17,7 +17,7 @@ from admission.quota.history import KEPT_DAYS
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.budget import period_of as budget_period
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST, canonical_metric
+from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST, canonical_metric, canonical_name
 from apis.garden.v1beta1.quota import Scope
 from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import dict_at
@@ -27,7 +27,7 @@ from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import PRESENT, BillQuery, later_pages, read_bill, scope_of
 from quotaapi.console.calls import if_readable
 from quotaapi.console.limits import as_whole
-from quotaapi.console.names import canonical, key_of, quota_name_of
+from quotaapi.console.names import namespace_and_name, quota_name_of
 from quotaapi.console.page.models.history import (
     MAX_SERIES,
     RANGES,
@@ -74,7 +74,7 @@ class HistoryPanel:
 async def of_quota(visit: Visit, quota: Object) -> HistoryPanel | None:
     """Returns the history of all projects of a quota, or None if the visitor may not read it."""
     spec = quota["spec"]
-    query = BillQuery(PRESENT, quota=key_of(quota), metrics=(COST,))
+    query = BillQuery(PRESENT, quota=namespace_and_name(quota), metrics=(COST,))
     bill = await if_readable(read_bill(visit, query, past=True))
     if bill is None:
         return None
@@ -112,7 +112,9 @@ async def of_project(visit: Visit, project: str, applied: Sequence[Object]) -> H
 
 
 def _trend(history: History | None, group: str, *, shared: bool = True) -> Trend:
-    return lambda name: history.sparkline(canonical(name), group, shared=shared) if history else ""
+    return lambda name: (
+        history.sparkline(canonical_name(name), group, shared=shared) if history else ""
+    )
 
 
 async def _pages(visit: Visit, query: BillQuery, days: DayRange) -> list[Bill]:
@@ -142,8 +144,8 @@ def _chosen_days(visit: Visit, today: date) -> DayRange:
 
 def _restricted(specs: Sequence[Object]) -> list[str]:
     """Returns the metrics with a budget, and then those with a limit."""
-    budgeted = sorted(canonical(name) for spec in specs for name in budget_metrics(spec))
-    limited = sorted(canonical(name) for spec in specs for name in dict_at(spec, "metrics"))
+    budgeted = sorted(canonical_name(name) for spec in specs for name in budget_metrics(spec))
+    limited = sorted(canonical_name(name) for spec in specs for name in dict_at(spec, "metrics"))
     return list(dict.fromkeys((*budgeted, *limited)))
 
 
@@ -170,7 +172,7 @@ def _levels(
         ChartLine(label, nanos_of(amount) // hours)
         for label, amounts, hours in lines
         for name, amount in amounts.items()
-        if canonical(name) == metric
+        if canonical_name(name) == metric
     ]
 
 

@@ -13,7 +13,7 @@ from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
-from quotaapi.console.names import full_name, key_of
+from quotaapi.console.names import full_name, namespace_and_name
 from quotaapi.console.page.models.form_fields import name_in, name_suffix
 from quotaapi.console.page.readers import listings, pickers
 from quotaapi.console.page.visit import Screen, Visit, fingerprint
@@ -49,7 +49,7 @@ class SponsorAccounts:
         return self.totals[named.most_common(1)[0][0]] if named else None
 
     def totals_in(self, binding: Object) -> list[str]:
-        own = set(map(key_of, self.totals.values()))
+        own = set(map(namespace_and_name, self.totals.values()))
         return [key[1] for key in quotas_of(binding) if key in own]
 
 
@@ -75,7 +75,9 @@ async def bind(visit: Visit, created: Object | None = None) -> Screen:
         with visit.attempt():
             effects = await _bind(visit, quota, known)
     else:
-        usual = Counter(secret_of(it)[1] for it in known.bindings if key_of(quota) in quotas_of(it))
+        usual = Counter(
+            secret_of(it)[1] for it in known.bindings if namespace_and_name(quota) in quotas_of(it)
+        )
         visit.form = {
             "total": "on",
             "project": visit.query.get("project", ""),
@@ -101,7 +103,7 @@ async def _bind(visit: Visit, quota: Object, known: SponsorAccounts) -> list[str
     """
     project = name_in(visit.form, "project")
     secret = name_in(visit.form, "secretRef.name")
-    namespace, name = key_of(quota)
+    namespace, name = namespace_and_name(quota)
     wants_total = visit.form.get("total") and quota["spec"]["scope"] != Scope.SECRET
     # The form of a new quota could not name the spare total, since it did not know the namespace.
     spare = known.spare_total if visit.name and secret not in known.in_use else None
@@ -109,7 +111,7 @@ async def _bind(visit: Visit, quota: Object, known: SponsorAccounts) -> list[str
 
     def lacking(binding: Object) -> list[Object]:
         wanted = [quota, total] if total and not known.totals_in(binding) else [quota]
-        return [each for each in wanted if key_of(each) not in quotas_of(binding)]
+        return [each for each in wanted if namespace_and_name(each) not in quotas_of(binding)]
 
     found = await reader.listed_bindings(visit, project)
     existing = [
@@ -119,14 +121,17 @@ async def _bind(visit: Visit, quota: Object, known: SponsorAccounts) -> list[str
     if changes and visit.form.get("confirm") != _confirmation(visit):
         return [text for binding, added in changes for text in _effects(binding, added)]
     for binding, added in changes:
-        await _set_quotas(visit, binding, [*quotas_of(binding), *map(key_of, added)])
+        await _set_quotas(visit, binding, [*quotas_of(binding), *map(namespace_and_name, added)])
     if not existing:
         taken = any(each["metadata"]["name"] == secret for each in found)
         binding = new_object(
             "SecretBinding",
             name=f"{secret}-{name_suffix()}" if taken else secret,
             secretRef={"namespace": namespace, "name": secret},
-            quotas=[{"namespace": namespace, "name": key_of(each)[1]} for each in lacking({})],
+            quotas=[
+                {"namespace": namespace, "name": namespace_and_name(each)[1]}
+                for each in lacking({})
+            ],
         )
         await visit.call("POST", path_of("secretbindings", project), binding)
     raise web.HTTPSeeOther(f"/quotas/{namespace}/{name}?done=bound")
@@ -161,14 +166,16 @@ async def end_access(visit: Visit) -> Screen:
     if not (bindings := [each for each in found if not _is_terminating(each)]):
         raise ConsoleError(f"The namespace {project} has no access to the account {account}.", 404)
     for each in bindings:
-        await visit.require("delete", BINDING_PLURALS[each["kind"]], *key_of(each))
+        await visit.require("delete", BINDING_PLURALS[each["kind"]], *namespace_and_name(each))
     confirmation = fingerprint([each["metadata"]["uid"] for each in bindings])
     if visit.form.get("confirm") == confirmation:
         with visit.attempt():
             for each in bindings:
                 options = {"preconditions": {"uid": each["metadata"]["uid"]}}
                 await visit.call(
-                    "DELETE", path_of(BINDING_PLURALS[each["kind"]], *key_of(each)), options
+                    "DELETE",
+                    path_of(BINDING_PLURALS[each["kind"]], *namespace_and_name(each)),
+                    options,
                 )
             raise web.HTTPSeeOther(f"/namespaces/{project}?done=ended")
     elif visit.posted:

@@ -19,7 +19,7 @@ from quotaapi.console.calls import new_object, path_of
 from quotaapi.console.division import read_tree
 from quotaapi.console.fullness import in_use, of_quota
 from quotaapi.console.limits import AppliedBudget
-from quotaapi.console.names import key_of
+from quotaapi.console.names import namespace_and_name
 from quotaapi.console.page import confirming
 from quotaapi.console.page.models import selections
 from quotaapi.console.page.models.budget_fields import OTHER_BUDGET, budget_hints
@@ -112,7 +112,7 @@ async def _change(visit: Visit, quota: Object) -> list[str]:
     spec = quota_spec(visit.form, quota["spec"])
     write = confirming.spec_writer(visit, "quotas", quota["spec"], spec)
     trial = await write(query=confirming.DRY_RUN)
-    projects = (await reader.projects_of(visit, [quota])).get(key_of(quota))
+    projects = (await reader.projects_of(visit, [quota])).get(namespace_and_name(quota))
     usages = projects and in_use(projects)
     effects = [
         *await _selection(visit, quota, trial.body),
@@ -156,7 +156,7 @@ async def _screen(
     namespace = visit.form.get("metadata.namespace", "")
     quotas = await reader.own_quotas(visit)
     parents = {*filter(None, map(parent_of, quotas)), *await reader.divisible_quotas(visit)}
-    parents.update(key_of(it) for it in quotas if it["spec"]["scope"] == Scope.SHARED)
+    parents.update(namespace_and_name(it) for it in quotas if it["spec"]["scope"] == Scope.SHARED)
     return Screen(
         "quota_form",
         selects=selects,
@@ -187,7 +187,7 @@ async def _screen(
 async def _spending(visit: Visit) -> Sequence[AppliedBudget]:
     """Returns the stored budgets of the quota in the address, with their spending so far."""
     quota = await visit.named("quotas")
-    usages = (await reader.projects_of(visit, [quota])).get(key_of(quota))
+    usages = (await reader.projects_of(visit, [quota])).get(namespace_and_name(quota))
     return of_quota(quota, usages, visit.clock(), visit.currency).budgets
 
 

@@ -14,7 +14,7 @@ from quotaapi.console.calls import if_allowed
 from quotaapi.console.division import Tree, read_tree
 from quotaapi.console.fullness import Fullness, of_quota
 from quotaapi.console.limits import is_shared
-from quotaapi.console.names import key_of
+from quotaapi.console.names import namespace_and_name
 from quotaapi.console.page.models.paging import LONG_PAGE
 from quotaapi.console.page.models.quota_columns import in_tree_order, quota_columns
 from quotaapi.console.page.models.tables import Table, table
@@ -39,7 +39,7 @@ async def quota_table(visit: Visit, quotas: Sequence[Object]) -> Table[Fullness]
     projects = await reader.projects_of(visit, [quota for quota in quotas if not is_shared(quota)])
     now = visit.clock()
     rows = [
-        of_quota(quota, projects.get(key_of(quota)), now, visit.currency)
+        of_quota(quota, projects.get(namespace_and_name(quota)), now, visit.currency)
         for quota in in_tree_order(quotas)
     ]
     return table("quotas", quota_columns(visit.currency), rows, visit.query, page_size=LONG_PAGE)
@@ -47,7 +47,7 @@ async def quota_table(visit: Visit, quotas: Sequence[Object]) -> Table[Fullness]
 
 async def read_departments(visit: Visit, quotas: Sequence[Object]) -> dict[str, Tree | None]:
     """Returns the quotas that the visitor may divide but not list, by name. Each has its tree, if that may be read."""
-    listed = set(map(key_of, quotas))
+    listed = set(map(namespace_and_name, quotas))
     keys = [key for key in await reader.divisible_quotas(visit) if key not in listed]
     return {"/".join(key): await read_tree(visit, key) for key in keys[:_MAX_DEPARTMENTS]}
 
@@ -59,7 +59,7 @@ async def shown(visit: Visit, tree: Tree) -> tuple[Tree, bool]:
 
 async def may_divide(visit: Visit, quota: Object) -> bool:
     is_divisible = quota["spec"]["scope"] == Scope.SHARED
-    return is_divisible and await visit.may("divide", "quotas", *key_of(quota))
+    return is_divisible and await visit.may("divide", "quotas", *namespace_and_name(quota))
 
 
 async def meters_of(visit: Visit, quota: Object) -> list[Object] | None:

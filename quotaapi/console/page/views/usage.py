@@ -17,7 +17,7 @@ from quotaapi.console.display import missing_quotas
 from quotaapi.console.division import read_trees
 from quotaapi.console.fullness import Fullness, in_use, of_project, of_quota
 from quotaapi.console.limits import applied_budgets, first_to_run_out, is_shared
-from quotaapi.console.names import key_of
+from quotaapi.console.names import namespace_and_name
 from quotaapi.console.object_reader import ChargedObjects
 from quotaapi.console.page.models.columns import charged_columns, first_order, largest_by
 from quotaapi.console.page.models.detail_columns import namespace_columns
@@ -41,13 +41,13 @@ from quotaapi.console.refusals import RefusalQuery
 async def quota_detail(visit: Visit) -> Screen:
     quota = await visit.named("quotas")
     now = visit.clock()
-    usages = (await reader.projects_of(visit, [quota])).get(key_of(quota))
+    usages = (await reader.projects_of(visit, [quota])).get(namespace_and_name(quota))
     selects = selector_of(quota) is not None
     bindings = None if selects else await reader.bindings_for(visit, quota)
     requests = await reader.requests_for(visit, [quota])
     reportable = await visit.may("get", "quotas/usage", visit.namespace, visit.name)
     fullness = of_quota(quota, usages, now, visit.currency)
-    present = await present_usage.of_quota(visit, key_of(quota))
+    present = await present_usage.of_quota(visit, namespace_and_name(quota))
     charged = await object_reader.charged(
         visit,
         quotas=[quota] if reportable else [],
@@ -68,7 +68,7 @@ async def quota_detail(visit: Visit) -> Screen:
         quota=fullness,
         in_use=present.in_use_total if present and is_shared(quota) else None,
         budget_charts=await budget_charts.of_budgets(visit, fullness.budgets),
-        refusals=await enforcement.refusals(visit, RefusalQuery(quota=key_of(quota))),
+        refusals=await enforcement.refusals(visit, RefusalQuery(quota=namespace_and_name(quota))),
         evictions=await enforcement.evictions(visit, [quota], namespace=True),
         history=await charts.of_quota(visit, quota),
         namespaces=None if usages is None else _namespaces(visit, fullness, usages, present),

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apis.meta.types.quantity import canonical, nanos_of
+from apis.meta.types.quantity import canonical_quantity, nanos_of
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError, path_of
 from quotaapi.console.display import relative_time
@@ -18,7 +18,7 @@ from quotaapi.console.page.views.binding_forms import SponsorAccounts
 from tests.builders import a_binding, a_quota
 
 SHARE = a_quota(scope="project", metrics={"cpu": "20"}, days=14)
-AMOUNTS = st.from_regex(r"[0-9]{1,7}(\.[0-9])?(k|G|Mi|Gi)?", fullmatch=True).map(canonical)
+AMOUNTS = st.from_regex(r"[0-9]{1,7}(\.[0-9])?(k|G|Mi|Gi)?", fullmatch=True).map(canonical_quantity)
 
 
 def usage(project: str, used: int, hard: int = 20) -> Object:

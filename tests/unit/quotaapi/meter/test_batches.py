@@ -46,7 +46,7 @@ class Scene:
 
 @pytest.fixture
 async def scene(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Scene]:
-    monkeypatch.setattr(batches, "PATIENCE_SECONDS", 600)
+    monkeypatch.setattr(batches, "MAX_BATCH_DELAY_SECONDS", 600)
     scene = Scene()
     running = asyncio.ensure_future(scene.batcher.run())
     yield scene
@@ -86,7 +86,7 @@ async def test_each_caller_gets_its_own_answer_and_the_others_learn_of_a_loss(sc
 
 
 async def test_a_slow_batch_does_not_keep_the_next_waiting(scene, monkeypatch) -> None:
-    monkeypatch.setattr(batches, "PATIENCE_SECONDS", 0.001)
+    monkeypatch.setattr(batches, "MAX_BATCH_DELAY_SECONDS", 0.001)
     scene.ask("slow")
     await scene.sent.get()
 

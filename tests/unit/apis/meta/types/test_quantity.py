@@ -1,6 +1,13 @@
 import pytest
 
-from apis.meta.types.quantity import MAX_LENGTH, Quantity, canonical, coerce, nanos_of, text_of
+from apis.meta.types.quantity import (
+    MAX_LENGTH,
+    Quantity,
+    canonical_quantity,
+    coerce,
+    nanos_of,
+    text_of,
+)
 from tests.pace import times_longer
 
 
@@ -28,7 +35,7 @@ from tests.pace import times_longer
     ],
 )
 def test_canonical_text_is_exact_without_limits_of_int64(text: str, expected: str) -> None:
-    assert canonical(text) == expected
+    assert canonical_quantity(text) == expected
 
 
 @pytest.mark.parametrize(
@@ -58,7 +65,7 @@ def test_absurd_input_is_refused_at_once(text: str) -> None:
 def test_the_largest_accepted_quantity_is_exact() -> None:
     text = f"{'9' * 250}e300"
     assert nanos_of(text) == int("9" * 250) * 10**309
-    assert canonical(text) == text
+    assert canonical_quantity(text) == text
 
 
 def test_text_of_writes_each_format() -> None:
