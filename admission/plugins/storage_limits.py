@@ -26,14 +26,14 @@ from apis.meta.encoding import codec
 from apis.meta.resource import Resource
 from apis.meta.values import Object
 
-_MEMBERS_SHARE: Final = 1 / 8
+_USER_SHARE: Final = 1 / 8
 """Of a kind's `max_bytes`. For a Shoot it is less than the limit on annotations, so these keep room too."""
 
-_MEMBERS_MARGIN: Final = 1.25
+_USER_MARGIN: Final = 1.25
 """Up to this multiple of their share, members may change an object that others have enlarged. Without a bound they
 could replace those additions by padding, again and again, until no room is left."""
 
-_MEMBERS_LABELS: Final = 100
+_MAX_USER_LABELS: Final = 100
 """The watch cache keeps labels decoded, and short ones then take ten times their size as JSON."""
 
 
@@ -57,7 +57,7 @@ class StorageLimits:
         await self._check_size(attributes, attributes.obj)
         await self._check_labels(attributes, attributes.obj)
         is_counted = isinstance(attributes, CreateAttributes) and self._max_objects
-        if is_counted and await self._is_member(attributes):
+        if is_counted and await self._is_ordinary_user(attributes):
             await self._limit_count(attributes)
 
     async def _check_size(self, attributes: Attributes, obj: Object) -> None:
@@ -65,14 +65,16 @@ class StorageLimits:
         resource = attributes.resource
         old = attributes.old
         size = _size(obj)
-        for_members = int(resource.max_bytes * _MEMBERS_SHARE)
-        if size <= for_members or (old is not None and codec.json_equal(obj, old)):
+        max_user_bytes = int(resource.max_bytes * _USER_SHARE)
+        if size <= max_user_bytes or (old is not None and codec.json_equal(obj, old)):
             return
         grows = old is None or size > _size(old)
-        if not grows and size <= for_members * _MEMBERS_MARGIN:
+        if not grows and size <= max_user_bytes * _USER_MARGIN:
             return
-        if await self._is_member(attributes) and not await self._is_sponsor(attributes, obj):
-            allowed = f"the maximum for non-administrators is {for_members}"
+        if await self._is_ordinary_user(attributes) and not await self._is_quota_owner(
+            attributes, obj
+        ):
+            allowed = f"the maximum for non-administrators is {max_user_bytes}"
         elif grows and size > resource.max_bytes:
             allowed = f"the maximum is {resource.max_bytes}"
         else:
@@ -86,11 +88,11 @@ class StorageLimits:
         """Raises 413 if a member adds labels beyond the limit."""
         count = _label_count(obj)
         old = attributes.old
-        allowed = max(_MEMBERS_LABELS, 0 if old is None else _label_count(old))
-        if count > allowed and await self._is_member(attributes):
+        allowed = max(_MAX_USER_LABELS, 0 if old is None else _label_count(old))
+        if count > allowed and await self._is_ordinary_user(attributes):
             raise errors.entity_too_large(
                 f'{attributes.resource.kind} "{attributes.name}" has {count} labels, but the '
-                f"maximum for non-administrators is {_MEMBERS_LABELS}"
+                f"maximum for non-administrators is {_MAX_USER_LABELS}"
             )
 
     async def _limit_count(self, attributes: Attributes) -> None:
@@ -104,7 +106,7 @@ class StorageLimits:
             # A QuotaReview is a dry run that never reaches that transaction.
             limits.check(attributes, await self._count(limits.prefix))
 
-    async def _is_member(self, attributes: Attributes) -> bool:
+    async def _is_ordinary_user(self, attributes: Attributes) -> bool:
         resource = attributes.resource
         if resource.writers == "operator" and resource is not QUOTA:
             return False
@@ -114,7 +116,7 @@ class StorageLimits:
             attributes.user, "update", resource.group, status, attributes.namespace, ""
         )
 
-    async def _is_sponsor(self, attributes: Attributes, obj: Object) -> bool:
+    async def _is_quota_owner(self, attributes: Attributes, obj: Object) -> bool:
         if attributes.resource.plural != SHOOTS:
             return False
         (key,) = SHOOT_KIND.bindings(obj)

@@ -105,13 +105,13 @@ class QuotaAccount:
 
     def _shortages(self, asked: Usage, prolonged: Usage | None) -> list[Shortage]:
         quota = (self.quota.namespace, self.quota.name)
-        recourse = self.quota.recourse
+        next_steps = self.quota.next_steps
         found: list[Shortage] = [
-            *exceeded(quota, self.limits, self.used, asked, recourse, self.currency)
+            *exceeded(quota, self.limits, self.used, asked, next_steps, self.currency)
         ]
         if (budget := self.budget) is not None:
             kept = asked | (prolonged or {})
-            found += spent_budgets(quota, budget, self.spending, kept, recourse, self.currency)
+            found += spent_budgets(quota, budget, self.spending, kept, next_steps, self.currency)
             found += too_fast(quota, budget, asked, self.currency)
         return found
 

@@ -7,11 +7,11 @@ from admission.quota.spending import HOUR, Spending, moment_of
 from admission.quota.usage import QuotaLimit, Usage
 from admission.quota.views import QuotaBudget
 from apis.garden.v1beta1.refusal_causes import (
-    NO_RECOURSE,
+    NO_NEXT_STEPS,
     OBJECTION,
     ExceededLimit,
     ExhaustedBudget,
-    Recourse,
+    NextSteps,
     Shortage,
     TooFastForBudget,
     refusal_message,
@@ -24,7 +24,7 @@ def exceeded(
     limits: Sequence[QuotaLimit],
     used: Usage,
     asked: Usage,
-    recourse: Recourse = NO_RECOURSE,
+    next_steps: NextSteps = NO_NEXT_STEPS,
     currency: str = "",
 ) -> list[ExceededLimit]:
     """Returns the limits that `asked` would exceed. `quota` is the namespace and name of their quota.
@@ -34,7 +34,7 @@ def exceeded(
     """
     return [
         ExceededLimit(
-            quota, limit.shown, limit.format, grown, before, limit.nanos, recourse, currency
+            quota, limit.shown, limit.format, grown, before, limit.nanos, next_steps, currency
         )
         for limit in limits
         if (grown := asked.get(limit.metric, 0)) > 0
@@ -47,7 +47,7 @@ def spent_budgets(
     budget: QuotaBudget,
     spending: Spending,
     asked: Usage,
-    recourse: Recourse,
+    next_steps: NextSteps,
     currency: str,
 ) -> list[ExhaustedBudget]:
     """Returns the budgets that are spent, of the metrics that `asked` raises.
@@ -58,7 +58,7 @@ def spent_budgets(
     renews_at = None if renewal is None else moment_of(renewal)
     return [
         ExhaustedBudget(
-            quota, each.shown, each.format, spent, each.nanos, renews_at, recourse, currency
+            quota, each.shown, each.format, spent, each.nanos, renews_at, next_steps, currency
         )
         for each in budget.limits
         if asked.get(each.metric, 0) > 0

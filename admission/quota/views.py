@@ -9,7 +9,7 @@ from apis.garden.v1beta1.budget import WhenSpent, when_spent_of
 from apis.garden.v1beta1.common import Action, action_of
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
-from apis.garden.v1beta1.refusal_causes import Recourse
+from apis.garden.v1beta1.refusal_causes import NextSteps
 from apis.garden.v1beta1.secretbindings import allows_missing, secret_of
 from apis.meta.storage.record import Record
 from apis.meta.values import Object, valueclass
@@ -57,7 +57,7 @@ class QuotaView:
     action: Action
     warn_at: int
     terminating: bool
-    recourse: Recourse
+    next_steps: NextSteps
 
     def restricts(self, metric: str) -> bool:
         """Reports whether the quota has a limit or a budget on a metric, given by its canonical name."""
@@ -97,7 +97,7 @@ def quota_view(key: str, obj: Object) -> QuotaView:
         action=action_of(obj),
         warn_at=spec.get("warnAtPercent", DEFAULT_WARN_AT_PERCENT),
         terminating="deletionTimestamp" in metadata,
-        recourse=Recourse(Scope(spec["scope"]).is_requestable, spec.get("contact", "")),
+        next_steps=NextSteps(Scope(spec["scope"]).is_requestable, spec.get("contact", "")),
     )
 
 

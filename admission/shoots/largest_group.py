@@ -144,7 +144,7 @@ class WorkerGroup:
         for account in judgement.accounts:
             for limit in account.limits:
                 if per_machine := one.get(limit.metric):
-                    room = max(limit.nanos - account.used.get(limit.metric, 0), 0)
-                    rest = room - judgement.asked.get(limit.metric, 0)
+                    remaining = max(limit.nanos - account.used.get(limit.metric, 0), 0)
+                    rest = remaining - judgement.asked.get(limit.metric, 0)
                     most = min(most, machines + rest // per_machine)
         return most

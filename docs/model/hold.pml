@@ -1,7 +1,7 @@
 /* The meter's hold: a claim in the server's etcd covers an object in the etcd of another cluster.
  *
  *   Request     one create or update of the object, and its call of the webhook: `admit` in quotaapi/meter/rule.py
- *   Controller  the replicas of the meter's controller: `settle`, `end` and `Holds` in the same module
+ *   Controller  the replicas of the meter's controller: `settle`, `end` and `Reservations` in the same module
  *   World       deletions and pods that finish, which pass no webhook; the watch; the end of holds; a rival for the
  *               quota's room; and with RESTORE, one restore of either etcd
  *

@@ -38,7 +38,7 @@ class Charges:
         amounts = found.amounts(limited)
         if not isinstance(amounts, str):
             return amounts
-        charged = claim.holding.charged if claim else {}
+        charged = claim.state.charged if claim else {}
         own = rule.maximum({self._count_metric: NANOS}, found.price.counted(limited))
         amounts = rule.maximum(own, charged) if found.problem else own
 
@@ -58,7 +58,7 @@ class Charges:
         """
         running = self._node_prices.priced(found, claim).price.spends(limited)
         if running and claim and found.problem:
-            running = rule.maximum(running, claim.holding.running or claim.holding.charged)
+            running = rule.maximum(running, claim.state.running or claim.state.charged)
         if len(running) > MAX_CLAIMED_METRICS:
             charged = self.cost(found, claim, limited)
             return {metric: nanos for metric, nanos in running.items() if metric in charged}
@@ -72,22 +72,22 @@ class Charges:
         limited: Container[str],
         *,
         is_selected: bool,
-    ) -> rule.Holding:
+    ) -> rule.ClaimState:
         """Applies `rule.settle` to a claim and its object. `found` is None if the object does not exist."""
-        holding = claim.holding if claim else rule.NOTHING
+        state = claim.state if claim else rule.NOTHING
         version = found.version if found else None
         if found is None or not is_selected:
-            return rule.settle(holding, version, {}, {}, over)
+            return rule.settle(state, version, {}, {}, over)
         cost = self.cost(found, claim, limited)
         running = self.running(found, claim, limited)
-        after = rule.settle(holding, version, cost, running, over)
+        after = rule.settle(state, version, cost, running, over)
         node = self._node_prices.record(found, claim)
         return after if after.node == node else replace(after, node=node)
 
     def start(
         self, claim: Claim, found: PricedObject, uid: str, limited: Container[str]
-    ) -> rule.Holding | None:
+    ) -> rule.ClaimState | None:
         """Applies `rule.start` to a claim whose object, with this `uid`, was seen running."""
         cost = self.cost(found, claim, limited)
-        started = rule.start(claim.holding, uid, cost, self.running(found, claim, limited))
+        started = rule.start(claim.state, uid, cost, self.running(found, claim, limited))
         return started and replace(started, node=self._node_prices.record(found, claim))

@@ -1,4 +1,4 @@
-"""The name of an object's QuotaClaim, and how the claim records the object's `Holding`.
+"""The name of an object's QuotaClaim, and how the claim records the object's `ClaimState`.
 
 Pending writes are an annotation:
 
@@ -20,7 +20,7 @@ from apis.meta.values import Object, valueclass
 from quotaapi.kube.keys import Key
 from quotaapi.meter.attribution import Attribution, stored_attribution
 from quotaapi.meter.keys import ApiResource
-from quotaapi.meter.rule import AdmittedWrite, Holding, NodeRecord, Version, maximum
+from quotaapi.meter.rule import AdmittedWrite, ClaimState, NodeRecord, Version, maximum
 
 PENDING_WRITES: Final = f"quota.{GROUP}/pending-writes"
 
@@ -45,7 +45,7 @@ class Claim:
     """A stored claim."""
 
     resource_version: str
-    holding: Holding
+    state: ClaimState
     finalizers: tuple[str, ...]
     terminating: bool
     attribution: Attribution
@@ -88,7 +88,7 @@ def parse_claim(obj: Object) -> Claim:
     uid = text_at(obj, "spec", "objectRef", "uid")
     return Claim(
         metadata["resourceVersion"],
-        Holding(asked, observed, writes, running, _parse_node(obj), uid),
+        ClaimState(asked, observed, writes, running, _parse_node(obj), uid),
         tuple(metadata.get("finalizers") or ()),
         "deletionTimestamp" in metadata,
         stored_attribution(obj),

@@ -1,4 +1,4 @@
-"""Stores the `Holding` of an object as a QuotaClaim.
+"""Stores the `ClaimState` of an object as a QuotaClaim.
 
 Every write compares the claim's resourceVersion, except for a create, `raise_status` and `show_eviction`.
 """
@@ -34,7 +34,7 @@ from quotaapi.meter.claim_format import (
     writes_annotation,
 )
 from quotaapi.meter.keys import CLAIMS, RELEASE_FINALIZER, ApiResource
-from quotaapi.meter.rule import NOTHING, Holding
+from quotaapi.meter.rule import NOTHING, ClaimState
 from quotaapi.meter.settings import MeterSettings
 
 
@@ -98,35 +98,35 @@ class ClaimStore:
         self,
         key: Key,
         claim: Claim | None,
-        holding: Holding,
+        state: ClaimState,
         attribution: Attribution,
         *,
         dry_run: bool = False,
     ) -> tuple[str, ...]:
-        """Stores `holding` and `attribution` in `claim`, or in a new claim if that is None. Returns the server's warnings.
+        """Stores `state` and `attribution` in `claim`, or in a new claim if that is None. Returns the server's warnings.
 
         Spec and status are two requests. Between them, the charge is at least the smaller of the old and the new
         one.
         """
-        before = claim.holding if claim else NOTHING
-        if claim and claim.is_released and any(new not in before.writes for new in holding.writes):
+        before = claim.state if claim else NOTHING
+        if claim and claim.is_released and any(new not in before.writes for new in state.writes):
             await self._refuse_unprotected(key, claim)
         version = claim.resource_version if claim else ""
         warnings = tuple[str, ...]()
-        is_same = _in_spec(before) == _in_spec(holding)
+        is_same = _in_spec(before) == _in_spec(state)
         if claim is None or not (
             is_same and claim.is_protected and claim.attribution == attribution
         ):
             query = {"dryRun": "All"} if dry_run else {}
-            response = await self._write(key, claim, holding, attribution, query)
+            response = await self._write(key, claim, state, attribution, query)
             version = text_at(response.body, "metadata", "resourceVersion")
             warnings = response.warnings
             if before.running and not dict_at(response.body, "status", "running"):
                 before = replace(before, running={}, node=None)  # The pod has become inactive.
-        await self._write_status(key, version, before, holding)
+        await self._write_status(key, version, before, state)
         return warnings
 
-    async def raise_status(self, key: Key, before: Holding, after: Holding) -> None:
+    async def raise_status(self, key: Key, before: ClaimState, after: ClaimState) -> None:
         """Changes the claim's `running` and `observed` from their values in `before` to those in `after`.
 
         A field that no longer has its value from `before` is left alone. Changes to the rest of the claim
@@ -140,11 +140,11 @@ class ClaimStore:
             claim = parse_claim(stored)
             if claim.is_released:
                 return
-            if claim.holding.running == before.running != after.running:
+            if claim.state.running == before.running != after.running:
                 node = after.node and node_status(after.node)
                 with suppress(Refused):
                     await self._swap(key, stored, running=encode(after.running), node=node)
-            if claim.holding.observed == before.observed != after.observed:
+            if claim.state.observed == before.observed != after.observed:
                 await self._swap(key, stored, observed=encode(after.observed))
 
     async def show_eviction(self, key: Key, eviction: ShownEviction | None) -> None:
@@ -176,8 +176,8 @@ class ClaimStore:
             metadata = {"resourceVersion": version, "annotations": {PENDING_WRITES: None}}
             response = await self._patch(key, {"metadata": metadata})
             version = text_at(response.body, "metadata", "resourceVersion")
-            stopped = replace(claim.holding, running={})
-            version = await self._write_status(key, version, claim.holding, stopped)
+            stopped = replace(claim.state, running={})
+            version = await self._write_status(key, version, claim.state, stopped)
         options = {"preconditions": {"resourceVersion": version}}
         await self._send("DELETE", self._path(key), options, query=RELEASE_FINALIZER)
 
@@ -194,23 +194,23 @@ class ClaimStore:
         self,
         key: Key,
         claim: Claim | None,
-        holding: Holding,
+        state: ClaimState,
         attribution: Attribution,
         query: Mapping[str, str],
     ) -> KubeResponse:
         spec = self._identity(key)
         spec["objectRef"] |= attribution.patch_from(claim.attribution if claim else Attribution())
-        if holding.uid != (claim.holding.uid if claim else ""):
-            spec["objectRef"]["uid"] = holding.uid or None
-        annotation = writes_annotation(holding.writes)
+        if state.uid != (claim.state.uid if claim else ""):
+            spec["objectRef"]["uid"] = state.uid or None
+        annotation = writes_annotation(state.writes)
         if claim is not None:
             metadata: Object = {
                 "resourceVersion": claim.resource_version,
                 "annotations": {PENDING_WRITES: annotation},
             }
-            if holding.writes and (write := holding.writes[-1]).increased:
+            if state.writes and (write := state.writes[-1]).increased:
                 metadata["annotations"][INCREASE] = increase_annotation(write.id, write.increased)
-            spec["metrics"] = _replacing(claim.holding.asked, holding.asked)
+            spec["metrics"] = _replacing(claim.state.asked, state.asked)
             if not claim.is_protected:  # Somebody has removed the finalizer.
                 metadata["finalizers"] = [*claim.finalizers, METER_FINALIZER]
             return await self._patch(key, {"metadata": metadata, "spec": spec}, query=query)
@@ -221,12 +221,14 @@ class ClaimStore:
             "apiVersion": str(GARDEN_V1BETA1),
             "kind": QUOTA_CLAIM.kind,
             "metadata": metadata,
-            "spec": {**spec, "metrics": encode(holding.asked)},
+            "spec": {**spec, "metrics": encode(state.asked)},
         }
         path = CLAIMS.path(self.namespace_of(key))
         return await self._send("POST", path, body, query=query)
 
-    async def _write_status(self, key: Key, version: str, before: Holding, after: Holding) -> str:
+    async def _write_status(
+        self, key: Key, version: str, before: ClaimState, after: ClaimState
+    ) -> str:
         """Writes the status of the claim at `version` if it differs, and returns the claim's version."""
         fields = {
             "observed": (before.observed, after.observed),
@@ -297,9 +299,9 @@ def _meaning(error: Refused) -> Outdated | ClaimRefused:
     return ClaimRefused(why, error.causes if isinstance(error, Forbidden) else ())
 
 
-def _in_spec(holding: Holding) -> object:
+def _in_spec(state: ClaimState) -> object:
     """Returns the part that is stored in a claim's spec and metadata, and thus in one request."""
-    return holding.asked, holding.writes, holding.uid
+    return state.asked, state.writes, state.uid
 
 
 def _replacing(before: Usage, after: Usage) -> dict[str, str | None]:

@@ -33,14 +33,14 @@ class Comparison:
     def surplus(self, key: Key) -> Usage:
         """Returns the amounts by which a claim exceeds the cost of its object."""
         claim = self._claims.values.get(key)
-        return rule.excess(claim.holding.charged, self.cost(key)) if claim else {}
+        return rule.excess(claim.state.charged, self.cost(key)) if claim else {}
 
-    def landed(self, key: Key, claim: Claim | None) -> set[str]:
+    def stored_creates(self, key: Key, claim: Claim | None) -> set[str]:
         """Returns the IDs of the claim's recorded creates whose objects this replica has seen."""
         found = self._objects.values.get(key)
         present = (found.version.uid,) if found else ()
         deleted = self._inventory.changes.deleted_uids
-        writes = claim.holding.writes if claim else ()
+        writes = claim.state.writes if claim else ()
         return {write.id for write in writes if write.created(present) or write.created(deleted)}
 
     def is_waiting(self, key: Key) -> bool:
@@ -48,7 +48,7 @@ class Comparison:
         claim = self._claims.values.get(key)
         found = self._objects.values.get(key)
         version = found.version if found else None
-        return bool(claim and rule.pending(claim.holding, version, self.landed(key, claim)))
+        return bool(claim and rule.pending(claim.state, version, self.stored_creates(key, claim)))
 
     def has_pending_creates(self, namespace: str, count: int) -> bool:
         """Reports whether at least `count` objects were admitted in a namespace and have not appeared yet."""
@@ -65,16 +65,16 @@ class Comparison:
             return True
         if claim is None:
             return bool(cost)
-        landed = self.landed(key, claim)
+        stored = self.stored_creates(key, claim)
         limited = self._context.limited
-        holding = self._charges.settle(claim, found, landed, limited, is_selected=bool(cost))
-        if not holding.charged:
+        state = self._charges.settle(claim, found, stored, limited, is_selected=bool(cost))
+        if not state.charged:
             return not claim.is_released
         if found and found.attribution != claim.attribution:
             return True
-        return holding is not claim.holding or not claim.is_protected
+        return state is not claim.state or not claim.is_protected
 
-    def without_read(self, key: Key, uid: str) -> rule.Holding | None:
+    def without_read(self, key: Key, uid: str) -> rule.ClaimState | None:
         """Returns the new content of a claim whose object has just started or ended, or None if a read is needed.
 
         `uid` comes from `Changes.take_event`, so each event is used only once. That matters after a restore of the
@@ -86,12 +86,12 @@ class Comparison:
         if not (uid and claim and self._objects.is_watching):
             return None
         if found is None:
-            return rule.end(claim.holding, uid, {})
+            return rule.end(claim.state, uid, {})
         cost = self.cost(key)
         if not cost or self._is_stale(found):
             return None
         if found.is_final:
-            return rule.end(claim.holding, uid, cost)
+            return rule.end(claim.state, uid, cost)
         return self._charges.start(claim, found, uid, self._context.limited)
 
     def unclaimed(self, key: Key) -> PricedObject | None:

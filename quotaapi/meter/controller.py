@@ -64,7 +64,7 @@ class ClaimController:
             workers=2,
         )
         self._reading = asyncio.Semaphore(_LIVE_READS)
-        self._holds: dict[Key, rule.Holds] = {}
+        self._reservations: dict[Key, rule.Reservations] = {}
         self._retries: dict[Key, Backoff] = {}
         """The back-off of each key that was synced, but whose cached claim and object still disagree."""
         self.refused: dict[Key, str] = {}
@@ -104,8 +104,8 @@ class ClaimController:
         is_waiting = self._comparison.is_waiting(key)
         if not differs and not is_waiting:
             return self._forget(key)
-        holds = self._follow(key, inventory.claims.values.get(key))
-        wait_seconds = (holds.next_read or 0) - time.monotonic()
+        reservations = self._follow(key, inventory.claims.values.get(key))
+        wait_seconds = (reservations.next_read or 0) - time.monotonic()
         if not differs and wait_seconds > 0:
             self._retries.pop(key, None)
             return wait_seconds
@@ -133,7 +133,7 @@ class ClaimController:
     def _forget(self, key: Key) -> Again:
         """Drops the state of a settled key. If its price ends at a known time, returns the seconds until then."""
         self._inventory.changes.settled(key)
-        for state in (self._holds, self._retries, self.refused):
+        for state in (self._reservations, self._retries, self.refused):
             state.pop(key, None)
         found = self._inventory.objects.values.get(key)
         if found and found.price.changes_at is not None and self._inventory.is_selected(key):
@@ -141,11 +141,13 @@ class ClaimController:
             return max(left, 0) + FIRST_RETRY_SECONDS
         return None
 
-    def _follow(self, key: Key, claim: Claim | None) -> rule.Holds:
-        holds = self._holds.setdefault(key, rule.Holds(self._context.settings.hold_seconds))
-        writes = claim.holding.writes if claim else ()
-        holds.follow((write.id for write in writes), time.monotonic())
-        return holds
+    def _follow(self, key: Key, claim: Claim | None) -> rule.Reservations:
+        reservations = self._reservations.setdefault(
+            key, rule.Reservations(self._context.settings.reservation_seconds)
+        )
+        writes = claim.state.writes if claim else ()
+        reservations.follow((write.id for write in writes), time.monotonic())
+        return reservations
 
     async def _sync(self, key: Key) -> str:
         """Reads the claim, then the object, and writes the claim if it is unchanged. The order matters.
@@ -155,7 +157,7 @@ class ClaimController:
         inventory = self._inventory
         claim = inventory.claims.values.get(key)
         after = self._comparison.without_read(key, inventory.changes.take_event(key))
-        if claim and after and after != claim.holding:
+        if claim and after and after != claim.state:
             return await self._store(key, claim, after, claim.attribution)
         if key in self._retries:
             claim = await inventory.store.get(key)
@@ -164,12 +166,12 @@ class ClaimController:
                 None, found, (), self._context.limited, is_selected=True
             )
             return await self._store(key, None, after, found.attribution)
-        holds = self._follow(key, claim)
-        landed = self._comparison.landed(key, claim)
+        reservations = self._follow(key, claim)
+        stored = self._comparison.stored_creates(key, claim)
         async with self._reading:
-            obj, now_seconds = await self._read(key, holds)
-        over = landed | holds.passed
-        before = claim.holding if claim else rule.NOTHING
+            obj, now_seconds = await self._read(key, reservations)
+        over = stored | reservations.passed
+        before = claim.state if claim else rule.NOTHING
         found = None if obj is None else await inventory.evaluator.current(obj, now_seconds)
         if found:
             inventory.repriced(key, found)
@@ -188,7 +190,7 @@ class ClaimController:
             raise
 
     async def _store(
-        self, key: Key, claim: Claim | None, after: rule.Holding, attribution: Attribution
+        self, key: Key, claim: Claim | None, after: rule.ClaimState, attribution: Attribution
     ) -> str:
         store = self._inventory.store
         if not after.charged:
@@ -196,13 +198,13 @@ class ClaimController:
                 return "unchanged"
             await store.release(key, claim)
             return "released"
-        is_same = claim and after is claim.holding and attribution == claim.attribution
+        is_same = claim and after is claim.state and attribution == claim.attribution
         if claim and is_same and claim.is_protected:
             return "unchanged"
         await store.save(key, claim, after, attribution)
         return "written"
 
-    async def _read(self, key: Key, holds: rule.Holds) -> Reading:
+    async def _read(self, key: Key, reservations: rule.Reservations) -> Reading:
         cluster = self._context.cluster
         resource = self._inventory.resource
         sent = time.monotonic()
@@ -214,14 +216,14 @@ class ClaimController:
                     raise
                 reading = Reading(None, 0)
         except KubeError:
-            holds.unanswered()
+            reservations.unanswered()
             raise
-        holds.answered(sent, time.monotonic())
+        reservations.answered(sent, time.monotonic())
         return reading
 
     async def _confirmed(
         self, key: Key, obj: Object, now_seconds: float, claim: Claim, over: set[str]
-    ) -> rule.Holding:
+    ) -> rule.ClaimState:
         """Returns what a claim should hold, from live reads alone. Until its object ends, only this lowers a claim."""
         inventory = self._inventory
         context = self._context
@@ -231,9 +233,9 @@ class ClaimController:
         if not inventory.is_selected(key):
             labels = None if context.settings.shoot else await context.read_labels(key.namespace)
             if not inventory.scope.selects(key.namespace, labels, has_claim=True):
-                return rule.settle(claim.holding, version_of(obj), {}, {}, over)
+                return rule.settle(claim.state, version_of(obj), {}, {}, over)
         found = await inventory.evaluator.confirmed(obj, now_seconds, trust_cache=False)
         limited = context.limited
-        if (found.price.dynamic & claim.holding.charged.keys()) - limited:
+        if (found.price.dynamic & claim.state.charged.keys()) - limited:
             limited = await context.read_limited()
         return inventory.charges.settle(claim, found, over, limited, is_selected=True)

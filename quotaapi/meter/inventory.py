@@ -59,10 +59,10 @@ class Inventory:
         self.fails_closed = fails_closed(spec) and not context.only_observes
         self.enqueue_backlog: Callable[[str], None] = lambda _namespace: None
         self.backlog = Backlog()
-        self.slow_start = SlowStart(settings.hold_seconds * _RELEASE_MARGIN)
+        self.slow_start = SlowStart(settings.reservation_seconds * _RELEASE_MARGIN)
         self._is_listed = False
         self.scope = Scope(meter, context)
-        self.changes = Changes(settings.hold_seconds)
+        self.changes = Changes(settings.reservation_seconds)
 
         self.store = ClaimStore(context.controller_batcher, settings, self.resource, self.shoot)
         self.review_store = ClaimStore(context.review_batcher, settings, self.resource, self.shoot)
@@ -156,7 +156,7 @@ class Inventory:
 
     def _lacks_claim(self, key: Key) -> bool:
         claim = self.claims.values.get(key)
-        is_charged = claim is not None and bool(claim.holding.charged)
+        is_charged = claim is not None and bool(claim.state.charged)
         return not is_charged and key in self.objects.values and self.is_selected(key)
 
     def limits_changed(self) -> None:
@@ -182,7 +182,7 @@ class Inventory:
             if before:
                 self.changes.record_deletion(before.version.uid)
             if found and found.workload and self._is_listed:
-                self.slow_start.landed(found.workload, key.name, time.monotonic())
+                self.slow_start.record_stored(found.workload, key.name, time.monotonic())
         self._touch(key)
 
     def _touch(self, key: Key) -> None:

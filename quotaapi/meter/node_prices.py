@@ -27,7 +27,7 @@ class NodePrices:
         """Returns what the claim should record of the pod's node, or None if the pod does not run on a known one."""
         if not pod.price.node:
             return None
-        stored = claim.holding.node if claim else None
+        stored = claim.state.node if claim else None
         if stored is not None and stored.pod_uid != pod.version.uid:
             stored = None
         node = self._nodes.get(pod.price.node)

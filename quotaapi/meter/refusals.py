@@ -68,7 +68,7 @@ def too_many_pending(inventory: Inventory, key: Key) -> StatusError:
     why = (
         f"{settings.max_pending} {inventory.name} were admitted in the namespace "
         f"{go_quote(key.namespace)} but never created, and each one reserves quota for "
-        f"{settings.hold_seconds:g} s: check what else is refusing them, and try again later"
+        f"{settings.reservation_seconds:g} s: check what else is refusing them, and try again later"
     )
     return _temporary(inventory, key, "of pending creates", why)
 
@@ -79,7 +79,7 @@ def refused_elsewhere(inventory: Inventory, key: Key, owner: Workload, earlier: 
         f"{go_quote(earlier)} of the same {owner.kind} {owner.name} was refused by something "
         "else, such as a ResourceQuota or another webhook: look for that error in earlier events. "
         "The next attempt will be checked once that reservation expires, in about "
-        f"{inventory.context.settings.hold_seconds:g} s"
+        f"{inventory.context.settings.reservation_seconds:g} s"
     )
     return _temporary(inventory, key, "of pending creates", why)
 
@@ -108,7 +108,7 @@ def explained(
     if pending and len(pending) == len(refusal.causes):
         why += (
             "; this would fit without the quota that is reserved for other recent API requests: "
-            f"if they fail, it is released within {inventory.context.settings.hold_seconds:g} s"
+            f"if they fail, it is released within {inventory.context.settings.reservation_seconds:g} s"
         )
     return forbidden(inventory, key, why, refusal.causes)
 

@@ -161,10 +161,13 @@ class Reporter:
             ready = ready._replace(message=ready.message + _WITHOUT_NODES)
         if self._is_stored_as_ready():
             return ready
-        if has_webhook and time.monotonic() < self._in_force_since + self._settings.hold_seconds:
+        if (
+            has_webhook
+            and time.monotonic() < self._in_force_since + self._settings.reservation_seconds
+        ):
             why = (
                 "the webhook is active, but API requests that started earlier can still complete "
-                f"for up to {self._settings.hold_seconds:g} s"
+                f"for up to {self._settings.reservation_seconds:g} s"
             )
             return Readiness(False, "EarlierWrites", why)
         keys = inventory.changes.unsettled() if self._uncharged is None else self._uncharged
@@ -173,7 +176,7 @@ class Reporter:
 
     def _is_uncharged(self, key: Key) -> bool:
         claim = self._inventory.claims.values.get(key)
-        charged = claim.holding.charged if claim else {}
+        charged = claim.state.charged if claim else {}
         return bool(rule.excess(self._comparison.cost(key), charged))
 
     def _is_stored_as_ready(self) -> bool:

@@ -24,7 +24,7 @@ later admission fails the comparison.
 
     an update   when the object is at any other version than the one that the update replaces
     a create    when an object with its uid has been seen
-    any write   when its hold has passed (`Holds`)
+    any write   when its hold has passed (`Reservations`)
 
 Versions are never ordered, only compared for equality, since they go back when etcd is restored.
 
@@ -103,7 +103,7 @@ class NodeRecord:
 
 
 @valueclass
-class Holding:
+class ClaimState:
     """The content of a claim: its `spec.metrics`, its `status.observed`, the writes that it records, and its `status.running`.
 
     Quotas can refuse growth of `asked`, but not of `observed`. `node` is its `status.node`, which the rule does not read.
@@ -128,12 +128,12 @@ class Holding:
     def charged(self) -> Usage:
         return maximum(self.asked, self.observed)
 
-    def is_below(self, other: "Holding") -> bool:
+    def is_below(self, other: "ClaimState") -> bool:
         """Reports whether it is charged less of any metric than `other`, or spends less."""
         return bool(excess(other.charged, self.charged) or excess(other.running, self.running))
 
 
-NOTHING: Final = Holding({}, {}, ())
+NOTHING: Final = ClaimState({}, {}, ())
 
 
 def maximum(*amounts: Usage) -> Usage:
@@ -149,61 +149,61 @@ def excess(amounts: Usage, over: Usage) -> Usage:
     return {m: more for m, n in amounts.items() if (more := n - over.get(m, 0)) > 0}
 
 
-def admit(holding: Holding, write: AdmittedWrite, *, within_limits: bool = True) -> Holding:
+def admit(state: ClaimState, write: AdmittedWrite, *, within_limits: bool = True) -> ClaimState:
     """Returns the claim with a further write recorded.
 
     If `within_limits` is false, the amounts go into `observed`, where no quota can refuse them.
     """
     if not within_limits:
         write = replace(write, increased=frozenset())
-    is_known = any(each.id == write.id for each in holding.writes)
-    writes = holding.writes if is_known else (*holding.writes, write)
+    is_known = any(each.id == write.id for each in state.writes)
+    writes = state.writes if is_known else (*state.writes, write)
     if len(writes) > MAX_WRITES:
         # The older ones keep their holds, so that retries cannot keep an old amount forever.
         merged = maximum(*(each.amounts for each in writes[MAX_WRITES - 1 :]))
         writes = (*writes[: MAX_WRITES - 1], replace(write, base=None, amounts=merged))
     if within_limits:
-        return replace(holding, asked=maximum(holding.asked, write.amounts), writes=writes)
-    return replace(holding, observed=maximum(holding.observed, write.amounts), writes=writes)
+        return replace(state, asked=maximum(state.asked, write.amounts), writes=writes)
+    return replace(state, observed=maximum(state.observed, write.amounts), writes=writes)
 
 
 def pending(
-    holding: Holding, found: Version | None, over: Collection[str]
+    state: ClaimState, found: Version | None, over: Collection[str]
 ) -> tuple[AdmittedWrite, ...]:
     """Returns the writes that may still land.
 
     `found` is the object's version, or None if the object does not exist. It must have been read after the claim.
     `over` has the ids of the writes that were known to have ended before that read.
     """
-    return tuple(w for w in holding.writes if w.id not in over and not w.is_ended_by(found))
+    return tuple(w for w in state.writes if w.id not in over and not w.is_ended_by(found))
 
 
 def settle(
-    holding: Holding, found: Version | None, price: Usage, running: Usage, over: Collection[str]
-) -> Holding:
+    state: ClaimState, found: Version | None, price: Usage, running: Usage, over: Collection[str]
+) -> ClaimState:
     """Returns what the claim should hold, given the object's version, its price and what of it is running.
 
-    `pending` explains the other arguments. The result is `holding` itself if the claim need not be stored again.
+    `pending` explains the other arguments. The result is `state` itself if the claim need not be stored again.
     `asked` never grows, so no quota can refuse the result.
     """
-    writes = pending(holding, found, over)
+    writes = pending(state, found, over)
     target = maximum(price, *(write.amounts for write in writes))
     # A write that only this replica knows to have ended is removed, or other replicas would wait a whole hold.
-    is_evident = len(writes) == len(pending(holding, found, ()))
-    is_short = len(holding.writes) - len(writes) <= _ENDED_WRITES_KEPT
+    is_evident = len(writes) == len(pending(state, found, ()))
+    is_short = len(state.writes) - len(writes) <= _ENDED_WRITES_KEPT
     uid = found.uid if found else ""
-    if target == holding.charged and is_evident and is_short and (not uid or uid in holding.uids):
-        if running == holding.running:
-            return holding
-        return replace(holding, running=running, uid=uid if holding.running else holding.uid)
-    asked = {m: min(n, target[m]) for m, n in holding.asked.items() if m in target}
-    is_right = maximum(asked, holding.observed) == target
+    if target == state.charged and is_evident and is_short and (not uid or uid in state.uids):
+        if running == state.running:
+            return state
+        return replace(state, running=running, uid=uid if state.running else state.uid)
+    asked = {m: min(n, target[m]) for m, n in state.asked.items() if m in target}
+    is_right = maximum(asked, state.observed) == target
     # The metrics of pending writes are left to `asked`, since together with the price they may be too many for one field.
     observed = {m: n for m, n in target.items() if m in price or n > asked.get(m, 0)}
-    return Holding(asked, holding.observed if is_right else observed, writes, running, uid=uid)
+    return ClaimState(asked, state.observed if is_right else observed, writes, running, uid=uid)
 
 
-def increases(before: Holding, after: Holding) -> Holding:
+def increases(before: ClaimState, after: ClaimState) -> ClaimState:
     """Returns `before`, with only those changes from `after` that raise the charge or the spending.
 
     The result differs from `before` only in fields of the claim's status.
@@ -215,33 +215,33 @@ def increases(before: Holding, after: Holding) -> Holding:
     return result
 
 
-def end(holding: Holding, uid: str, price: Usage) -> Holding | None:
+def end(state: ClaimState, uid: str, price: Usage) -> ClaimState | None:
     """Returns what the claim should hold if the object `uid` has ended, and will never cost more than `price`.
 
     The end may have been seen at any time. The result is None if the claim may cover another object.
     """
-    if holding.uids != {uid}:
+    if state.uids != {uid}:
         return None
-    return settle(holding, Version(uid, ""), price, {}, {write.id for write in holding.writes})
+    return settle(state, Version(uid, ""), price, {}, {write.id for write in state.writes})
 
 
-def start(holding: Holding, uid: str, price: Usage, running: Usage) -> Holding | None:
+def start(state: ClaimState, uid: str, price: Usage, running: Usage) -> ClaimState | None:
     """Returns what the claim should hold if the object `uid` was seen to run, at any time.
 
     The result is None unless the claim is as the webhook has left it, for this object and at this price.
     """
-    is_untouched = not (holding.uid or holding.running) and holding.uids == {uid}
-    return replace(holding, running=running) if is_untouched and price == holding.charged else None
+    is_untouched = not (state.uid or state.running) and state.uids == {uid}
+    return replace(state, running=running) if is_untouched and price == state.charged else None
 
 
 @dataclass(slots=True)
-class _Hold:
+class _Reservation:
     due: float
     answered: bool = False
     passed: bool = False
 
 
-class Holds:
+class Reservations:
     """Decides when the pending writes of one claim can no longer land.
 
     A hold begins when this replica first sees the write, and runs on its monotonic clock, so clocks
@@ -252,34 +252,46 @@ class Holds:
 
     def __init__(self, seconds: float) -> None:
         self._seconds = seconds
-        self._holds: dict[str, _Hold] = {}
+        self._reservations: dict[str, _Reservation] = {}
 
     def follow(self, ids: Iterable[str], instant: float) -> None:
         """Begins a hold for each new write in `ids`, and forgets the holds of all other writes."""
         due = instant + self._seconds * _DEADLINE_SHARE
-        self._holds = {each: self._holds.get(each) or _Hold(due) for each in ids}
+        self._reservations = {
+            each: self._reservations.get(each) or _Reservation(due) for each in ids
+        }
 
     def answered(self, sent: float, received: float) -> None:
         """Records a consistent read of the object, with the times of its request and its response."""
-        for hold in self._holds.values():
-            if hold.due > sent:
+        for reservation in self._reservations.values():
+            if reservation.due > sent:
                 continue
-            if hold.answered:
-                hold.passed = True
+            if reservation.answered:
+                reservation.passed = True
             else:
-                hold.answered, hold.due = True, received + self._seconds * (1 - _DEADLINE_SHARE)
+                reservation.answered, reservation.due = (
+                    True,
+                    received + self._seconds * (1 - _DEADLINE_SHARE),
+                )
 
     def unanswered(self) -> None:
         """Records a failed read. Each running hold then needs two answers again."""
-        for hold in self._holds.values():
-            hold.answered = False
+        for reservation in self._reservations.values():
+            reservation.answered = False
 
     @property
     def passed(self) -> set[str]:
         """The ids of the writes whose holds have ended."""
-        return {each for each, hold in self._holds.items() if hold.passed}
+        return {each for each, reservation in self._reservations.items() if reservation.passed}
 
     @property
     def next_read(self) -> float | None:
         """The earliest time at which a read advances a hold, or None if no hold is running."""
-        return min((hold.due for hold in self._holds.values() if not hold.passed), default=None)
+        return min(
+            (
+                reservation.due
+                for reservation in self._reservations.values()
+                if not reservation.passed
+            ),
+            default=None,
+        )

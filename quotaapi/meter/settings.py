@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
-HOLD_SECONDS: Final = 45.0
+RESERVATION_SECONDS: Final = 45.0
 """The default hold: kube-apiserver gives a write 34 s, and etcd gives a proposal 7 s more."""
 
 MAX_PENDING: Final = 500
@@ -28,6 +28,6 @@ class MeterSettings:
     shoot: tuple[str, str] | None = None
     observe: bool = False
     excluded_namespaces: frozenset[str] = frozenset({"kube-system"})
-    hold_seconds: float = HOLD_SECONDS
+    reservation_seconds: float = RESERVATION_SECONDS
     max_pending: int = MAX_PENDING
     unix_time: Callable[[], float] = lambda: datetime.now(UTC).timestamp()

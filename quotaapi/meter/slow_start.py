@@ -62,10 +62,10 @@ class PendingCreate(NamedTuple):
 
 @dataclass(slots=True)
 class _Window:
-    """The times at which a workload's objects were admitted or have landed, by name. `landed` is in order of time."""
+    """The times at which a workload's objects were admitted or have landed, by name. `stored` is in order of time."""
 
     pending: dict[str, float] = field(default_factory=dict)
-    landed: dict[str, float] = field(default_factory=dict)
+    stored: dict[str, float] = field(default_factory=dict)
     used_at: float = 0.0
 
 
@@ -88,7 +88,7 @@ class SlowStart:
         window.pending = {
             each: t for each, t in window.pending.items() if t > instant - self._seconds
         }
-        if name not in window.pending and len(window.pending) > len(window.landed):
+        if name not in window.pending and len(window.pending) > len(window.stored):
             return PendingCreate(*min(window.pending.items(), key=lambda each: each[1]))
         window.pending.setdefault(name, math.inf)
         return None
@@ -104,12 +104,12 @@ class SlowStart:
         if pending.get(name) == math.inf:
             del pending[name]
 
-    def landed(self, workload: Workload, name: str, instant: float) -> None:
+    def record_stored(self, workload: Workload, name: str, instant: float) -> None:
         """Records that a new object exists, whichever replica has admitted it."""
         window = self._window(workload, instant)
         window.pending.pop(name, None)
-        window.landed.pop(name, None)
-        window.landed[name] = instant
+        window.stored.pop(name, None)
+        window.stored[name] = instant
 
     def _window(self, workload: Workload, instant: float) -> _Window:
         """Returns a workload's window without its old landings, and drops the windows of idle workloads."""
@@ -120,6 +120,6 @@ class SlowStart:
         window = windows.setdefault(workload, _Window())
         windows.move_to_end(workload)
         window.used_at = instant
-        for name in [*takewhile(lambda each: window.landed[each] <= expired, window.landed)]:
-            del window.landed[name]
+        for name in [*takewhile(lambda each: window.stored[each] <= expired, window.stored)]:
+            del window.stored[name]
         return window

@@ -198,7 +198,7 @@ class Webhook:
                 if time.monotonic() < earlier.admitted_at + MAX_WAIT_SECONDS:
                     await asyncio.sleep(_POLL_SECONDS)
                 elif (await read(self._context.cluster, inventory.resource, earlier_key)).obj:
-                    slow_start.landed(workload, earlier.name, time.monotonic())
+                    slow_start.record_stored(workload, earlier.name, time.monotonic())
                 # The watch may have shown a landing during the read.
                 elif slow_start.begin(workload, key.name, time.monotonic()) == earlier:
                     raise refusals.refused_elsewhere(inventory, key, workload, earlier.name)
@@ -279,7 +279,7 @@ async def _record(
         try:
             if is_outdated:
                 claim = await inventory.review_store.get(key)
-            before = claim.holding if claim else rule.NOTHING
+            before = claim.state if claim else rule.NOTHING
             after = rule.admit(before, write, within_limits=within_limits)
             return await inventory.review_store.save(
                 key, claim, after, attribution, dry_run=dry_run

@@ -143,7 +143,7 @@ async def test_writes_that_do_not_land_hold_room_once_for_each_name_and_in_bound
     team, bench
 ) -> None:
     first, second = team.namespaces
-    service, _ = await bench.start(hold_seconds=3600, max_pending=1)
+    service, _ = await bench.start(reservation_seconds=3600, max_pending=1)
 
     assert {*await asyncio.gather(*(ask(service, a_pod("web", first)) for _ in range(10)))} == {""}
     assert await ask(service, a_pod("web", second)) == ""
@@ -166,7 +166,7 @@ async def test_writes_that_do_not_land_hold_room_once_for_each_name_and_in_bound
 
 async def test_a_hold_ends_only_while_the_cluster_answers(team, bench) -> None:
     namespace = team.namespaces[0]
-    service, link = await bench.start(hold_seconds=0.1)
+    service, link = await bench.start(reservation_seconds=0.1)
 
     link.is_cut = True
     assert await ask(service, a_pod("web", namespace)) == ""
@@ -181,7 +181,7 @@ async def test_a_claim_that_is_seen_only_after_its_object_has_gone_needs_no_hold
     team, bench
 ) -> None:
     namespace = team.namespaces[0]
-    service, _ = await bench.start(hold_seconds=3600)
+    service, _ = await bench.start(reservation_seconds=3600)
     await bench.apply(a_pod("brief", namespace))
     pod = await bench.get(f"/api/v1/namespaces/{namespace}/pods/brief")
     await bench.until_charged(namespace, "pods", ["1"])
@@ -200,12 +200,12 @@ async def test_a_replica_whose_watches_lag_lowers_nothing(team, bench) -> None:
     labelled, late = team.namespaces
     await bench.kubectl("label", "namespace", late, "team-")
     await bench.apply(a_pod("old", late))
-    _, lagging = await bench.start(cluster="east", hold_seconds=0.1)
+    _, lagging = await bench.start(cluster="east", reservation_seconds=0.1)
     lagging.flowing.clear()
     await bench.apply(a_pod("new", labelled))
     await bench.kubectl("label", "namespace", late, f"team={team.name}")
 
-    await bench.start(cluster="east", hold_seconds=0.1)
+    await bench.start(cluster="east", reservation_seconds=0.1)
     for namespace in team.namespaces:
         await bench.until_charged(namespace, "pods", ["1"])
     before = [await bench.claims(namespace) for namespace in team.namespaces]
@@ -244,7 +244,7 @@ async def test_a_pod_stops_counting_after_its_grace_period_by_the_clusters_clock
 async def test_only_an_update_that_costs_more_is_recorded(team, bench) -> None:
     namespace = team.namespaces[0]
     await bench.apply(a_pod("web", namespace, {"cpu": "2"}))
-    service, _ = await bench.start(hold_seconds=3600)
+    service, _ = await bench.start(reservation_seconds=3600)
     await bench.until_charged(namespace, "requests.cpu", ["2"])
     old, before = (
         await bench.get(f"/api/v1/namespaces/{namespace}/pods/web"),

@@ -17,7 +17,7 @@ from tests.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 
-ENDLESS_HOLD = "--hold=1h"
+ENDLESS_RESERVATION = "--hold=1h"
 """Whatever happens under it has not waited for a hold."""
 
 MERGE = {"Content-Type": "application/merge-patch+json"}
@@ -54,7 +54,7 @@ async def test_writes_that_never_land_hold_room_once_and_give_it_back(
 ) -> None:
     team = metering.team({"pods": "3", "requests.cpu": "1000"})
     (here,) = team.namespaces
-    meters = metering.start(*([] if real_hold else [ENDLESS_HOLD]), replicas=2)
+    meters = metering.start(*([] if real_hold else [ENDLESS_RESERVATION]), replicas=2)
     metering.enforce(team.meter())
     apply = partial(api.request, "PATCH", f"{pods_in(here)}/applied?fieldManager=a", headers=APPLY)
     vetoed = with_metadata(a_pod("vetoed", here, {"cpu": "400"}), labels=VETOED)
@@ -91,7 +91,7 @@ async def test_a_pod_frees_its_room_as_soon_as_it_is_gone_and_no_sooner(
     # Unlike `pods`, this metric counts a pod whose grace period is over.
     team = metering.team({"count/pods": "5"}, namespaces=2)
     here, doomed = team.namespaces
-    metering.start(ENDLESS_HOLD)
+    metering.start(ENDLESS_RESERVATION)
     metering.enforce(team.meter())
     stay = partial(with_metadata, finalizers=["example.com/stay"])
     pods = [a_pod("deleted", here), a_pod("evicted", here), stay(a_pod("kept", here))]
@@ -122,7 +122,7 @@ async def test_pods_that_passed_no_webhook_or_have_lost_their_claims_are_charged
 ) -> None:
     team = metering.team({"pods": "2"})
     (here,) = team.namespaces
-    (meter,) = metering.start(ENDLESS_HOLD)
+    (meter,) = metering.start(ENDLESS_RESERVATION)
     metering.enforce(team.meter())
 
     async def is_created(name: str) -> bool:

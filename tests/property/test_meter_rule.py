@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 
 from admission.quota.usage import Usage
 from quotaapi.meter import rule
-from quotaapi.meter.rule import NOTHING, AdmittedWrite, Holding, Holds, Version
+from quotaapi.meter.rule import NOTHING, AdmittedWrite, ClaimState, Reservations, Version
 
-HOLD = 45.0
+RESERVATION_SECONDS = 45.0
 DEADLINE = 34.0
 FINISHED = {"a": 1}
 """The price of a pod that has finished. Every other price includes it."""
@@ -22,8 +22,8 @@ amounts = st.dictionaries(st.sampled_from("ab"), st.integers(1, 4))
 versions = st.builds(Version, st.sampled_from("uv"), st.sampled_from(["1", "2"]))
 bases = st.none() | st.builds(Version, st.sampled_from("uv"), st.sampled_from(["", "1", "2"]))
 writes = st.builds(AdmittedWrite, st.sampled_from("0123456789"), bases, amounts)
-holdings = st.builds(
-    Holding,
+states = st.builds(
+    ClaimState,
     amounts,
     amounts,
     st.lists(writes, max_size=rule.MAX_WRITES).map(tuple),
@@ -41,7 +41,7 @@ class Flight:
     deadline: float
 
 
-def in_spec(after: Holding, before: Holding) -> Holding:
+def in_spec(after: ClaimState, before: ClaimState) -> ClaimState:
     """Returns the claim between the two requests that store `after`."""
     return replace(before, asked=after.asked, writes=after.writes, uid=after.uid)
 
@@ -65,7 +65,7 @@ class World:
         self.finished: set[Version] = set()
         self.claim, self.claim_version = NOTHING, 0
 
-    def store(self, claim: Holding) -> int:
+    def store(self, claim: ClaimState) -> int:
         assert claim.running in (self.claim.running, *self.has_run)
         self.has_run = [self.running]
         self.claim, self.claim_version = claim, self.claim_version + 1
@@ -138,18 +138,18 @@ class World:
 
     def controller(self) -> Iterator[None]:
         """Yields between any two requests. Its watch lags, and its clock has an offset."""
-        holds, offset = Holds(HOLD), self.random.uniform(-1e6, 1e6)
+        reservations, offset = Reservations(RESERVATION_SECONDS), self.random.uniform(-1e6, 1e6)
         while True:
             claim, claim_version = self.claim, self.claim_version
             yield
             seen = {version.uid for version, _ in self.past[: self.random.randint(0, 99)]}
-            landed = {write.id for write in claim.writes if write.created(seen)}
+            stored = {write.id for write in claim.writes if write.created(seen)}
             sent = self.now + offset
-            holds.follow((write.id for write in claim.writes), sent)
+            reservations.follow((write.id for write in claim.writes), sent)
             version, price, running = self.version, self.price, self.running
             yield
-            holds.answered(sent, self.now + offset)
-            after = rule.settle(claim, version, price, running, landed | holds.passed)
+            reservations.answered(sent, self.now + offset)
+            after = rule.settle(claim, version, price, running, stored | reservations.passed)
             if after is not claim and claim_version == self.claim_version:
                 since = self.has_run
                 claim_version = self.store(in_spec(after, claim))
@@ -161,7 +161,7 @@ class World:
             yield
             self.raise_status(claim, rule.increases(claim, after))
 
-    def raise_status(self, before: Holding, after: Holding) -> None:
+    def raise_status(self, before: ClaimState, after: ClaimState) -> None:
         """A replica has lost a comparison, and compares single fields instead."""
         if self.claim.running == before.running != after.running:
             self.has_run.append(after.running)
@@ -185,38 +185,38 @@ def test_a_claim_always_covers_what_exists_and_equals_it_once_things_are_quiet(s
         assert len(world.claim.writes) <= rule.MAX_WRITES
 
     for _ in range(20):
-        world.now += HOLD
+        world.now += RESERVATION_SECONDS
         next(replicas[0])
     assert (world.claim.charged, world.claim.running) == (world.price, world.running)
 
 
-@given(holdings, writes, st.booleans())
-def test_admitting_lowers_nothing_and_starts_a_hold(holding, write, within_limits) -> None:
-    after = rule.admit(holding, write, within_limits=within_limits)
+@given(states, writes, st.booleans())
+def test_admitting_lowers_nothing_and_starts_a_hold(state, write, within_limits) -> None:
+    after = rule.admit(state, write, within_limits=within_limits)
 
-    assert after.charged == rule.maximum(holding.charged, write.amounts)
+    assert after.charged == rule.maximum(state.charged, write.amounts)
     assert write.id in (each.id for each in after.writes)
-    assert after.running == holding.running
-    assert within_limits or after.asked == holding.asked
+    assert after.running == state.running
+    assert within_limits or after.asked == state.asked
 
 
-@given(holdings, st.none() | versions, amounts, amounts, st.sets(st.sampled_from("0123456789")))
-def test_settling_never_asks_for_more_and_is_final(holding, found, price, running, over) -> None:
-    after = rule.settle(holding, found, price, running, over)
+@given(states, st.none() | versions, amounts, amounts, st.sets(st.sampled_from("0123456789")))
+def test_settling_never_asks_for_more_and_is_final(state, found, price, running, over) -> None:
+    after = rule.settle(state, found, price, running, over)
 
-    assert not rule.excess(after.asked, holding.asked)
+    assert not rule.excess(after.asked, state.asked)
     assert not rule.excess(price, after.charged)
     assert after.running == running
     assert rule.settle(after, found, price, running, over) is after
 
 
-@given(holdings, versions, amounts, amounts)
-def test_the_increases_cover_the_object_and_lower_no_charge(holding, found, price, running) -> None:
-    after = rule.increases(holding, rule.settle(holding, found, price, running, ()))
+@given(states, versions, amounts, amounts)
+def test_the_increases_cover_the_object_and_lower_no_charge(state, found, price, running) -> None:
+    after = rule.increases(state, rule.settle(state, found, price, running, ()))
 
-    assert not rule.excess(rule.maximum(price, holding.charged), after.charged)
+    assert not rule.excess(rule.maximum(price, state.charged), after.charged)
     assert not rule.excess(running, after.running)
-    assert in_spec(after, holding) == holding
+    assert in_spec(after, state) == state
 
 
 def test_pending_writes_take_no_room_among_the_observed_metrics() -> None:
@@ -250,7 +250,7 @@ def test_an_end_needs_no_read_unless_the_name_was_used_again(price: Usage) -> No
     second = rule.settle(both, Version("v", "9"), {"a": 1}, {}, {"1"})
     stale_update = rule.admit(second, AdmittedWrite("3", Version("u", "7"), {"a": 3}))
 
-    assert rule.end(first, "u", price) == Holding(price, {}, (), uid="u")
+    assert rule.end(first, "u", price) == ClaimState(price, {}, (), uid="u")
     assert [rule.end(claim, "u", price) for claim in (both, second, stale_update)] == [None] * 3
 
 
@@ -266,26 +266,26 @@ def test_a_lagging_watch_does_not_restart_what_was_seen_to_stop() -> None:
 
 
 def test_endless_retries_of_a_small_write_do_not_keep_an_earlier_large_one() -> None:
-    claim, holds = NOTHING, Holds(HOLD)
+    claim, reservations = NOTHING, Reservations(RESERVATION_SECONDS)
     for second in range(200):
         size = 100 if second == rule.MAX_WRITES else 1
         claim = rule.admit(claim, AdmittedWrite(str(second), Version(str(second), ""), {"a": size}))
-        holds.follow((write.id for write in claim.writes), second)
-        holds.answered(second, second)
-        claim = rule.settle(claim, None, {}, {}, holds.passed)
+        reservations.follow((write.id for write in claim.writes), second)
+        reservations.answered(second, second)
+        claim = rule.settle(claim, None, {}, {}, reservations.passed)
 
     assert claim.charged == {"a": 1}
 
 
 def test_a_hold_does_not_end_with_the_first_answer_of_a_cluster_that_was_stalled() -> None:
-    holds = Holds(HOLD)
-    holds.follow(["write"], 0)
+    reservations = Reservations(RESERVATION_SECONDS)
+    reservations.follow(["write"], 0)
 
-    holds.answered(sent=40, received=100)
-    holds.answered(sent=101, received=101)
-    assert not holds.passed
-    holds.unanswered()
-    holds.answered(sent=500, received=500)
-    assert not holds.passed
-    holds.answered(sent=511, received=511)
-    assert holds.passed == {"write"}
+    reservations.answered(sent=40, received=100)
+    reservations.answered(sent=101, received=101)
+    assert not reservations.passed
+    reservations.unanswered()
+    reservations.answered(sent=500, received=500)
+    assert not reservations.passed
+    reservations.answered(sent=511, received=511)
+    assert reservations.passed == {"write"}

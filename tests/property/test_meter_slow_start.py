@@ -23,7 +23,7 @@ def test_batches_that_double_never_wait_at_any_replica(wanted, replicas, random)
             meter.admitted(WEB, name, 0)
         for name in batch:
             for meter in meters:
-                meter.landed(WEB, name, 0)
+                meter.record_stored(WEB, name, 0)
         created += len(batch)
 
 
@@ -41,7 +41,7 @@ steps = st.tuples(
 def test_a_workload_has_one_create_pending_and_one_for_each_recent_landing(history) -> None:
     slow_start, now = SlowStart(SECONDS), 0.0
     admitted: dict[tuple[Workload, str], float] = {}
-    landed: dict[tuple[Workload, str], float] = {}
+    stored: dict[tuple[Workload, str], float] = {}
 
     def recent(times: dict[tuple[Workload, str], float], of: Workload) -> dict[str, float]:
         return {name: t for (each, name), t in times.items() if each == of and now - t < SECONDS}
@@ -49,12 +49,12 @@ def test_a_workload_has_one_create_pending_and_one_for_each_recent_landing(histo
     for step, workload, name, pause in history:
         now += pause
         if step == "land":
-            slow_start.landed(workload, name, now)
+            slow_start.record_stored(workload, name, now)
             admitted.pop((workload, name), None)
-            landed[workload, name] = now
+            stored[workload, name] = now
             continue
         pending = recent(admitted, workload)
-        has_room = name in pending or len(pending) < 1 + len(recent(landed, workload))
+        has_room = name in pending or len(pending) < 1 + len(recent(stored, workload))
 
         in_the_way = slow_start.begin(workload, name, now)
 

@@ -136,8 +136,8 @@ class ChargedChange(ObjectChange):
         objections = self._kind.objections(self._attributes, obj, cost, accounts)
         refuse = None
         refused: list[Shortage] = []
-        needs_room = not cost.exempt and max(asked.values(), default=0) > 0
-        if why := self._blocked(balances, needs_room=needs_room):
+        needs_quota = not cost.exempt and max(asked.values(), default=0) > 0
+        if why := self._blocked(balances, needs_quota=needs_quota):
             refuse = partial(self._attributes.forbidden, why)
         elif not cost.exempt:
             refused = [each for account in accounts for each in account.refuse(asked, prolonged)]
@@ -178,13 +178,13 @@ class ChargedChange(ObjectChange):
                     1,
                 )
 
-    def _blocked(self, balances: Balances, *, needs_room: bool) -> str:
+    def _blocked(self, balances: Balances, *, needs_quota: bool) -> str:
         """Returns why a binding or the namespace refuses the write regardless of limits; otherwise ""."""
         for key in self._bindings:
             binding = balances.binding(key)
             why = balances.targets(key).fault
-            if needs_room and binding and binding.terminating:
+            if needs_quota and binding and binding.terminating:
                 why = "is being deleted, so usage cannot increase"
             if why:
                 return f"its secret binding {split_object_key(key)[2]} {why}"
-        return self.path.excess(balances) if needs_room else ""
+        return self.path.excess(balances) if needs_quota else ""

@@ -39,7 +39,7 @@ _FIELD: Final = re.compile(r"([^/]+)/([^\[]+)\[(.+)\]")
 
 
 @valueclass
-class Recourse:
+class NextSteps:
     """How to get more of a quota: whether a QuotaRequest can raise it, and its `spec.contact`, which is free text."""
 
     requestable: bool = False
@@ -51,7 +51,7 @@ class Recourse:
         return f"{',requestable=true' if self.requestable else ''}{contact}"
 
 
-NO_RECOURSE: Final = Recourse()
+NO_NEXT_STEPS: Final = NextSteps()
 
 
 @valueclass
@@ -87,7 +87,7 @@ class ExceededLimit(_QuotaMetric):
     requested: int
     used: int
     limited: int
-    recourse: Recourse = NO_RECOURSE
+    next_steps: NextSteps = NO_NEXT_STEPS
     currency: str = ""
 
     @property
@@ -98,7 +98,7 @@ class ExceededLimit(_QuotaMetric):
         pairs = self._pairs(
             self.currency, requested=self.requested, used=self.used, limited=self.limited
         )
-        return Cause(self.reason, self.field, pairs + self.recourse.pairs())
+        return Cause(self.reason, self.field, pairs + self.next_steps.pairs())
 
     def row(self) -> tuple[str, ...]:
         """Returns the limit as `exceeded_message` takes it."""
@@ -117,14 +117,14 @@ class ExhaustedBudget(_QuotaMetric):
     spent: int
     budget: int
     renews_at: datetime | None
-    recourse: Recourse = NO_RECOURSE
+    next_steps: NextSteps = NO_NEXT_STEPS
     currency: str = ""
 
     def cause(self) -> Cause:
         pairs = self._pairs(self.currency, spent=self.spent, budget=self.budget)
         if self.renews_at is not None:
             pairs += f",renewsAt={format_rfc3339(self.renews_at)}"
-        return Cause(self.reason, self.field, pairs + self.recourse.pairs())
+        return Cause(self.reason, self.field, pairs + self.next_steps.pairs())
 
     def __str__(self) -> str:
         renewal = "it never renews"
@@ -187,12 +187,12 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
     quota = (field[1], field[2])
     name = field[3]
     pairs = dict(each.partition("=")[::2] for each in text_at(cause, "message").split(","))
-    recourse = Recourse(pairs.get("requestable") == "true", unquote(pairs.get("contact", "")))
+    next_steps = NextSteps(pairs.get("requestable") == "true", unquote(pairs.get("contact", "")))
     currency = pairs.get("currency", "")
     if reason == QUOTA_EXCEEDED:
         requested, used, limited = (nanos_of(pairs[k]) for k in ("requested", "used", "limited"))
         form = format_of_limit(name, pairs["limited"])
-        yield ExceededLimit(quota, name, form, requested, used, limited, recourse, currency)
+        yield ExceededLimit(quota, name, form, requested, used, limited, next_steps, currency)
         return
     form = format_of_limit(name, pairs["budget"])
     budget = nanos_of(pairs["budget"])
@@ -201,7 +201,7 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
     elif reason == BUDGET_SPENT:
         spent = nanos_of(pairs["spent"])
         renews_at = parse_rfc3339(pairs["renewsAt"]) if "renewsAt" in pairs else None
-        yield ExhaustedBudget(quota, name, form, spent, budget, renews_at, recourse, currency)
+        yield ExhaustedBudget(quota, name, form, spent, budget, renews_at, next_steps, currency)
 
 
 def refusal_message(
@@ -231,10 +231,10 @@ def refusal_message(
 
 def _next_step(shortage: ExceededLimit | ExhaustedBudget) -> str:
     """Returns how to get more of a shortage's quota."""
-    recourse = shortage.recourse
-    ways = ["use `kubectl quota request`"] if recourse.requestable else []
-    if recourse.contact:
-        ways.append(f"contact {go_quote(recourse.contact)}")
+    next_steps = shortage.next_steps
+    ways = ["use `kubectl quota request`"] if next_steps.requestable else []
+    if next_steps.contact:
+        ways.append(f"contact {go_quote(next_steps.contact)}")
     return " or ".join(ways) or f"ask the owner of {shortage.quota[1]}"
 
 

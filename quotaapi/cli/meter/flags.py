@@ -17,7 +17,7 @@ from quotaapi.cli.parser import (
     interval,
     unreadable_files,
 )
-from quotaapi.meter.settings import HOLD_SECONDS
+from quotaapi.meter.settings import RESERVATION_SECONDS
 
 _ABOUT = (
     "Count a cluster's pods and other objects against quotas. Meter objects in the quota server "
@@ -140,9 +140,9 @@ def _add_webhook(parser: CommandParser) -> None:
         "namespace of its pod, or kube-system if it runs outside the cluster)",
     )  # fmt: skip
     add(
-        "--hold", type=interval, default=HOLD_SECONDS, metavar="DURATION",
+        "--hold", type=interval, default=RESERVATION_SECONDS, metavar="DURATION",
         help="how long to reserve quota for an admitted object that has not appeared in the "
-        f"cluster yet (default {HOLD_SECONDS:g}s). With a shorter time, a slow API request can "
+        f"cluster yet (default {RESERVATION_SECONDS:g}s). With a shorter time, a slow API request can "
         "exceed a quota",
     )  # fmt: skip
     add(

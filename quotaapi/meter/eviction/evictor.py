@@ -178,7 +178,7 @@ class Evictor:
         now = self._wall_time()
         jobs: list[Job] = []
         for key, claim in pods.claims.values.items():
-            if not (claim.eviction or key in by_pod) or not claim.holding.running:
+            if not (claim.eviction or key in by_pod) or not claim.state.running:
                 continue
             if (pod := pods.objects.values.get(key)) is None:
                 continue

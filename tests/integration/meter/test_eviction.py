@@ -112,7 +112,7 @@ class Scene:
 
         def is_met() -> object:
             claim = claims.values.get(key)
-            return claim and condition({"running": claim.holding.running, "shown": claim.eviction})
+            return claim and condition({"running": claim.state.running, "shown": claim.eviction})
 
         await until(is_met)
 

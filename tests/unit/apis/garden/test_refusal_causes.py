@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from apis.garden.v1beta1.refusal_causes import (
     ExceededLimit,
     ExhaustedBudget,
-    Recourse,
+    NextSteps,
     Shortage,
     objections_of,
     refusal_message,
@@ -26,9 +26,9 @@ _metric = (
     st.sampled_from(["cpus", "memory", "cost", "requests.nvidia.com/gpu", "example.com/cache"]),
     st.sampled_from(["BinarySI", "DecimalSI"]),
 )
-_recourses = st.builds(Recourse, st.booleans(), st.text())
-_shortages = st.builds(ExceededLimit, *_metric, _nanos, _nanos, _nanos, _recourses) | st.builds(
-    ExhaustedBudget, *_metric, _nanos, _nanos, st.sampled_from([None, JUNE]), _recourses
+_next_steps = st.builds(NextSteps, st.booleans(), st.text())
+_shortages = st.builds(ExceededLimit, *_metric, _nanos, _nanos, _nanos, _next_steps) | st.builds(
+    ExhaustedBudget, *_metric, _nanos, _nanos, st.sampled_from([None, JUNE]), _next_steps
 )
 
 
@@ -53,12 +53,12 @@ def test_a_client_builds_the_sentence_from_the_causes() -> None:
 
 
 def test_a_refusal_quotes_the_contact_and_gives_its_advice_once() -> None:
-    recourse, gib = Recourse(requestable=True, contact="Ada\n\x1b[2J"), 2**30 * NANOS
+    next_steps, gib = NextSteps(requestable=True, contact="Ada\n\x1b[2J"), 2**30 * NANOS
     shortages = [
         ExceededLimit(
-            ("a", "b"), "requests.memory", "BinarySI", 3 * gib + NANOS, 6 * gib, 8 * gib, recourse
+            ("a", "b"), "requests.memory", "BinarySI", 3 * gib + NANOS, 6 * gib, 8 * gib, next_steps
         ),
-        ExceededLimit(("a", "b"), "pods", "DecimalSI", NANOS, 4 * NANOS, 2 * NANOS, recourse),
+        ExceededLimit(("a", "b"), "pods", "DecimalSI", NANOS, 4 * NANOS, 2 * NANOS, next_steps),
     ]
 
     message = refusal_message(shortages, with_advice=True)

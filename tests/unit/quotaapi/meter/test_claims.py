@@ -36,6 +36,6 @@ def test_a_name_depends_on_all_of_the_objects_identity_but_not_on_the_api_versio
 def test_an_annotation_that_cannot_be_read_holds_the_whole_charge(text: str) -> None:
     metadata = {"resourceVersion": "1", "annotations": {PENDING_WRITES: text}}
 
-    holding = parse_claim({"metadata": metadata, "spec": {"metrics": {"pods": "1"}}}).holding
+    state = parse_claim({"metadata": metadata, "spec": {"metrics": {"pods": "1"}}}).state
 
-    assert [(each.base, each.amounts) for each in holding.writes] == [(None, holding.charged)]
+    assert [(each.base, each.amounts) for each in state.writes] == [(None, state.charged)]
