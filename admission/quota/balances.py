@@ -21,7 +21,7 @@ from admission.quota.quota_ledgers import QuotaLedger, UsageLedger
 from admission.quota.refusal import exceeded, spent_budgets, too_fast
 from admission.quota.selection import SelectingQuota, Selection
 from admission.quota.spending import Spending, millis_of
-from admission.quota.spending_ledgers import ProjectLedger, SpendingLedger
+from admission.quota.spending_ledgers import NamespaceSpendingLedger, SpendingLedger
 from admission.quota.usage import QuotaLimit, Usage, add
 from admission.quota.view_cache import ViewCache
 from admission.quota.views import BindingView, QuotaBudget, QuotaLifetime, QuotaView
@@ -251,9 +251,11 @@ class Balances:
         spare = self._spare_spending(key)
         return self._ledger(UsageLedger, key, spare, quota, self.dependencies, self.now_millis)
 
-    def stray_usage(self, key: str) -> ProjectLedger:
+    def stray_usage(self, key: str) -> NamespaceSpendingLedger:
         """Returns the ledger of a QuotaUsage whose quota is gone. Writing it removes the QuotaUsage and keeps its books."""
-        return self._ledger(ProjectLedger, key, self._spare_spending(key), None, self.now_millis)
+        return self._ledger(
+            NamespaceSpendingLedger, key, self._spare_spending(key), None, self.now_millis
+        )
 
     def _spare_spending(self, usage_key: str) -> Record | None:
         """Returns the idle or retired record with the spending of a removed QuotaUsage.

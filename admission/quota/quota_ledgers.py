@@ -9,7 +9,7 @@ from admission.quota.grants import granted_budget, granted_hard, granted_limits
 from admission.quota.near_limit import NearMetric, near, set_near_limit
 from admission.quota.spending import Spending
 from admission.quota.spending_ledgers import (
-    ProjectLedger,
+    NamespaceSpendingLedger,
     SpendingLedger,
     total_header,
     total_spending,
@@ -98,7 +98,7 @@ def _show_limits(
     set_near_limit(status, stored, reached, percent, clock)
 
 
-class UsageLedger(ProjectLedger):
+class UsageLedger(NamespaceSpendingLedger):
     """The total of one namespace on a quota, stored as a QuotaUsage.
 
     It is deleted when nothing is used and nothing granted. What an earlier quota of the same name has

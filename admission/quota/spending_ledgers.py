@@ -79,7 +79,7 @@ class SpendingLedger(Ledger):
         self.touched = True
 
 
-class ProjectLedger(SpendingLedger):
+class NamespaceSpendingLedger(SpendingLedger):
     """The ledger of one namespace on a quota. While it has no QuotaUsage, its sums are in the idle or retired record `spare`.
 
     `quota` is None if the quota is gone. This class only removes the QuotaUsage; `UsageLedger` also writes it.

@@ -12,7 +12,7 @@ from apis.garden.v1beta1.shoot import CREATION_TIME
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console.allowances import bindings_of
+from quotaapi.console.headroom import bindings_of
 
 
 @dataclass(frozen=True, slots=True)

@@ -74,7 +74,7 @@ def of_quota(
     return Fullness(full_name(quota), with_currency(quota, currency), limits, budgets, measured)
 
 
-def of_project(applied: Object, now: datetime) -> Fullness:
+def of_namespace(applied: Object, now: datetime) -> Fullness:
     """Returns a project's part of a shared quota, or its usage of its own share."""
     if is_shared(applied):
         status = {"hard": applied["status"]["hard"], "used": applied["status"]["usedHere"]}

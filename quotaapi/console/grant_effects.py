@@ -22,13 +22,13 @@ from apis.garden.v1beta1.quotarequest import is_granted
 from apis.meta.types.quantity import NANOS, Quantity, nanos_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.allowances import bindings_of
+from quotaapi.console.headroom import bindings_of
 from quotaapi.console.limits import AppliedLimit, applied_limits
 from quotaapi.console.names import metric_word, quota_name_of
 
 
 @dataclass(frozen=True, slots=True)
-class Room:
+class OtherLimit:
     """A sentence about another quota that limits the same thing."""
 
     text: str
@@ -42,12 +42,12 @@ class Increase:
     subject: str
     text: str
     used: str
-    rooms: Sequence[Room]
+    other_limits: Sequence[OtherLimit]
 
     @property
     def usable(self) -> bool:
         """Reports whether the project could use all of its new limit today."""
-        return all(room.enough for room in self.rooms)
+        return all(other.enough for other in self.other_limits)
 
 
 def increases(request: Object, terms: Object, applied: Sequence[Object]) -> list[Increase]:
@@ -76,9 +76,11 @@ def increases(request: Object, terms: Object, applied: Sequence[Object]) -> list
     now = quota["status"].get("clusterLifetimeDays")
     if days and now:
         before = now - earlier.get("additionalLifetimeDays", 0)
-        rooms = list(_shorter_lifetimes(others, before + days))
+        other_limits = list(_shorter_lifetimes(others, before + days))
         found.append(
-            Increase("days of lifetime", f"{days} more: {before} to {before + days}", "", rooms)
+            Increase(
+                "days of lifetime", f"{days} more: {before} to {before + days}", "", other_limits
+            )
         )
     return found
 
@@ -149,27 +151,29 @@ def _increase(
 ) -> Increase:
     after = Quantity(before + more, own.limit.format if before else format_of(own.metric))
     new, old, added, used = in_one_unit(own.name, after, before, more, own.used_nanos)
-    growth = max(0, after.nanos - own.used_nanos)
+    added_nanos = max(0, after.nanos - own.used_nanos)
     unit = "" if own.metric == COST else " in hours"
     subject = metric_word(own.name) + (f" budget{unit}" if is_budget else "")
     text = f"{added} more: {old} to {new}{' in total, for all namespaces' if own.shared else ''}"
-    return Increase(subject, text, used, [_room(it, growth) for it in others])
+    return Increase(subject, text, used, [_other_limit(it, added_nanos) for it in others])
 
 
-def _room(other: AppliedLimit, growth: int) -> Room:
-    hard, _, left, wanted = other.texts(growth)
+def _other_limit(other: AppliedLimit, added_nanos: int) -> OtherLimit:
+    hard, _, left, wanted = other.texts(added_nanos)
     name = f"{'the shared total' if other.shared else 'the quota'} {other.quota_name}"
-    if growth <= other.left_nanos:
-        return Room(f"At present, {name} has {left} of {hard} left.", enough=True)
+    if added_nanos <= other.left_nanos:
+        return OtherLimit(f"At present, {name} has {left} of {hard} left.", enough=True)
     text = f"Not enough quota: the namespace could use {wanted} more, but {name} has {left} of {hard} left."
-    return Room(text, enough=False)
+    return OtherLimit(text, enough=False)
 
 
-def _shorter_lifetimes(others: Sequence[Object], days: int) -> Iterator[Room]:
+def _shorter_lifetimes(others: Sequence[Object], days: int) -> Iterator[OtherLimit]:
     for quota in others:
         if (most := quota["status"].get("clusterLifetimeDays", days)) < days:
             name = quota_name_of(quota)
-            yield Room(f"The quota {name} still deletes clusters after {most} days.", enough=False)
+            yield OtherLimit(
+                f"The quota {name} still deletes clusters after {most} days.", enough=False
+            )
 
 
 def _nanos(terms: Object, path: Sequence[str]) -> dict[str, int]:

@@ -48,7 +48,7 @@ class Asker(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class ProjectQuotas:
+class NamespaceQuotas:
     """AppliedQuotas of one namespace. Unless they are `complete`, other sponsors' quotas may apply too."""
 
     applied: Sequence[Object]
@@ -109,7 +109,7 @@ def _applied_quotas(usage_reports: Iterable[Object]) -> list[Object]:
     return [applied for report in usage_reports for applied in report[APPLIED_QUOTAS]]
 
 
-async def _member_paths(asker: Asker, project: str) -> dict[QuotaKey, str] | None:
+async def _paths_by_quota(asker: Asker, project: str) -> dict[QuotaKey, str] | None:
     """Returns the path of the report on a project for each of its quotas, or None if those may not be listed."""
     applied = await if_allowed(asker.items("appliedquotas", project)) if project else None
     if applied is None:
@@ -122,7 +122,7 @@ async def report_paths(asker: Asker, project: str = "") -> tuple[str, ...]:
 
     Without a project, that is the person's own, and their own quotas are added.
     """
-    paths = await _member_paths(asker, project or asker.home)
+    paths = await _paths_by_quota(asker, project or asker.home)
     if paths is None or not project:
         own = {
             namespace_and_name(it): usage_path(*namespace_and_name(it))
@@ -144,31 +144,31 @@ async def currency(asker: Asker, project: str = "", quotas: Sequence[Object] | N
     return currency_of(*found.items)
 
 
-async def quotas_of_project(asker: Asker, project: str) -> ProjectQuotas:
+async def quotas_of_namespace(asker: Asker, project: str) -> NamespaceQuotas:
     """Returns a project's AppliedQuotas. Raises Forbidden if the person may see none."""
     try:
-        return ProjectQuotas(await asker.items("appliedquotas", project), complete=True)
+        return NamespaceQuotas(await asker.items("appliedquotas", project), complete=True)
     except Forbidden:
         own = map(namespace_and_name, await own_quotas(asker))
         found = await reports(asker, own, include=APPLIED_QUOTAS, project=project)
         if not any(report[APPLIED_QUOTAS] for report in found):
             raise
-    return ProjectQuotas(_applied_quotas(found), complete=False)
+    return NamespaceQuotas(_applied_quotas(found), complete=False)
 
 
-async def quotas_for_decision(asker: Asker, request: Object) -> ProjectQuotas:
+async def quotas_for_decision(asker: Asker, request: Object) -> NamespaceQuotas:
     """Returns the AppliedQuotas of a request's project, or at least those that share a binding with its quota."""
     project = own_namespace(request)
     asked = quota_of(request)
     if (listed := await if_allowed(asker.items("appliedquotas", project))) is not None:
-        return ProjectQuotas(listed, complete=True)
+        return NamespaceQuotas(listed, complete=True)
     named = await reports(asker, [asked], include="bindings", project=project)
     others = {key for report in named for it in report["bindings"] for key in quotas_of(it)}
     found = await reports(asker, sorted({asked, *others}), include=APPLIED_QUOTAS, project=project)
-    return ProjectQuotas(_applied_quotas(found), complete=False)
+    return NamespaceQuotas(_applied_quotas(found), complete=False)
 
 
-async def projects_of(asker: Asker, quotas: Sequence[Object]) -> dict[QuotaKey, list[Object]]:
+async def namespaces_of(asker: Asker, quotas: Sequence[Object]) -> dict[QuotaKey, list[Object]]:
     """Returns the AppliedQuotas of each Quota in all projects. A Quota whose usage may not be read is left out."""
     found: dict[QuotaKey, list[Object]] = {namespace_and_name(quota): [] for quota in quotas}
     read = ListRead(

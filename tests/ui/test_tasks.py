@@ -156,12 +156,12 @@ def test_a_deleted_quota_and_a_deleted_binding_say_why_they_stay(site, home, pro
     site.api("DELETE", f"namespaces/{project}/crosssecretbindings/binding")
 
     quota = fetch("GET", f"{site.url}/quotas/{home}/share", SPONSOR).text
-    of_project = fetch("GET", f"{site.url}/namespaces/{project}", SPONSOR).text
+    of_namespace = fetch("GET", f"{site.url}/namespaces/{project}", SPONSOR).text
 
     assert "This quota is being deleted" in quota
     assert "Access ended" in quota
     assert "Bind to a namespace" not in quota
-    assert "that use the binding binding" in of_project
+    assert "that use the binding binding" in of_namespace
 
 
 def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:

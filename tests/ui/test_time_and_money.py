@@ -14,7 +14,7 @@ from uuid import uuid4
 import pytest
 
 from quotaapi.console.page.models.history import RANGES
-from quotaapi.console.page.readers.charts import MAX_PROJECT_DAYS
+from quotaapi.console.page.readers.charts import MAX_NAMESPACE_DAYS
 from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
 from tests.harness.api import Object
 from tests.harness.set_clock import SetClock
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.integration
 
 MEMBER = "view@blue"
 TOTAL, SHARE = "/quotas/garden-trial/total", "/quotas/garden-trial/share"
-CROWD = MAX_PROJECT_DAYS // RANGES["year"] + 1
+CROWD = MAX_NAMESPACE_DAYS // RANGES["year"] + 1
 LONG_METRIC = f"{'w' * 60}.example.com/{'W' * 60}"
 BILL_OF_TOTAL = "/bill?quota=garden-trial/total"
 

@@ -43,7 +43,7 @@ LIVE_VIEWS: Final[dict[str, ViewFunction]] = {
     f"/quotas/{_OBJECT}": usage.quota_detail,
     "/meters": meters.index,
     f"/meters/{_NAME}": meters.detail,
-    f"/namespaces/{_NAMESPACE}": usage.project_detail,
+    f"/namespaces/{_NAMESPACE}": usage.namespace_detail,
     "/usage": in_use.breakdown,
     "/bill": bill.breakdown,
     f"/clusters/{_OBJECT}": clusters.detail,

@@ -31,7 +31,7 @@ async def confirm(
     fields = [*request_row(request, currency).items(), ("To grant", terms_words(terms, currency))]
     for effect in increases(request, terms, quotas.applied):
         fields.append(("Effect", f"{effect.subject}: {effect.text}"))
-        fields += [("" if room.enough else "Warning", room.text) for room in effect.rooms]
+        fields += [("" if other.enough else "Warning", other.text) for other in effect.other_limits]
     fields += [("Warning", warning) for warning in warnings]
     View(Console(stderr=True)).fields([*fields, ("Note", quotas.caveat)])
     if ask and not _agrees():

@@ -108,7 +108,7 @@ def warn_of_unenforced(quotas: Iterable[Object]) -> None:
 
 async def read_summaries(session: Session, quotas: Sequence[Object]) -> list[QuotaSummary]:
     """Reads the usage and the requests of some Quotas, and warns if the user may not. Raises KubeError."""
-    applied = await reader.projects_of(session, quotas)
+    applied = await reader.namespaces_of(session, quotas)
     requests = await reader.requests_for(session, quotas) or ()
     warn_of_unread(quotas, applied)
     currency = currency_of(*(found[0] for found in applied.values() if found))

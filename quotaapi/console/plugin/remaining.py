@@ -9,8 +9,8 @@ from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quota import Scope
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
-from quotaapi.console.allowances import Allowance, allowances, grants_of
 from quotaapi.console.display import missing_quotas, terms_words
+from quotaapi.console.headroom import Headroom, grants_of, headroom_by_binding
 from quotaapi.console.limits import AppliedLimit, applied_budgets, applied_limits
 from quotaapi.console.names import full_name, quota_name_of
 from quotaapi.console.plugin import gauges
@@ -51,7 +51,7 @@ def print_remaining(
     requests: Sequence[Object] = (),
 ) -> None:
     """Prints the remaining quota of one namespace, given its AppliedQuotas, bindings and QuotaRequests."""
-    answers = allowances(applied, bindings)
+    answers = headroom_by_binding(applied, bindings)
     if view.wide:
         answers = [replace(answer, limits=applied_limits(answer.quotas)) for answer in answers]
     if not view.is_terminal:
@@ -77,7 +77,7 @@ def print_remaining(
         view.line(sentence, hanging=2)
 
 
-def _hidden_quotas(answers: Sequence[Allowance], applied: Sequence[Object]) -> list[str]:
+def _hidden_quotas(answers: Sequence[Headroom], applied: Sequence[Object]) -> list[str]:
     """Returns a sentence about the quotas whose limits are not shown, if there are any."""
     shown = {limit.quota_name for answer in answers for limit in answer.limits}
     names = ", ".join(sorted({limit.quota_name for limit in applied_limits(applied)} - shown))
@@ -86,14 +86,14 @@ def _hidden_quotas(answers: Sequence[Allowance], applied: Sequence[Object]) -> l
 
 def print_each_limit(view: View, limits: Sequence[AppliedLimit], quotas: Sequence[Object]) -> None:
     """Prints the given limits of some AppliedQuotas and all their budgets, even if another quota is stricter."""
-    everything = Allowance((), quotas, limits)
+    everything = Headroom((), quotas, limits)
     if view.is_terminal:
         _print_quotas(view, everything, set())
     else:
         _print_rows(view, [everything], quotas)
 
 
-def _print_rows(view: View, answers: Sequence[Allowance], applied: Sequence[Object]) -> None:
+def _print_rows(view: View, answers: Sequence[Headroom], applied: Sequence[Object]) -> None:
     limits = [
         {
             **gauges.limit_row(limit),
@@ -107,11 +107,11 @@ def _print_rows(view: View, answers: Sequence[Allowance], applied: Sequence[Obje
     gauges.print_rows(view, [limits, budgets])
 
 
-def _binding_words(answer: Allowance) -> str:
+def _binding_words(answer: Headroom) -> str:
     return f"binding{'s' if len(answer.bindings) > 1 else ''} {', '.join(answer.bindings)}"
 
 
-def _heading(answer: Allowance) -> str:
+def _heading(answer: Headroom) -> str:
     if not answer.bindings:
         return "In the whole namespace:"
     names = _binding_words(answer)
@@ -120,7 +120,7 @@ def _heading(answer: Allowance) -> str:
     return f"With the {names}:" if answer.quotas else f"No quota limits the {names}."
 
 
-def _print_quotas(view: View, answer: Allowance, budgeted: set[tuple[str, str]]) -> None:
+def _print_quotas(view: View, answer: Headroom, budgeted: set[tuple[str, str]]) -> None:
     """Prints the limits under their quotas. `budgeted` collects the quotas whose budgets have been printed."""
     everything = [_gauge(answer, limit) for limit in answer.limits]
     for quota in answer.quotas:
@@ -135,20 +135,20 @@ def _print_quotas(view: View, answer: Allowance, budgeted: set[tuple[str, str]])
             gauges.print_gauges(view, list(map(gauges.budget_gauge, budgets)))
 
 
-def _gauge(answer: Allowance, limit: AppliedLimit) -> Gauge:
+def _gauge(answer: Headroom, limit: AppliedLimit) -> Gauge:
     gauge = gauges.limit_gauge(limit)
     if _is_spent(answer, limit) and gauge.level != "over":
         return Gauge(gauge.name, gauge.percent, "full", gauge.amounts, "budget spent")
     return gauge
 
 
-def _is_spent(answer: Allowance, limit: AppliedLimit) -> bool:
+def _is_spent(answer: Headroom, limit: AppliedLimit) -> bool:
     """Reports whether a spent budget refuses new usage of the metric, even if its limit has headroom."""
     return any(budget.metric == limit.metric for budget in answer.spent)
 
 
 def _sentences(
-    answer: Allowance, requests: Sequence[Object], *, name_bindings: bool = False
+    answer: Headroom, requests: Sequence[Object], *, name_bindings: bool = False
 ) -> list[str]:
     found = []
     which = f" with the {_binding_words(answer)}" if name_bindings else ""

@@ -4,11 +4,11 @@ from collections.abc import Sequence
 
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, measured
-from quotaapi.console.allowances import bindings_of
 from quotaapi.console.bill_values import Amounts, Bill
 from quotaapi.console.bills import scope_of
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject, nanos_by_metric, of_report_item
+from quotaapi.console.headroom import bindings_of
 from quotaapi.console.plugin.ranking import NAME, Consumer, Ranking
 from quotaapi.console.plugin.scope import charged_here
 from quotaapi.console.plugin.session import Session

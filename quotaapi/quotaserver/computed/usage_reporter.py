@@ -66,7 +66,7 @@ MAX_AMOUNTS: Final = 50_000
 
 _AMOUNT_FIELDS: Final = ("charged", "running", "pending")
 
-_PROJECTS_PER_STEP: Final = 25
+_NAMESPACES_PER_STEP: Final = 25
 """How many projects are reported on before other tasks get to run: a few milliseconds of work."""
 
 
@@ -173,7 +173,7 @@ class UsageReporter:
         groups = await usage_objects.groups(grouped, query)
         sources: Mapping[str, Callable[[_Users, UsageQuery, Position], Items]] = {
             GROUPS: lambda _users, _query, after: _listed(groups, after),
-            "projects": self._projects,
+            "projects": self._namespace_items,
             APPLIED_QUOTAS: self._applied_quotas,
             "requests": self._requests,
             "bindings": self._bindings,
@@ -218,24 +218,24 @@ class UsageReporter:
             return {BILL: page.fields}
         return {BILL: page.fields, "continue": f"{BILL}/{page.continue_token}"}
 
-    async def _projects(self, users: _Users, _query: UsageQuery, after: Position) -> Items:
+    async def _namespace_items(self, users: _Users, _query: UsageQuery, after: Position) -> Items:
         names = [name for name in sorted(users.links) if (name,) > after]
         for number, name in enumerate(names, 1):
-            for item in self._project(users, name):
+            for item in self._namespace_item(users, name):
                 yield (name,), item
-            if number % _PROJECTS_PER_STEP == 0:
+            if number % _NAMESPACES_PER_STEP == 0:
                 await asyncio.sleep(0)
 
     async def _applied_quotas(self, users: _Users, query: UsageQuery, after: Position) -> Items:
         quota = users.record.object()
         spec = with_currency({"spec": applied_spec(quota)}, self._dependencies.currency)
         name = usage_name(users.quota.namespace, users.quota.name)
-        async with aclosing(self._projects(users, query, after)) as items:
+        async with aclosing(self._namespace_items(users, query, after)) as items:
             async for position, item in items:
                 metadata = {"namespace": item["name"], "name": name}
                 yield position, {"metadata": metadata, **spec, "status": item["applied"]}
 
-    def _project(self, users: _Users, name: str) -> Iterator[Object]:
+    def _namespace_item(self, users: _Users, name: str) -> Iterator[Object]:
         """Yields the item of a project, unless the quota has just stopped applying to it."""
         suffix = "/" + usage_name(users.quota.namespace, users.quota.name)
         prefixes = resource_prefix(QUOTA_USAGE.plural, name), idle_spending_prefix(name)

@@ -73,7 +73,7 @@ def charged_columns(
     return [
         TableColumn("name", "Name", name),
         TableColumn("type", "Type", lambda row: Cell(row.type), shown=False),
-        TableColumn("project", "Namespace", lambda row: project_cell(row.project), shown=project),
+        TableColumn("project", "Namespace", lambda row: namespace_cell(row.project), shown=project),
         TableColumn("owner", "Owner", lambda row: Cell(row.owner)),
         TableColumn("place", "In", lambda row: Cell(row.place), shown=False),
         *([_BINDING] if not rows or any(row.binding for row in rows) else ()),
@@ -183,7 +183,7 @@ def _amount_text(metric: str, nanos: int) -> str:
     return f"{metric_title(metric)}: {unit.text(nanos)} {unit.name}".strip()
 
 
-def project_cell(name: str) -> Cell:
+def namespace_cell(name: str) -> Cell:
     return Cell(name, link=f"/namespaces/{name}")
 
 

@@ -12,7 +12,7 @@ from apis.garden.v1beta1.metric_names import COST, format_of
 from apis.garden.v1beta1.refusal_causes import TooFastForBudget, refusal_message, shortages_of
 from apis.meta.types.quantity import NANOS, Quantity, coerce, nanos_of
 from apis.meta.values import Object
-from quotaapi.console.allowances import Allowance
+from quotaapi.console.headroom import Headroom
 from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
 
 _MACHINE_FIELDS: Final = {"gpu": "gpu", "cpu": "cpu", "memory": "memory", COST: MACHINE_PRICE}
@@ -82,16 +82,16 @@ def needs_of_review(review: Object, applied: Sequence[Object]) -> list[Need]:
     return found
 
 
-def allowance_of_review(review: Object, applied: Sequence[Object]) -> Allowance:
+def headroom_of_review(review: Object, applied: Sequence[Object]) -> Headroom:
     """Returns those of the AppliedQuotas that the reviewed cluster is charged on."""
     charged = {(each["namespace"], each["name"]) for each in review.get("quotas", ())}
-    return Allowance((), [each for each in applied if quota_of(each) in charged], ())
+    return Headroom((), [each for each in applied if quota_of(each) in charged], ())
 
 
-def refusing_budgets(review: Object, allowance: Allowance) -> list[AppliedBudget]:
+def refusing_budgets(review: Object, headroom: Headroom) -> list[AppliedBudget]:
     """Returns the spent budgets among the causes of a QuotaReview."""
     named = {(it.quota, it.metric) for it in shortages_of(review.get("causes", ()))}
-    return [it for it in allowance.spent if (quota_of(it.quota), it.metric) in named]
+    return [it for it in headroom.spent if (quota_of(it.quota), it.metric) in named]
 
 
 def too_fast(review: Object) -> list[str]:
@@ -100,10 +100,10 @@ def too_fast(review: Object) -> list[str]:
     return [refusal_message([it]) for it in shortages if isinstance(it, TooFastForBudget)]
 
 
-def allowed_types(types: Iterable[Object], allowance: Allowance) -> list[Object]:
+def allowed_types(types: Iterable[Object], headroom: Headroom) -> list[Object]:
     """Returns the machine types that the quotas allow, and that need nothing of a spent budget."""
-    names = allowance.machine_types
-    spent = [each.metric for each in allowance.spent]
+    names = headroom.machine_types
+    spent = [each.metric for each in headroom.spent]
     return [
         each
         for each in types

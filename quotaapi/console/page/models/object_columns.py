@@ -10,7 +10,7 @@ from apis.meta.values import Object
 from quotaapi.console.display import with_end
 from quotaapi.console.grant_effects import more_text
 from quotaapi.console.names import full_name, quota_name_of
-from quotaapi.console.page.models.columns import project_cell
+from quotaapi.console.page.models.columns import namespace_cell
 from quotaapi.console.page.models.tables import Cell, TableColumn
 
 _PHASE_LEVELS: Final = {"Pending": "near", "Granted": "ok", "Denied": "over"}
@@ -79,7 +79,7 @@ def request_columns(currency: str) -> Sequence[TableColumn[Object]]:
 
 
 BINDING_COLUMNS: Final[Sequence[TableColumn[Object]]] = (
-    TableColumn("project", "Namespace", lambda it: project_cell(own_namespace(it))),
+    TableColumn("project", "Namespace", lambda it: namespace_cell(own_namespace(it))),
     TableColumn("name", "Binding", _binding_name),
     TableColumn("account", "Account", lambda it: Cell("/".join(secret_of(it)))),
     _exported("Access ended", "metadata", "deletionTimestamp"),

@@ -44,7 +44,9 @@ async def for_administrator(
 ) -> Attention:
     """Returns what needs attention under the Quotas, which are all that exist if `everything` is set."""
     now = visit.clock()
-    projects = await reader.projects_of(visit, [quota for quota in quotas if not is_shared(quota)])
+    projects = await reader.namespaces_of(
+        visit, [quota for quota in quotas if not is_shared(quota)]
+    )
     ledgers = [as_whole(quota, visit.currency) for quota in quotas if is_shared(quota)]
     ledgers += (applied for of_quota in projects.values() for applied in of_quota)
     requests = await reader.requests_for(visit, quotas) or []
@@ -61,7 +63,7 @@ async def for_administrator(
     return _chosen(visit, items, expiring.cut_off)
 
 
-async def for_member(visit: Visit, applied: Sequence[Object]) -> Attention:
+async def for_user(visit: Visit, applied: Sequence[Object]) -> Attention:
     """Returns what needs attention in the visitor's own namespace, given its AppliedQuotas."""
     now = visit.clock()
     expiring = await _expiring(visit, namespace=visit.home)

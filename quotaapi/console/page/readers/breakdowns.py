@@ -55,7 +55,7 @@ async def read(visit: Visit, filters: Filters, query: BillQuery, *, past: bool) 
     is_unknown = all(bill.quota and not (bill.rows or bill.in_use) for bill in bills)
     if query.namespace and not query.quota and is_unknown:
         # A namespace that the visitor may not see must not look empty.
-        await reader.quotas_of_project(visit, query.namespace)
+        await reader.quotas_of_namespace(visit, query.namespace)
     bill = consumers.chosen(visit, bills)
     quotas = None
     names_descendants = bill.quota and bill.group_by == BY_QUOTA
@@ -69,7 +69,7 @@ async def related_pages(visit: Visit, found: Breakdown) -> dict[str, str]:
     namespace = found.filters.namespace
     quota = found.filters.quota
     if namespace:
-        applied = await if_allowed(reader.quotas_of_project(visit, namespace))
+        applied = await if_allowed(reader.quotas_of_namespace(visit, namespace))
         return {"Namespace details": f"/namespaces/{namespace}"} if applied else {}
     if quota:
         owner, _, name = quota.partition("/")

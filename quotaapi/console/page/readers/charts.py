@@ -22,10 +22,10 @@ from apis.garden.v1beta1.quota import Scope
 from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.allowances import bindings_of
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import PRESENT, BillQuery, later_pages, read_bill, scope_of
 from quotaapi.console.calls import if_readable
+from quotaapi.console.headroom import bindings_of
 from quotaapi.console.limits import as_whole
 from quotaapi.console.names import namespace_and_name, quota_name_of
 from quotaapi.console.page.models.history import (
@@ -40,7 +40,7 @@ from quotaapi.console.page.readers import consumers
 from quotaapi.console.page.visit import Visit, download
 from quotaapi.console.periods import DayRange, period_of, presets
 
-MAX_PROJECT_DAYS: Final = 40_000
+MAX_NAMESPACE_DAYS: Final = 40_000
 """The maximum for a chart's number of namespaces times its number of days. Reading that many takes the server about two seconds."""
 
 Trend = Callable[[str], str]
@@ -91,7 +91,9 @@ async def of_quota(visit: Visit, quota: Object) -> HistoryPanel | None:
     return HistoryPanel(shown, days, metrics, bill, [bill], recent, left_out)
 
 
-async def of_project(visit: Visit, project: str, applied: Sequence[Object]) -> HistoryPanel | None:
+async def of_namespace(
+    visit: Visit, project: str, applied: Sequence[Object]
+) -> HistoryPanel | None:
     """Returns the history of a namespace, or None if the visitor may not read it, or it has neither quota nor history.
 
     A quota's owner without rights in the namespace sees what it has spent under one of their quotas.
@@ -209,7 +211,7 @@ async def _in_range(
         return recent, 0
     count = len(recent.groups)
     days = (chosen.last - chosen.first).days + 1
-    if days <= RANGES["month"] or count * days <= MAX_PROJECT_DAYS:
+    if days <= RANGES["month"] or count * days <= MAX_NAMESPACE_DAYS:
         return await _history(visit, query, chosen), 0
     largest = list(dict.fromkeys((*recent.totals(metric), *recent.groups)))[:MAX_SERIES]
     pages = []

@@ -18,10 +18,10 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi.console import object_reader, reader
-from quotaapi.console.allowances import allowance_of
 from quotaapi.console.calls import ConsoleError, if_allowed, path_of
 from quotaapi.console.charged import NODE, SERVICE, VOLUME, ChargedObject
 from quotaapi.console.extension import Bound, bounds_of, expiration_on
+from quotaapi.console.headroom import headroom_of
 from quotaapi.console.page.models.columns import charged_columns, largest_by
 from quotaapi.console.page.models.form_fields import day_in
 from quotaapi.console.page.models.tables import table
@@ -55,7 +55,7 @@ class Comparison:
 async def detail(visit: Visit) -> Screen:
     project = visit.namespace
     name = visit.name
-    applied = (await reader.quotas_of_project(visit, project)).applied
+    applied = (await reader.quotas_of_namespace(visit, project)).applied
     selections = (
         object_reader.CLUSTERS.having("metadata.name", name),
         *(each.having("shootRef.name", name) for each in object_reader.CLAIMS),
@@ -71,7 +71,7 @@ async def detail(visit: Visit) -> Screen:
     columns = [
         it for it in charged_columns(rows, visit.currency, project=False) if it.key != "expires"
     ]
-    quotas = allowance_of(applied, cluster.binding).quotas
+    quotas = headroom_of(applied, cluster.binding).quotas
     return Screen(
         "cluster",
         cluster=cluster,

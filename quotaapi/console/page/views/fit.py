@@ -15,9 +15,9 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console import reader
-from quotaapi.console.allowances import Allowance, allowance_of, bindings_of
 from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
 from quotaapi.console.faults import objections
+from quotaapi.console.headroom import Headroom, bindings_of, headroom_of
 from quotaapi.console.limits import AppliedBudget, applied_budgets, applied_limits
 from quotaapi.console.page.models import fitting
 from quotaapi.console.page.models.form_fields import Form, amounts, integer, name_suffix
@@ -54,13 +54,13 @@ async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dic
     review = await _review(visit, {"shoot": shoot})
     applied = await if_allowed(visit.items("appliedquotas", visit.namespace)) or []
     needs = fitting.needs_of_review(review, applied)
-    allowance = fitting.allowance_of_review(review, applied)
+    headroom = fitting.headroom_of_review(review, applied)
     other_types = {}
     reason = ""
     if review.get("quotas") and not review["allowed"]:  # so the cluster is valid
         offer = offers.get(f"{text_at(shoot, 'spec', 'cloud', 'profile')}/{provider_of(shoot)}", {})
         other_types = await _other_types(
-            visit, shoot, needs, allowance, offer.get("machineTypes", ())
+            visit, shoot, needs, headroom, offer.get("machineTypes", ())
         )
         reason = _reason(shoot)
     return {
@@ -68,7 +68,7 @@ async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dic
         "objections": [*fitting.too_fast(review), *objections(review)],
         "other_types": other_types,
         "reason": reason,
-        **await _verdict(visit, needs, fitting.refusing_budgets(review, allowance)),
+        **await _verdict(visit, needs, fitting.refusing_budgets(review, headroom)),
     }
 
 
@@ -78,7 +78,7 @@ async def plain_amounts(visit: Visit) -> Screen:
     bindings = await if_allowed(reader.listed_bindings(visit, visit.namespace)) or ()
     names = sorted(set[str]().union(*map(bindings_of, applied)))
     binding = visit.form.setdefault("binding", next(iter(names), ""))
-    allowance = allowance_of(applied, binding, bindings)
+    headroom = headroom_of(applied, binding, bindings)
     review: Object = {}
     needs: list[fitting.Need] = []
     if visit.posted:
@@ -100,11 +100,11 @@ async def plain_amounts(visit: Visit) -> Screen:
             {each.metric for each in (*applied_limits(applied), *applied_budgets(applied))}
         ),
         bindings=names,
-        allowance=allowance,
+        headroom=headroom,
         review=review,
         objections=[*fitting.too_fast(review), *objections(review)],
         has_bindings=bool(bindings),
-        **await _verdict(visit, needs, fitting.refusing_budgets(review, allowance)),
+        **await _verdict(visit, needs, fitting.refusing_budgets(review, headroom)),
     )
 
 
@@ -154,12 +154,12 @@ async def _other_types(
     visit: Visit,
     shoot: Object,
     needs: Sequence[fitting.Need],
-    allowance: Allowance,
+    headroom: Headroom,
     offered: Sequence[Object],
 ) -> dict[str, list[Object]]:
     """Returns, by worker group, machine types with which the cluster would be admitted."""
     types = {each["name"]: each for each in offered}
-    usable = fitting.allowed_types(offered, allowance)
+    usable = fitting.allowed_types(offered, headroom)
     found = {}
     for _, worker in workers_of(shoot)[:_MAX_GROUPS]:
         own = worker.get("machineType", "")

@@ -112,7 +112,7 @@ async def _change(visit: Visit, quota: Object) -> list[str]:
     spec = quota_spec(visit.form, quota["spec"])
     write = confirming.spec_writer(visit, "quotas", quota["spec"], spec)
     trial = await write(query=confirming.DRY_RUN)
-    projects = (await reader.projects_of(visit, [quota])).get(namespace_and_name(quota))
+    projects = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
     usages = projects and in_use(projects)
     effects = [
         *await _selection(visit, quota, trial.body),
@@ -187,7 +187,7 @@ async def _screen(
 async def _spending(visit: Visit) -> Sequence[AppliedBudget]:
     """Returns the stored budgets of the quota in the address, with their spending so far."""
     quota = await visit.named("quotas")
-    usages = (await reader.projects_of(visit, [quota])).get(namespace_and_name(quota))
+    usages = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
     return of_quota(quota, usages, visit.clock(), visit.currency).budgets
 
 

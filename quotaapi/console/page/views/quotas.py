@@ -36,7 +36,9 @@ async def index(visit: Visit) -> Screen:
 
 async def quota_table(visit: Visit, quotas: Sequence[Object]) -> Table[Fullness]:
     """Returns the table of Quotas with their limits and usage."""
-    projects = await reader.projects_of(visit, [quota for quota in quotas if not is_shared(quota)])
+    projects = await reader.namespaces_of(
+        visit, [quota for quota in quotas if not is_shared(quota)]
+    )
     now = visit.clock()
     rows = [
         of_quota(quota, projects.get(namespace_and_name(quota)), now, visit.currency)

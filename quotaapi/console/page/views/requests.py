@@ -118,8 +118,8 @@ async def decide(visit: Visit) -> Screen:
     else:
         visit.form = terms_form(_offered(request))
     quotas = await reader.quotas_for_decision(visit, request)
-    is_sponsor = await visit.may("approve", "quotas", *quota_of(request))
-    may_decide = is_sponsor and await visit.may("update", "quotarequests/approval", *here)
+    is_quota_owner = await visit.may("approve", "quotas", *quota_of(request))
+    may_decide = is_quota_owner and await visit.may("update", "quotarequests/approval", *here)
     warnings = await _warnings_as_requested(visit, request) if may_decide else []
     asked = request["spec"]
     half = halved(request["spec"])
@@ -136,11 +136,11 @@ async def decide(visit: Visit) -> Screen:
         half_increases=increases(request, half, quotas.applied),
         effects=effects,
         confirmation=fingerprint(decision),
-        is_sponsor=is_sponsor,
+        is_quota_owner=is_quota_owner,
         may_decide=may_decide,
         warnings=warnings,
         warnings_shown=fingerprint(warnings),
-        may_withdraw=(is_sponsor or not is_relied_on)
+        may_withdraw=(is_quota_owner or not is_relied_on)
         and await visit.may("delete", "quotarequests", *here),
     )
 

@@ -14,7 +14,7 @@ from quotaapi.console.calls import if_allowed
 from quotaapi.console.charged import CLUSTER
 from quotaapi.console.page.models.columns import (
     charged_columns,
-    project_cell,
+    namespace_cell,
 )
 from quotaapi.console.page.models.object_columns import request_columns
 from quotaapi.console.page.models.tables import Cell, Table, TableColumn, matching_rows, table
@@ -88,7 +88,7 @@ def _found(
     return table(key, columns, matching_rows(columns, rows, words), visit.query, order="name")
 
 
-_NAMESPACE_COLUMNS = (TableColumn[str]("name", "Namespace", project_cell),)
+_NAMESPACE_COLUMNS = (TableColumn[str]("name", "Namespace", namespace_cell),)
 _QUOTA_COLUMNS = (
     TableColumn[Cell]("name", "Quota", lambda it: Cell(it.text, link=it.link)),
     TableColumn[Cell]("contact", "Contact", lambda it: Cell(it.note)),

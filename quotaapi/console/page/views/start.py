@@ -36,7 +36,7 @@ async def start(visit: Visit) -> Screen:
     if not visit.everywhere and not may_create:
         applied = await if_allowed(visit.items("appliedquotas", namespace))
         if applied or (applied is not None and not quotas):
-            return await _for_member(visit, applied)
+            return await _for_user(visit, applied)
     return await _overview(visit, namespace, quotas, may_create=may_create)
 
 
@@ -73,11 +73,11 @@ async def _may_price(visit: Visit) -> bool:
     return any(meter["metadata"]["name"] == PODS for meter in meters)
 
 
-async def _for_member(visit: Visit, applied: Sequence[Object]) -> Screen:
-    found = await attention.for_member(visit, applied)
-    project = await usage.project_detail(visit, visit.home)
+async def _for_user(visit: Visit, applied: Sequence[Object]) -> Screen:
+    found = await attention.for_user(visit, applied)
+    project = await usage.namespace_detail(visit, visit.home)
     summary = await consumers.summary(visit, await consumers.this_month(visit, visit.home))
-    return Screen("project_start", attention=found, summary=summary, **project.variables)
+    return Screen("namespace_start", attention=found, summary=summary, **project.variables)
 
 
 async def choose(visit: Visit) -> Screen:

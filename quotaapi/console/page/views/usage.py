@@ -10,12 +10,12 @@ from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import object_reader, reader
-from quotaapi.console.allowances import allowances, grants_of, quota_to_request
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.charged import ChargedObject
 from quotaapi.console.display import missing_quotas
 from quotaapi.console.division import read_trees
-from quotaapi.console.fullness import Fullness, in_use, of_project, of_quota
+from quotaapi.console.fullness import Fullness, in_use, of_namespace, of_quota
+from quotaapi.console.headroom import grants_of, headroom_by_binding, quota_to_request
 from quotaapi.console.limits import applied_budgets, first_to_run_out, is_shared
 from quotaapi.console.names import namespace_and_name
 from quotaapi.console.object_reader import ChargedObjects
@@ -41,7 +41,7 @@ from quotaapi.console.refusals import RefusalQuery
 async def quota_detail(visit: Visit) -> Screen:
     quota = await visit.named("quotas")
     now = visit.clock()
-    usages = (await reader.projects_of(visit, [quota])).get(namespace_and_name(quota))
+    usages = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
     selects = selector_of(quota) is not None
     bindings = None if selects else await reader.bindings_for(visit, quota)
     requests = await reader.requests_for(visit, [quota])
@@ -87,15 +87,15 @@ def _namespaces(
     visit: Visit, quota: Fullness, applied: Sequence[Object], present: Bill | None
 ) -> Table[Fullness]:
     """Returns the table of the namespaces that use a quota, with the highest usage first."""
-    rows = [of_project(usage, visit.clock()) for usage in in_use(applied)]
+    rows = [of_namespace(usage, visit.clock()) for usage in in_use(applied)]
     by_name = {row.name: row for row in present.in_use} if present else {}
     columns = namespace_columns(quota, by_name, shared=is_shared(quota.source))
     return table("namespaces", columns, sorted(rows, key=Fullness.urgency), visit.query)
 
 
-async def project_detail(visit: Visit, namespace: str = "") -> Screen:
+async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
     namespace = namespace or visit.namespace
-    seen = await reader.quotas_of_project(visit, namespace)
+    seen = await reader.quotas_of_namespace(visit, namespace)
     applied = seen.applied
     complete = seen.complete
     bindings = await reader.bindings(visit, namespace)
@@ -118,7 +118,7 @@ async def project_detail(visit: Visit, namespace: str = "") -> Screen:
     budgets = first_to_run_out(applied_budgets(applied, visit.clock()))
     present = await present_usage.of_namespace(visit, namespace) if applied else None
     return Screen(
-        "project",
+        "namespace",
         namespace=namespace,
         quotas=applied,
         in_use=present.in_use_total if present else None,
@@ -126,12 +126,12 @@ async def project_detail(visit: Visit, namespace: str = "") -> Screen:
         refusals=await enforcement.refusals(visit, RefusalQuery(namespace=namespace)),
         evictions=await enforcement.evictions(visit, applied, namespace=False),
         observed=await _observed(visit, namespace, applied) if complete and not bindings else None,
-        history=await charts.of_project(visit, namespace, applied),
-        allowances=[
+        history=await charts.of_namespace(visit, namespace, applied),
+        headroom_by_binding=[
             (it, grants_of(it, requests))
-            for it in allowances(applied, bindings if complete else ())
+            for it in headroom_by_binding(applied, bindings if complete else ())
         ],
-        to_request=quota_to_request(allowances(applied, bindings if complete else ())),
+        to_request=quota_to_request(headroom_by_binding(applied, bindings if complete else ())),
         bindings=bindings,
         complete=complete,
         missing=missing_quotas(bindings, applied) if complete else [],
@@ -142,7 +142,7 @@ async def project_detail(visit: Visit, namespace: str = "") -> Screen:
         requests=listings.table_of_requests(visit, requests),
         may_ask=await visit.may("create", "quotarequests", namespace),
         may_review=await visit.may("create", "quotareviews", namespace),
-        may_sponsor=await visit.may("create", "quotas", namespace),
+        may_create_quotas=await visit.may("create", "quotas", namespace),
     )
 
 

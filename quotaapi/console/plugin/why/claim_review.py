@@ -4,7 +4,7 @@ from apis.garden.v1beta1.quotaclaim import binding_of
 from apis.garden.v1beta1.refusal_causes import shortages_of
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console.allowances import allowance_of
+from quotaapi.console.headroom import headroom_of
 from quotaapi.console.plugin.session import Session
 from quotaapi.kube.errors import Refused
 
@@ -32,4 +32,4 @@ async def review_claim(session: Session, claim: Object) -> Object:
 async def quotas_of_claim(session: Session, claim: Object) -> list[Object]:
     """Returns the AppliedQuotas that select the claim's namespace, and those of its binding."""
     _, binding = binding_of(claim) or ("", "")
-    return list(allowance_of(await session.list("appliedquotas"), binding).quotas)
+    return list(headroom_of(await session.list("appliedquotas"), binding).quotas)

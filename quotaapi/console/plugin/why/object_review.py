@@ -134,19 +134,19 @@ class _Review:
         applied: Sequence[Object],
     ) -> None:
         self._verdict.notes += _what_is_checked(workload, templates[""], before.get(""))
-        growth = Counter[str]()
+        new_usage = Counter[str]()
         for key, template in templates.items():
             try:
-                more, is_complete = await self._growth(template, before.get(key))
+                more, is_complete = await self._new_usage(template, before.get(key))
             except ValueError as error:  # The schema of a custom resource may allow any text.
                 raise ConsoleError(f"its template for {template.plural}: {error}") from error
-            growth.update(more)
+            new_usage.update(more)
             if not is_complete:
                 self._verdict.unchecked = priced_by_meters(applied)
-        if increase := +growth:
+        if increase := +new_usage:
             await self._review_sum(increase)
 
-    async def _growth(self, new: Template, old: Template | None) -> tuple[Counter[str], bool]:
+    async def _new_usage(self, new: Template, old: Template | None) -> tuple[Counter[str], bool]:
         """Returns how much more the objects of a template will be charged, and whether that includes every metric."""
         old_count = old.count if old else 0
         is_changed = old is not None and old.obj != new.obj
@@ -158,12 +158,12 @@ class _Review:
         self._show_charge(new.obj, new.count, after.quoted)
         before = await self._old_price(old) if old and is_changed else after
         is_quoted = after.quoted is not None and before.quoted is not None
-        growth = Counter({CLAIM_COUNT: added * NANOS})
+        new_usage = Counter({CLAIM_COUNT: added * NANOS})
         for price, count in ((after, new.count), (before, -old_count)):
             amounts = price.quoted if is_quoted and price.quoted else price.built_in
-            growth.update({metric: nanos * count for metric, nanos in amounts.items()})
+            new_usage.update({metric: nanos * count for metric, nanos in amounts.items()})
         is_single = added == 1 and not is_changed and not after.is_gated
-        return growth, is_quoted or is_single
+        return new_usage, is_quoted or is_single
 
     async def _new_price(self, template: Template, *, only_replaces: bool) -> _Price:
         """Returns the price of one object of a new template. Raises ConsoleError if the object is refused.

@@ -17,7 +17,7 @@ def test_a_grant_is_usable_only_if_the_total_has_room(more, usable) -> None:
     (effect,) = increases(decided(REQUEST), {"metrics": {"gpu": more}}, [SHARE, total])
 
     assert effect.usable is usable
-    assert "the shared total garden-trial/total has 1 of 16 left" in effect.rooms[0].text
+    assert "the shared total garden-trial/total has 1 of 16 left" in effect.other_limits[0].text
 
 
 def test_the_unused_part_of_the_share_needs_room_too() -> None:
@@ -25,7 +25,9 @@ def test_the_unused_part_of_the_share_needs_room_too() -> None:
 
     (effect,) = increases(decided(REQUEST), {"metrics": {"gpu": "1"}}, quotas)
 
-    assert effect.rooms[0].text.startswith("Not enough quota: the namespace could use 5 more, but")
+    assert effect.other_limits[0].text.startswith(
+        "Not enough quota: the namespace could use 5 more, but"
+    )
 
 
 def test_the_total_of_another_account_does_not_count() -> None:
@@ -33,7 +35,7 @@ def test_the_total_of_another_account_does_not_count() -> None:
 
     (effect,) = increases(decided(REQUEST), {"metrics": {"gpus": "8"}}, [SHARE, other])
 
-    assert (effect.text, effect.rooms) == ("8 more: 12 to 20", [])
+    assert (effect.text, effect.other_limits) == ("8 more: 12 to 20", [])
 
 
 def test_a_new_decision_replaces_the_earlier_grant() -> None:

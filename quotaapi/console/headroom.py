@@ -25,7 +25,7 @@ from quotaapi.console.names import quota_name_of
 
 
 @dataclass(frozen=True, slots=True)
-class Allowance:
+class Headroom:
     """The room that a namespace has left through any of `bindings`, or without a binding if there are none.
 
     `quotas` are the AppliedQuotas that count, and `limits` has the tightest limit of each metric. If `closed` is set,
@@ -66,9 +66,9 @@ def bindings_of(quota: Object) -> set[str]:
     return set(quota["status"].get("bindings") or ())
 
 
-def allowance_of(
+def headroom_of(
     applied: Sequence[Object], binding: str = "", bindings: Iterable[Object] = ()
-) -> Allowance:
+) -> Headroom:
     """Returns what is left through the binding of that name, or without a binding if the name is empty.
 
     `applied` and `bindings` are those of one namespace. The latter may be left out if they cannot be read.
@@ -87,19 +87,21 @@ def allowance_of(
         if each["metadata"]["name"] == binding
     )
     limits = [tightest[metric] for metric in sorted(tightest)]
-    return Allowance([binding] if binding else [], quotas, limits, closed)
+    return Headroom([binding] if binding else [], quotas, limits, closed)
 
 
-def allowances(applied: Sequence[Object], bindings: Sequence[Object] = ()) -> list[Allowance]:
+def headroom_by_binding(
+    applied: Sequence[Object], bindings: Sequence[Object] = ()
+) -> list[Headroom]:
     """Returns what is left in one namespace, with as few answers as its quotas permit.
 
     Bindings with the same quotas share an answer. If there are several answers, the metrics that are limited only
     for the whole namespace come last, in one without bindings.
     """
     names = {each["metadata"]["name"] for each in bindings}.union(*map(bindings_of, applied))
-    groups: defaultdict[object, list[Allowance]] = defaultdict(list)
+    groups: defaultdict[object, list[Headroom]] = defaultdict(list)
     for name in sorted(names):
-        one = allowance_of(applied, name, bindings)
+        one = headroom_of(applied, name, bindings)
         groups[one.closed, *map(quota_of, one.quotas)].append(one)
     found = [
         replace(group[0], bindings=[one.bindings[0] for one in group]) for group in groups.values()
@@ -108,31 +110,31 @@ def allowances(applied: Sequence[Object], bindings: Sequence[Object] = ()) -> li
         return found if applied else []
     bound = {each.metric for each in applied_limits(filter(bindings_of, applied))}
     found = [replace(one, limits=[it for it in one.limits if it.metric in bound]) for one in found]
-    rest = allowance_of(applied)
+    rest = headroom_of(applied)
     if any(not one.closed for one in found):
         rest = replace(rest, limits=[it for it in rest.limits if it.metric not in bound])
     return [*found, rest] if rest.limits or not found else found
 
 
-def quota_to_request(found: Iterable[Allowance]) -> str:
+def quota_to_request(found: Iterable[Headroom]) -> str:
     """Returns the quota that a namespace most likely needs more of, as `namespace/name`, or "" if none can be raised.
 
     Of the limits that set the remaining quota, and of the budgets, it takes the one that is closest to its end.
     """
-    usable = [allowance for allowance in found if not allowance.closed]
+    usable = [headroom for headroom in found if not headroom.closed]
     restrictions: list[AppliedLimit | AppliedBudget] = []
-    for allowance in usable:
-        restrictions += (*allowance.limits, *applied_budgets(allowance.quotas))
+    for headroom in usable:
+        restrictions += (*headroom.limits, *applied_budgets(headroom.quotas))
     restrictions.sort(key=lambda restriction: restriction.percent, reverse=True)
     quotas = [restriction.quota for restriction in restrictions]
-    quotas += (quota for allowance in usable for quota in allowance.quotas)
+    quotas += (quota for headroom in usable for quota in headroom.quotas)
     return next((quota_name_of(quota) for quota in quotas if is_requestable(quota)), "")
 
 
-def grants_of(allowance: Allowance, requests: Iterable[Object]) -> list[Object]:
+def grants_of(headroom: Headroom, requests: Iterable[Object]) -> list[Object]:
     """Returns the granted QuotaRequests that raise what the allowance shows, the first to end first."""
-    quotas = set(map(quota_of, allowance.quotas))
-    metrics = {each.metric for each in allowance.limits}
+    quotas = set(map(quota_of, headroom.quotas))
+    metrics = {each.metric for each in headroom.limits}
 
     def counts(request: Object) -> bool:
         raised = dict_at(request, "status", "granted", "metrics")

@@ -1,6 +1,6 @@
 """One answer to "what is left", in one unit."""
 
-from quotaapi.console.allowances import Allowance, allowances, grants_of
+from quotaapi.console.headroom import Headroom, grants_of, headroom_by_binding
 from tests.builders import a_binding, a_request
 from tests.unit.quotaapi.console.applied import applied, decided
 
@@ -9,22 +9,21 @@ TOTAL = applied("total", scope="secret", gpus="7/8", cpu="8/100", days=14)
 TEAM = applied("team", (), scope="shared", gpu="7/10", pods="1/10")
 
 
-def left(allowance: Allowance) -> dict[str, tuple[str, str]]:
+def left(headroom: Headroom) -> dict[str, tuple[str, str]]:
     return {
-        each.metric: (each.left, each.quota["spec"]["quotaRef"]["name"])
-        for each in allowance.limits
+        each.metric: (each.left, each.quota["spec"]["quotaRef"]["name"]) for each in headroom.limits
     }
 
 
 def test_the_quota_with_the_least_room_sets_each_metric_and_the_lifetime() -> None:
-    (only,) = allowances([SHARE, TOTAL, TEAM])
+    (only,) = headroom_by_binding([SHARE, TOTAL, TEAM])
 
     assert left(only) == {"cpu": ("12", "share"), "gpu": ("1", "total"), "pods": ("9", "team")}
     assert only.lifetime == (14, "garden-trial/total")
 
 
 def test_of_two_limits_with_equal_room_the_shared_one_is_named() -> None:
-    (only,) = allowances([applied("share", gpu="0/1"), TOTAL])
+    (only,) = headroom_by_binding([applied("share", gpu="0/1"), TOTAL])
 
     assert left(only)["gpu"] == ("1", "total")
 
@@ -32,7 +31,7 @@ def test_of_two_limits_with_equal_room_the_shared_one_is_named() -> None:
 def test_bindings_with_other_quotas_get_their_own_answer() -> None:
     quotas = [applied("share", ["a", "b"], gpu="3/4"), applied("big", ["c"], gpu="0/50"), TEAM]
 
-    found = allowances(quotas, [a_binding(name="without-quotas")])
+    found = headroom_by_binding(quotas, [a_binding(name="without-quotas")])
 
     assert [(each.bindings, left(each)) for each in found] == [
         (["a", "b"], {"gpu": ("1", "share")}),
@@ -43,7 +42,7 @@ def test_bindings_with_other_quotas_get_their_own_answer() -> None:
 
 
 def test_a_team_without_bindings_has_one_answer() -> None:
-    (only,) = allowances([TEAM, applied("each", (), pods="1/3")])
+    (only,) = headroom_by_binding([TEAM, applied("each", (), pods="1/3")])
 
     assert (only.bindings, left(only)) == ([], {"gpu": ("3", "team"), "pods": ("2", "each")})
 
@@ -51,7 +50,7 @@ def test_a_team_without_bindings_has_one_answer() -> None:
 def test_a_binding_that_admits_nothing_does_not_hide_what_is_left_without_it() -> None:
     waiting = a_binding(name="trial", quotas=["share", "later"])
 
-    closed, rest = allowances([SHARE, TEAM], [waiting])
+    closed, rest = headroom_by_binding([SHARE, TEAM], [waiting])
 
     assert (closed.closed, rest.closed) == (True, False)
     assert left(rest)["gpu"] == ("3", "team")
@@ -66,6 +65,6 @@ def test_only_grants_in_force_are_listed_and_the_first_to_end_comes_first() -> N
         decided(a_request(name="elsewhere", quota="other"), more),
     ]
 
-    found = grants_of(allowances([SHARE])[0], requests)
+    found = grants_of(headroom_by_binding([SHARE])[0], requests)
 
     assert [each["metadata"]["name"] for each in found] == ["soon", "forever"]
