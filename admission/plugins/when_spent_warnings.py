@@ -68,7 +68,7 @@ def _eviction_warnings(quota: Object, metering: Metering) -> Iterator[str]:
     if quota["spec"]["scope"] == Scope.SHARED:
         yield (
             "with scope shared, Evict stops pods in all selected namespaces, including namespaces that have spent "
-            "very little. To evict only a team that overspends, set it on that team's own quota"
+            "very little. If they belong to several teams, set Evict on each team's own quota instead"
         )
 
 

@@ -6,7 +6,7 @@ import math
 import random
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from functools import partial
 from typing import Final, NoReturn
 
@@ -22,7 +22,16 @@ from quotaapi.meter.claim_format import ShownEviction
 from quotaapi.meter.context import MeterContext
 from quotaapi.meter.eviction import pod_api
 from quotaapi.meter.eviction.budgets import ClockSkew, Spent, read_spent, read_spent_in
-from quotaapi.meter.eviction.notices import Cause, Notice, Step, Target, follow, next_step, shown
+from quotaapi.meter.eviction.notices import (
+    Cause,
+    Notice,
+    Step,
+    Target,
+    announced_time,
+    follow,
+    next_step,
+    shown,
+)
 from quotaapi.meter.eviction.spenders import Spenders
 from quotaapi.meter.inventory import Inventory
 
@@ -94,6 +103,7 @@ class Evictor:
         if not self._context.may_evict:
             quotas = []
         budgets = await self._read_budgets(quotas)
+        _UNREAD.set(len(quotas) - len(budgets))
         pods = self._inventories.get(PODS)
         # An inventory that is still loading would look as if all pods had ended.
         if pods is None or pods.fault:
@@ -106,7 +116,6 @@ class Evictor:
             await self._run_jobs(self._claim_updates(pods, unread))
         overdue = {target.uid for target, notice in self._notices.items() if notice.is_overdue}
         _OVERDUE.set(len(overdue))
-        _UNREAD.set(len(unread))
 
     async def _check_rights(self, now: float, *, is_needed: bool) -> None:
         if not is_needed and now < self._rights_checked + _IDLE_RIGHTS_SECONDS:
@@ -144,7 +153,9 @@ class Evictor:
     async def _notify(self, target: Target) -> None:
         notice = self._notices[target]
         given_at = self._wall_time()
-        end = format_rfc3339(given_at + timedelta(seconds=notice.grace_seconds))
+        pods = self._inventories.get(PODS)
+        claim = pods.claims.values.get(target.pod) if pods else None
+        end = format_rfc3339(announced_time(notice, claim.eviction if claim else None, given_at))
         message = (
             f"{_spent_text(target.cause)}. This pod will be evicted at {end}, unless the budget is raised or renews "
             "before then. Save your work, or ask for more with `kubectl quota request --budget`"

@@ -164,6 +164,16 @@ def shown(
     return min(own, default=None)
 
 
+def announced_time(notice: Notice, stored: ShownEviction | None, now: datetime) -> datetime:
+    """Returns the time of eviction to name in an Event that is written now. `stored` is what the pod's claim says.
+
+    Another replica or another budget may have given an earlier notice, which is still running. People trust the newest
+    Event, so it must not promise them more time than the pod has.
+    """
+    own = _end(now, notice)
+    return min(own, stored.time) if stored and stored.time > now else own
+
+
 def stop_seconds(asked_seconds: int) -> int:
     """Returns the grace period for evicting a pod that asks for so many seconds. 0 would delete it by force."""
     return max(1, min(asked_seconds, MAX_STOP_SECONDS))

@@ -547,6 +547,23 @@ async def test_clients_and_prometheus_see_the_notice_until_it_is_cancelled(
     await until(lambda: scene.events(pod_api.CANCELLED))
 
 
+async def test_a_second_notice_does_not_promise_more_time_than_the_first(scene: Scene) -> None:
+    await scene.until_claim(lambda claim: claim["running"])
+    end = format_rfc3339(scene.meter.clock.now + timedelta(seconds=GRACE))
+    await scene.meter.run_for(0)
+    await scene.until_claim(lambda claim: claim["shown"])
+
+    # A new replica can't tell whether the one that gave the first notice is still running.
+    scene.meter.restart()
+    scene.meter.pass_time(100)
+    await scene.meter.run_for(0)
+
+    listed = await scene.metered.kube.request("GET", f"/api/v1/namespaces/{scene.team}/events")
+    notices = [event for event in listed.body["items"] if event["reason"] == pod_api.NOTICE]
+    assert [end in notice["message"] for notice in notices] == [True, True]
+    await scene.assert_evicted_after_full_notice()
+
+
 async def test_the_meter_of_a_shoot_sends_nothing() -> None:
     client = AsyncMock()
     service = MeterService(client, client, MeterSettings("test", shoot=("garden-dev", "shoot")))
