@@ -30,13 +30,13 @@ _DESCRIPTIONS: Final = {
     "corrections and refusals. The export is consistent even while servers are running.",
     "import": "Load a file from `quotaapi export` into an empty store, and verify the result. No server may be "
     "running. If the import is interrupted, run it again. Exit codes: 0, imported and exact; 1, imported, but the "
-    "verification found violations; 2, not imported.",
+    "verification found violations or couldn't finish; 2, not imported.",
 }
 _FILE_HELP: Final = {
     "export": "the file to create or replace, or - for standard output",
     "import": "the exported file, or - for standard input",
 }
-_FAILURES: Final = (EmbeddedEtcdError, OSError, SnapshotError, Unreadable)
+_FAILURES: Final = (EmbeddedEtcdError, OSError, SnapshotError)
 _STORE_FAILURES: Final = (CannotLoad, EmptyStore, StorageError, TransactionError)
 
 
@@ -81,7 +81,20 @@ async def _import(options: argparse.Namespace) -> int:
             store = EtcdStore(client, prefix=options.etcd_prefix)
             revision = await import_store(store, file, summary)
             print(f"imported {summary.records:,} records into {_store_name(options)}", flush=True)
-            return await verify_whole_store(store, revision)
+            return await _verify(store, revision)
+
+
+async def _verify(store: EtcdStore, revision: int) -> int:
+    """Verifies a finished import. It never returns 2, since importing again would only find the store full."""
+    try:
+        return await verify_whole_store(store, revision)
+    except (Unreadable, StorageError, TransactionError) as error:
+        print(
+            f"quotaapi import: the data was imported, but couldn't be verified: {error}. "
+            "Run `quotaapi verify --history` on the same store.",
+            file=sys.stderr,
+        )
+        return 1
 
 
 @contextmanager

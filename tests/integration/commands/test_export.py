@@ -9,15 +9,18 @@ from datetime import UTC, datetime
 from io import BytesIO
 from itertools import islice
 from pathlib import Path
+from unittest.mock import patch
 
 import aiohttp
 import pytest
 
 from apis.meta.storage.record import Header, Record
+from apis.meta.storage.transaction import Unavailable
 from quotaapi.__main__ import main
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.demo.server import serve_demo
 from quotaapi.cli.temporary import CURRENCY
+from quotaapi.cli.transfer import command as transfer
 from quotaapi.cli.transfer.export_file import ExportWriter, check_export, read_records
 from storage.etcd import bulk_load
 from storage.etcd.records import FORMAT
@@ -117,6 +120,15 @@ async def test_a_store_with_data_is_left_alone(own_etcd_url: str, capsys) -> Non
     assert "not empty" in capsys.readouterr().err
     assert await dump_store(own_etcd_url) == before
     assert await run("import", SAMPLE, own_etcd_url, "--etcd-prefix=/other") == 0
+
+
+async def test_an_outage_during_the_verification_is_not_reported_as_a_failed_import(
+    own_etcd_url: str,
+) -> None:
+    with patch.object(transfer, "verify_whole_store", side_effect=Unavailable("etcd is down")):
+        assert await run("import", SAMPLE, own_etcd_url) == 1
+
+    assert_exact(own_etcd_url, "--history")
 
 
 async def test_an_empty_store_can_be_filled_once_its_server_has_stopped(
