@@ -13,7 +13,10 @@ jobs:
   test:
     runs-on: ubuntu-latest
     # .ci/run installs its tools from Debian. This release has the same etcd as the image.
-    container: debian:trixie
+    container:
+      image: debian:trixie
+      # The tests kill servers, and an init process has to reap their orphans. Chromium needs more than 64 MB of shared memory.
+      options: --init --shm-size=1g
     timeout-minutes: 120
     steps:
     - name: Install what the actions need
