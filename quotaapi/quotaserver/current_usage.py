@@ -30,7 +30,7 @@ from storage.interface import Reader
 
 @dataclass(frozen=True, slots=True)
 class CurrentUsageReader:
-    """Implements `admission.plugins.lookups.CurrentUsage` with the records that this replica knows. It never asks etcd."""
+    """Implements `admission.plugins.lookups.CurrentUsage` from this replica's cache, after letting it catch up with etcd."""
 
     reader: Reader
     transactor: Transactor
