@@ -7,12 +7,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
 
-from leather import Linear
-
 from apis.garden.v1beta1.metric_names import COST
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.outlook_values import Outlook
+from quotaapi.console.page.models.drawing import ticks_up_to
 from quotaapi.console.periods import HOURS_PER_MONTH, DayRange
 
 
@@ -93,11 +92,11 @@ def month_chart(bill: Bill) -> MonthChart | None:
         to_come = outlook.remaining_days.get(day, 0)
         days.append(ChartDay(day, spent, to_come, previous if index < before.last.day else None))
     highest = max(max(day.spent + day.to_come, day.previous or 0) for day in days)
-    ticks = Linear(0, max(highest / NANOS, 0.05)).ticks()
+    ticks = ticks_up_to(max(highest / NANOS, 0.05))
     return MonthChart(
         spent=bill.total.rounded_cost if bill.total else 0,
         hourly=bill.in_use_total.running.get(COST, 0) if bill.in_use_total else 0,
         outlook=outlook,
         days=days,
-        ticks=[round(float(tick) * NANOS) for tick in ticks],
+        ticks=[round(tick * NANOS) for tick in ticks],
     )
