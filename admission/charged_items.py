@@ -9,7 +9,7 @@ from apis.garden.v1beta1.register import SHOOT
 from apis.garden.v1beta1.usagereport import CREATOR, LABEL_PREFIX, WORKLOAD, revealed
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import at, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 
 
 def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
@@ -38,7 +38,7 @@ def charged_item(obj: Object, charge: Mapping[str, str]) -> Object:
     return item
 
 
-def group_of(item: Object, group_by: str) -> str:
+def group_of(item: ReadOnlyObject, group_by: str) -> str:
     """Returns the name of an item's group when objects are added up by workload, creator or label."""
     if group_by == CREATOR:
         return text_at(item, "createdBy")
@@ -52,7 +52,7 @@ def group_of(item: Object, group_by: str) -> str:
     return "/".join(filter(None, (charged_in, *inside, workload)))
 
 
-def is_within(item: Object, group: str) -> bool:
+def is_within(item: ReadOnlyObject, group: str) -> bool:
     """Reports whether an item is in a group, such as `label:owner=ada`. An empty `group` includes every item."""
     group_by, _, name = group.partition("=")
     return not group or group_of(item, group_by) == name

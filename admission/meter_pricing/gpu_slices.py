@@ -15,7 +15,7 @@ from typing import Final
 from admission.quota.usage import Usage
 from apis.meta.types.quantity import NANOS, coerce, nanos_of
 from apis.meta.unstructured import dict_at
-from apis.meta.values import Object
+from apis.meta.values import ReadOnlyObject
 
 GPU: Final = "requests.nvidia.com/gpu"
 
@@ -34,7 +34,7 @@ this bound, a pod could get its real GPUs for free by also requesting an absurd 
 class GpuWeights:
     """The number of GPUs that each slice counts as, given the spec of a valid Meter."""
 
-    def __init__(self, spec: Object) -> None:
+    def __init__(self, spec: ReadOnlyObject) -> None:
         self._chosen = {
             f"requests.{resource}": Fraction(nanos_of(coerce(weight) or "0"), NANOS)
             for resource, weight in dict_at(spec, "gpuWeights").items()

@@ -14,7 +14,7 @@ from admission.quota.usage import Usage
 from apis.garden.v1beta1.meter_prices import rate_of_price
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta.unstructured import dict_at, list_at
-from apis.meta.values import Object
+from apis.meta.values import ReadOnlyObject
 
 NodeLabels = Mapping[str, str | None]
 """Labels of a node. None stands for a label that the node is known to lack."""
@@ -31,7 +31,7 @@ class _Entry(NamedTuple):
 class MeterPrices:
     """The prices of a valid Meter. `metrics` are the canonical names that have one, and `keys` the labels that matter."""
 
-    def __init__(self, spec: Object) -> None:
+    def __init__(self, spec: ReadOnlyObject) -> None:
         self._entries: dict[str, list[_Entry]] = {}
         for price in list_at(spec, "prices"):
             entries = self._entries.setdefault(canonical_metric(price["metric"]) or "", [])

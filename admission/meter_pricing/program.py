@@ -20,7 +20,7 @@ from admission.policy.cel.syntax import Expr, parse
 from admission.quota.usage import Usage
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.meta.field_errors import FieldError, invalid
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 
 COST_LIMIT: Final = 1_000_000
 """The most that all expressions together may cost for one object: about half a second."""
@@ -40,7 +40,7 @@ class Program:
     `paths` are the fields of the object that the expressions read. A path also stands for all fields below it.
     """
 
-    def __init__(self, spec: Object) -> None:
+    def __init__(self, spec: ReadOnlyObject) -> None:
         self.errors: list[FieldError] = []
         self.resources: set[ReferencedResource] = set()
         self.written_metrics: set[str] = set()
@@ -145,7 +145,7 @@ def _hint(error: CompilationError, scope: Declarations) -> str:
     )
 
 
-def _entries(spec: Object, key: str) -> Iterator[tuple[str, Object]]:
+def _entries(spec: ReadOnlyObject, key: str) -> Iterator[tuple[str, Object]]:
     return ((f"spec.{key}[{i}]", entry) for i, entry in enumerate(spec.get(key) or ()))
 
 

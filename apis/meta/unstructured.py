@@ -7,7 +7,7 @@ empty value if a type is wrong, and leave it to schema validation to report that
 from collections.abc import Mapping
 from typing import Any
 
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 
 
 def at(obj: object, *path: str) -> Any:
@@ -39,5 +39,5 @@ def find_condition(status: object, name: str) -> Object | None:
     return next((each for each in list_at(status, "conditions") if at(each, "type") == name), None)
 
 
-def own_namespace(obj: Object) -> str:
+def own_namespace(obj: ReadOnlyObject) -> str:
     return text_at(obj, "metadata", "namespace")

@@ -6,6 +6,7 @@ A valueclass is a frozen dataclass to mypy, and an ordinary one at run time, whi
 that are created once, such as configuration, are frozen dataclasses.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeVar, dataclass_transform
 
@@ -13,6 +14,9 @@ T = TypeVar("T")
 
 Object = dict[str, Any]
 """A decoded API object, which is plain JSON."""
+
+ReadOnlyObject = Mapping[str, Any]
+"""The type of a parameter that accepts both an `Object` and a TypedDict, because the function only reads it."""
 
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))

@@ -14,7 +14,7 @@ from apis.group import GROUP
 from apis.meta.clock import Clock
 from apis.meta.encoding import codec
 from apis.meta.unstructured import text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi import __version__
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
 from quotaapi.console.bills import BillQuery
@@ -329,7 +329,7 @@ def _read(filename: str) -> list[Object]:
     return values
 
 
-def _printed(options: Options, objects: Sequence[Object], *, single: bool = False) -> bool:
+def _printed(options: Options, objects: Sequence[ReadOnlyObject], *, single: bool = False) -> bool:
     """Prints the objects if `-o` asks for them, as a List unless it is a `single` one, and reports whether it did."""
     if not options.output:
         return False
@@ -338,7 +338,7 @@ def _printed(options: Options, objects: Sequence[Object], *, single: bool = Fals
     return True
 
 
-def _print(output: str, value: Object) -> None:
+def _print(output: str, value: ReadOnlyObject) -> None:
     text = codec.encode_yaml(value) if output == "yaml" else codec.encode(value) + b"\n"
     # JSON need not escape the C1 controls, but terminals obey them. YAML has escaped them already.
     sys.stdout.buffer.write(

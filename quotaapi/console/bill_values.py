@@ -7,11 +7,13 @@ Every sum comes from the server, so that the plugin and the web UI cannot disagr
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime
-from typing import Final
+from typing import Final, cast
 
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.garden.v1beta1.bill import LABEL_PREFIX, Unit
 from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.wire.bill import RawBill, RawBillRow, RawInUseRow, RawRowCorrection
+from apis.garden.v1beta1.wire.common import RawAmounts
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
@@ -93,7 +95,7 @@ class Bill:
     days: Mapping[date, Amounts]
     in_use: Sequence[InUse]
     in_use_total: InUse | None
-    body: Object
+    body: RawBill
     quota: str = ""
     namespace: str = ""
     next_page: str = ""
@@ -147,14 +149,16 @@ def _correction_cells(correction: Correction | None) -> list[str]:
     return [correction.name, correction.day.isoformat(), correction.reason, correction.created_by]
 
 
-def parse_bill(body: Object, *, quota: str = "", namespace: str = "", next_page: str = "") -> Bill:
+def parse_bill(obj: Object, *, quota: str = "", namespace: str = "", next_page: str = "") -> Bill:
     """Converts a Bill of the API to typed values. The keyword arguments say how it was requested."""
+    body = cast("RawBill", obj)
     currency = body.get("currency", "")
     in_use = body.get("inUse", {})
     units = {
         metric: PlainUnit.of(metric, in_bytes=unit == Unit.BYTES, currency=currency)
         for metric, unit in sorted(body.get("units", {}).items(), key=_cost_first)
     }
+    # A total has some of the fields of a row, all of which are optional, so it can be read as a row.
     return Bill(
         period=DayRange(date.fromisoformat(body["from"]), date.fromisoformat(body["to"])),
         as_of=parse_rfc3339(body["asOf"]),
@@ -165,12 +169,13 @@ def parse_bill(body: Object, *, quota: str = "", namespace: str = "", next_page:
         restricted=frozenset(body.get("restricted", ())),
         warnings=body.get("warnings", ()),
         rows=[_row(row) for row in body.get("rows", ())],
-        total=_row(body["total"]) if "total" in body else None,
+        total=_row(cast("RawBillRow", body["total"])) if "total" in body else None,
         days={
-            date.fromisoformat(day["date"]): _nanos(day, "spent") for day in body.get("days", ())
+            date.fromisoformat(day["date"]): _nanos(day.get("spent", {}))
+            for day in body.get("days", ())
         },
         in_use=[_in_use(row) for row in in_use.get("rows", ())],
-        in_use_total=_in_use(in_use["total"]) if "total" in in_use else None,
+        in_use_total=_in_use(cast("RawInUseRow", in_use["total"])) if "total" in in_use else None,
         body=body,
         quota=quota,
         namespace=namespace,
@@ -184,20 +189,20 @@ def _cost_first(item: tuple[str, str]) -> tuple[bool, str]:
     return item[0] != COST, item[0]
 
 
-def _row(row: Object) -> BillRow:
-    spent = _nanos(row, "spent")
+def _row(row: RawBillRow) -> BillRow:
+    spent = _nanos(row.get("spent", {}))
     return BillRow(
         name=row.get("name", ""),
         spent=spent,
         rounded_cost=nanos_of(row.get("roundedCost", "0")),
-        net=_nanos(row, "net") if "net" in row else spent,
+        net=_nanos(row.get("net", {})) if "net" in row else spent,
         labels=row.get("labels", {}),
         day=date.fromisoformat(row["date"]) if "date" in row else None,
         correction=_correction(row["correction"]) if "correction" in row else None,
     )
 
 
-def _correction(fields: Object) -> Correction:
+def _correction(fields: RawRowCorrection) -> Correction:
     return Correction(
         name=fields["name"],
         namespace=fields["namespace"],
@@ -207,16 +212,16 @@ def _correction(fields: Object) -> Correction:
     )
 
 
-def _in_use(row: Object) -> InUse:
+def _in_use(row: RawInUseRow) -> InUse:
     return InUse(
         name=row.get("name", ""),
-        charged=_nanos(row, "charged"),
-        running=_nanos(row, "running"),
-        pending=_nanos(row, "pending"),
+        charged=_nanos(row.get("charged", {})),
+        running=_nanos(row.get("running", {})),
+        pending=_nanos(row.get("pending", {})),
         quotas=row.get("quotas", ()),
         labels=row.get("labels", {}),
     )
 
 
-def _nanos(parent: Object, name: str) -> dict[str, int]:
-    return {metric: nanos_of(text) for metric, text in parent.get(name, {}).items()}
+def _nanos(amounts: RawAmounts) -> dict[str, int]:
+    return {metric: nanos_of(text) for metric, text in amounts.items()}

@@ -6,14 +6,15 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Final
+from typing import Final, cast
 
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.claim_owners import meter_name, resource_of
 from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
 from apis.garden.v1beta1.quotaclaim import RUNNING
+from apis.garden.v1beta1.wire.quotaclaim import RawObjectRef
+from apis.garden.v1beta1.wire.usagereport import RawChargedObject
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 
 CLUSTER: Final = "cluster"
@@ -40,7 +41,7 @@ class ChargedObject:
     of the project that it goes with. `expires` is in UTC, so that it sorts as text; it is empty for never.
     """
 
-    item: Object
+    item: RawChargedObject
     project: str
     name: str
     type: str
@@ -62,24 +63,24 @@ class ChargedObject:
     @property
     def kind(self) -> str:
         """CLUSTER, CLAIM, or the resource of a metered object as kubectl names it, such as `pods`."""
-        if self.in_cluster and text_at(self.item, "objectRef", "name"):
+        if self.in_cluster and self.item.get("objectRef", {}).get("name", ""):
             return resource_of({"spec": self.item})
         return CLUSTER if self.type == CLUSTER else CLAIM
 
     @property
     def in_cluster(self) -> str:
         """The cluster that has a metered object."""
-        return text_at(self.item, "objectRef", "cluster")
+        return self.item.get("objectRef", {}).get("cluster", "")
 
     @property
     def workload(self) -> str:
         """The controller of a metered object, such as `Deployment/web`, or ""."""
-        return text_at(self.item, "objectRef", "workload")
+        return self.item.get("objectRef", {}).get("workload", "")
 
     @property
     def not_running(self) -> str:
         """The state of a metered object that spends nothing, such as `Pending`. It is empty for all others."""
-        state = text_at(self.item, "state")
+        state = self.item.get("state", "")
         return "" if state == RUNNING else state
 
     @property
@@ -94,19 +95,22 @@ class ChargedObject:
 
     def name_from(self, here: str) -> str:
         """Returns the name by which kubectl finds the object, after its namespace if that is not `here`."""
-        metadata = self.item["metadata" if self.kind in (CLUSTER, CLAIM) else "objectRef"]
+        metadata = (
+            self.item["metadata"] if self.kind in (CLUSTER, CLAIM) else self.item["objectRef"]
+        )
         namespace = metadata.get("namespace", here)
-        return str(metadata["name"]) if namespace == here else f"{namespace}/{metadata['name']}"
+        return metadata["name"] if namespace == here else f"{namespace}/{metadata['name']}"
 
     def expires_before(self, time: datetime) -> bool:
         return bool(self.expires) and not self.terminating and parse_rfc3339(self.expires) < time
 
 
-def of_report_item(item: Object) -> ChargedObject:
+def of_report_item(obj: Object) -> ChargedObject:
     """Converts an item of a UsageReport's `objects`."""
+    item = cast("RawChargedObject", obj)
     metadata = item["metadata"]
-    ref = dict_at(item, "objectRef")
-    shoot = text_at(item, "shootRef", "name")
+    ref = item.get("objectRef", {})
+    shoot = item["shootRef"]["name"] if "shootRef" in item else ""
     namespace = ref.get("namespace") if ref.get("namespace") != metadata["namespace"] else ""
     return ChargedObject(
         item=item,
@@ -137,7 +141,7 @@ def nanos_by_metric(amounts: Mapping[str, str]) -> dict[str, int]:
     return {metric: parsed_nanos(text) or 0 for metric, text in amounts.items()}
 
 
-def _type_of(ref: Mapping[str, str]) -> str:
+def _type_of(ref: RawObjectRef) -> str:
     """Returns the singular of a resource after its group: "pod", or "kubevirt.io virtualmachine"."""
     group = ref.get("group", "")
     resource = ref.get("resource", "")

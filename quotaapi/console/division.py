@@ -6,6 +6,7 @@ parent itself.
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from typing import cast
 
 from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit, parsed_nanos
 from apis.garden.v1beta1.appliedquota import currency_of
@@ -13,6 +14,7 @@ from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import canonical_name
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
 from apis.garden.v1beta1.usagereport import DESCENDANTS
+from apis.garden.v1beta1.wire.usagereport import RawDescendant, RawSum, RawUsageReport
 from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.values import Object
 from quotaapi.console import reader
@@ -104,7 +106,7 @@ async def read_trees(asker: reader.Asker, quotas: Sequence[Object]) -> list[Tree
     # In a list of all namespaces, the children have named every parent.
     if not asker.everywhere or len(quotas) == 1:
         keys.update(key for key, quota in known.items() if quota["spec"]["scope"] == Scope.SHARED)
-    reports = await reader.reports(asker, sorted(keys), include=DESCENDANTS)
+    reports = await _reports(asker, sorted(keys))
     divided = [report for report in reports if report.get(DESCENDANTS)]
     below = {namespace_and_name(child) for report in divided for child in report[DESCENDANTS]}
     return [
@@ -116,36 +118,52 @@ async def read_trees(asker: reader.Asker, quotas: Sequence[Object]) -> list[Tree
 
 async def read_tree(asker: reader.Asker, key: reader.QuotaKey) -> Tree | None:
     """Returns the tree of one quota, even without children, or None if it may not be read. Raises KubeError."""
-    reports = await reader.reports(asker, [key], include=DESCENDANTS)
+    reports = await _reports(asker, [key])
     return _tree(reports[0], None) if reports else None
 
 
-def _tree(report: Object, quota: Object | None) -> Tree:
+async def _reports(asker: reader.Asker, keys: Sequence[reader.QuotaKey]) -> list[RawUsageReport]:
+    return cast("list[RawUsageReport]", await reader.reports(asker, keys, include=DESCENDANTS))
+
+
+def _tree(report: RawUsageReport, quota: Object | None) -> Tree:
     root = _branch(quota_of(report), 0, quota, report)
     return Tree([root, *_below(root, report.get(DESCENDANTS, ()))], currency_of(report))
 
 
-def _below(parent: Branch, descendants: Sequence[Object]) -> Iterator[Branch]:
+def _below(parent: Branch, descendants: Sequence[RawDescendant]) -> Iterator[Branch]:
     for child in descendants:
         if parent_of(child) == parent.key:
-            branch = _branch(namespace_and_name(child), parent.depth + 1, child, child)
+            branch = _branch(
+                namespace_and_name(child),
+                parent.depth + 1,
+                dict(child),
+                child,
+                child.get("namespaces", 0),
+            )
             yield branch
             yield from _below(branch, descendants)
 
 
-def _branch(key: reader.QuotaKey, depth: int, quota: Object | None, reported: Object) -> Branch:
+def _branch(
+    key: reader.QuotaKey,
+    depth: int,
+    quota: Object | None,
+    reported: RawUsageReport | RawDescendant,
+    namespaces: int = 0,
+) -> Branch:
     """Decodes a quota's part of a report: `reported` is the UsageReport itself, or one of its descendants."""
     return Branch(
         key=key,
         depth=depth,
         quota=quota,
-        namespaces=reported.get("namespaces", 0),
+        namespaces=namespaces,
         warn_at_percent=reported["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT),
         limits=[_limit(item) for item in reported.get("sums", ())],
     )
 
 
-def _limit(item: Object) -> DividedLimit:
+def _limit(item: RawSum) -> DividedLimit:
     per_namespace = item.get("limitPerNamespace")
     return DividedLimit(
         metric=item["metric"],

@@ -7,12 +7,13 @@ usage sees the evictions too, without any right on pods or Events.
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Final
+from typing import Final, cast
 
 from apis.garden.v1beta1.budget import WhenSpent, when_spent_of
 from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.wire.usagereport import RawChargedObject, RawUsageReport
 from apis.meta.types.times import parse_rfc3339
-from apis.meta.unstructured import own_namespace, text_at
+from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.names import namespace_and_name
 from quotaapi.console.reader import Asker, QuotaKey
@@ -64,7 +65,8 @@ async def read_evictions(asker: Asker, quotas: Iterable[Object]) -> Evictions:
             "limit": str(MAX_PODS),
         }
         found = await asker.fetch(ReportsRead(asker.visitor, (path,), (*parameters.items(),)))
-        pods.update(_eviction(item) for report in found.items for item in report["objects"])
+        reports = cast("list[RawUsageReport]", found.items)
+        pods.update(_eviction(item) for report in reports for item in report["objects"])
         complete = complete and found.complete
     return Evictions(sorted(pods), complete)
 
@@ -75,12 +77,13 @@ def _report_of(quota: Object) -> tuple[QuotaKey, str]:
     return namespace_and_name(quota), usage_path(*namespace_and_name(quota))
 
 
-def _eviction(item: Object) -> Eviction:
+def _eviction(item: RawChargedObject) -> Eviction:
+    ref = item.get("objectRef", {})
     return Eviction(
         time=parse_rfc3339(item["eviction"]["time"]),
         namespace=own_namespace(item),
-        pod=text_at(item, "objectRef", "name"),
-        workload=text_at(item, "objectRef", "workload"),
+        pod=ref.get("name", ""),
+        workload=ref.get("workload", ""),
         quota=item["eviction"]["quota"],
         metric=item["eviction"]["metric"],
     )

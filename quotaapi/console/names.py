@@ -6,22 +6,22 @@ from typing import Final
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import canonical_name
 from apis.meta.unstructured import own_namespace
-from apis.meta.values import Object
+from apis.meta.values import ReadOnlyObject
 
 _METRICS: Final = {"shoots": "clusters", "quotaclaims": "claims"}
 
 
-def namespace_and_name(obj: Object) -> tuple[str, str]:
+def namespace_and_name(obj: ReadOnlyObject) -> tuple[str, str]:
     """Returns the namespace and the name of an object."""
     return own_namespace(obj), obj["metadata"]["name"]
 
 
-def full_name(obj: Object) -> str:
+def full_name(obj: ReadOnlyObject) -> str:
     """Returns an object's `namespace/name`."""
     return "/".join(namespace_and_name(obj))
 
 
-def quota_name_of(obj: Object) -> str:
+def quota_name_of(obj: ReadOnlyObject) -> str:
     """Returns the `namespace/name` of the quota in an object's `spec.quotaRef`."""
     return "/".join(quota_of(obj))
 

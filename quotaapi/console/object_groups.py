@@ -2,10 +2,11 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, cast
 
 from apis.garden.v1beta1.bill import GROUPS, GROUPS_REMAINDER, GROUPS_TOTAL
-from apis.meta.values import Object
+from apis.garden.v1beta1.wire.bill import RawGroup, RawInUse, RawSumOfGroups
+from apis.garden.v1beta1.wire.usagereport import RawUsageReport
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import PRESENT, BillQuery, ObjectGrouping, read_bill, scope_of
 from quotaapi.console.charged import nanos_by_metric
@@ -63,25 +64,30 @@ async def read_groups(
     return parse_groups((await read_bill(asker, query)).body.get("inUse", {}))
 
 
-def parse_groups(body: Object) -> ObjectGroups:
+def parse_groups(body: RawUsageReport | RawInUse) -> ObjectGroups:
     """Converts the groups in a UsageReport, or in the field `inUse` of a Bill, to typed values."""
+    no_groups: RawSumOfGroups = {"groupCount": 0}
     return ObjectGroups(
-        groups=[_group(item) for item in body.get(GROUPS, ())],
-        remainder=_group(body[GROUPS_REMAINDER]) if GROUPS_REMAINDER in body else None,
-        total=_group(body.get(GROUPS_TOTAL, {"groupCount": 0})),
+        groups=[_group(item, name=item.get("name", "")) for item in body.get(GROUPS, ())],
+        remainder=_sum(body[GROUPS_REMAINDER]) if GROUPS_REMAINDER in body else None,
+        total=_sum(body.get(GROUPS_TOTAL, no_groups)),
     )
 
 
-def _group(item: Object) -> ObjectGroup:
+def _sum(item: RawSumOfGroups) -> ObjectGroup:
+    return _group(item, group_count=item.get("groupCount", 1))
+
+
+def _group(item: RawGroup | RawSumOfGroups, *, name: str = "", group_count: int = 1) -> ObjectGroup:
     return ObjectGroup(
-        name=item.get("name", ""),
+        name=name,
         count=item.get("count", 0),
         charged=nanos_by_metric(item.get("charged", {})),
         running=nanos_by_metric(item.get("running", {})),
         pending=nanos_by_metric(item.get("pending", {})),
         running_count=item.get("runningCount", 0),
         pending_count=item.get("pendingCount", 0),
-        group_count=item.get("groupCount", 1),
+        group_count=group_count,
     )
 
 
@@ -93,7 +99,7 @@ def _report_paths(scope: BillQuery) -> tuple[str, ...]:
     return usage_path(*scope.quota), *for_users
 
 
-async def _under_quota(asker: Asker, scope: BillQuery, grouping: ObjectGrouping) -> Object:
+async def _under_quota(asker: Asker, scope: BillQuery, grouping: ObjectGrouping) -> RawUsageReport:
     """Reads the groups from the quota's UsageReport, which knows the objects that are charged through bindings."""
     parameters = (
         ("groupBy", grouping.by),
@@ -104,5 +110,5 @@ async def _under_quota(asker: Asker, scope: BillQuery, grouping: ObjectGrouping)
     )
     for path in _report_paths(scope):
         for report in (await asker.fetch(ReportsRead(asker.visitor, (path,), parameters))).items:
-            return report
+            return cast("RawUsageReport", report)
     return {}

@@ -7,9 +7,9 @@ from datetime import date
 from apis.garden.v1beta1.budget_use import BudgetUse, uses_at
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.wire.bill import RawBill, RawOutlook, RawPreviousMonth, RawTeamBudget
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import parse_rfc3339
-from apis.meta.values import Object
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +59,7 @@ class Outlook:
     previous_days: Mapping[date, int]
 
 
-def parse_teams(bill: Object) -> dict[str, Team]:
+def parse_teams(bill: RawBill) -> dict[str, Team]:
     """Returns the teams of a Bill of the API by name."""
     return {
         item["name"]: Team(
@@ -77,7 +77,7 @@ def parse_teams(bill: Object) -> dict[str, Team]:
     }
 
 
-def parse_outlook(bill: Object) -> Outlook | None:
+def parse_outlook(bill: RawBill) -> Outlook | None:
     """Returns the outlook of a Bill of the API, or None if it was not requested."""
     if (outlook := bill.get("outlook")) is None:
         return None
@@ -92,12 +92,12 @@ def parse_outlook(bill: Object) -> Outlook | None:
     )
 
 
-def _budget(item: Object, bill: Object) -> TeamBudget:
+def _budget(item: RawTeamBudget, bill: RawBill) -> TeamBudget:
     status = {"asOf": bill["asOf"], "period": item["period"], "metrics": {item["metric"]: item}}
     (use,) = uses_at(status, parse_rfc3339(bill["asOf"]), bill.get("currency", ""))
     return TeamBudget(use, Period(item["period"]), item["state"])
 
 
-def _days(parent: Object) -> dict[date, int]:
+def _days(parent: RawOutlook | RawPreviousMonth) -> dict[date, int]:
     days = parent.get("days", ())
     return {date.fromisoformat(day["date"]): nanos_of(day["cost"]) for day in days}

@@ -5,18 +5,17 @@ these from the widest to the narrowest. If someone may read only some quotas and
 joined. Such answers can overlap, so for each namespace or quota only the answer with the most requests is used.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, datetime
-from typing import Final
+from typing import Final, cast
 
 from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.refusal import REFUSAL
 from apis.garden.v1beta1.refusal_causes import QUOTA_EXCEEDED
+from apis.garden.v1beta1.wire.refusal import RawExceeded, RawRefusal
 from apis.meta.types.times import parse_rfc3339
-from apis.meta.unstructured import list_at, text_at
-from apis.meta.values import Object
 from quotaapi.console.bills import read_topmost_quotas
 from quotaapi.console.calls import if_allowed, path_of
 from quotaapi.console.periods import DayRange
@@ -64,7 +63,7 @@ class Refusal:
     action: Action
     count: int
     last_time: datetime
-    body: Object
+    body: RawRefusal
 
     @property
     def quota(self) -> str:
@@ -105,7 +104,7 @@ async def read_refusals_of_own_quotas(asker: Asker, query: RefusalQuery) -> list
 
 async def count_by_namespace(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:
     """Returns the server's sum for each namespace that has refusals. Raises like `read_refusals`."""
-    return await _counts(asker, query, BY_NAMESPACE, ("metadata", "namespace"))
+    return await _counts(asker, query, BY_NAMESPACE, _namespace_of)
 
 
 async def count_by_quota(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:
@@ -113,13 +112,14 @@ async def count_by_quota(asker: Asker, query: RefusalQuery) -> dict[str, Refusal
 
     A quota's sum includes its descendants, so the sums overlap and have no total.
     """
-    return await _counts(asker, query, BY_QUOTA, ("quota",))
+    return await _counts(asker, query, BY_QUOTA, lambda item: item.get("quota", ""))
 
 
-def parse_refusal(item: Object) -> Refusal:
+def parse_refusal(item: RawRefusal) -> Refusal:
+    causes: list[RawRefusal | RawExceeded] = [item, *item.get("alsoExceeded", ())]
     exceeded = tuple(
         Exceeded(cause["quota"], cause["metric"], cause["reason"] not in ("", QUOTA_EXCEEDED))
-        for cause in (item, *list_at(item, "alsoExceeded"))
+        for cause in causes
     )
     return Refusal(
         namespace=item["metadata"]["namespace"],
@@ -133,41 +133,47 @@ def parse_refusal(item: Object) -> Refusal:
     )
 
 
-def _newest_first(answers: Iterable[Sequence[Object]]) -> list[Refusal]:
-    items = _joined(answers, ("metadata", "namespace"))
+def _namespace_of(item: RawRefusal) -> str:
+    return item.get("metadata", {}).get("namespace", "")
+
+
+def _newest_first(answers: Iterable[Sequence[RawRefusal]]) -> list[Refusal]:
+    items = _joined(answers, _namespace_of)
     return sorted(map(parse_refusal, items), key=lambda refusal: refusal.last_time, reverse=True)
 
 
 async def _counts(
-    asker: Asker, query: RefusalQuery, group_by: str, group_field: Sequence[str]
+    asker: Asker, query: RefusalQuery, group_by: str, group_of: Callable[[RawRefusal], str]
 ) -> dict[str, RefusalCount]:
     counts: dict[str, RefusalCount] = {}
-    for item in _joined(await _answers(asker, query, {"groupBy": group_by}), group_field):
-        group = text_at(item, *group_field)
+    for item in _joined(await _answers(asker, query, {"groupBy": group_by}), group_of):
+        group = group_of(item)
         field = "warned" if item["action"] == Action.WARN else "denied"
         counts[group] = replace(counts.get(group, RefusalCount()), **{field: item["count"]})
     return counts
 
 
-def _joined(answers: Iterable[Sequence[Object]], group_field: Sequence[str]) -> list[Object]:
+def _joined(
+    answers: Iterable[Sequence[RawRefusal]], group_of: Callable[[RawRefusal], str]
+) -> list[RawRefusal]:
     """Returns the items of each group from the answer that counts the most requests in that group."""
-    best: dict[str, list[Object]] = {}
+    best: dict[str, list[RawRefusal]] = {}
     for answer in answers:
-        groups: dict[str, list[Object]] = {}
+        groups: dict[str, list[RawRefusal]] = {}
         for item in answer:
-            groups.setdefault(text_at(item, *group_field), []).append(item)
+            groups.setdefault(group_of(item), []).append(item)
         for group, items in groups.items():
             best[group] = max(best.get(group, []), items, key=_requests)
     return [item for items in best.values() for item in items]
 
 
-def _requests(items: Sequence[Object]) -> int:
+def _requests(items: Sequence[RawRefusal]) -> int:
     return sum(item["count"] for item in items)
 
 
 async def _answers(
     asker: Asker, query: RefusalQuery, extra: Mapping[str, str]
-) -> list[list[Object]]:
+) -> list[list[RawRefusal]]:
     """Returns the one answer to the query or, if that is forbidden, the parts that the person may read."""
     try:
         return [await _first_allowed(asker, query, extra)]
@@ -186,7 +192,7 @@ async def _answers(
 
 async def _answers_of_own_quotas(
     asker: Asker, query: RefusalQuery, extra: Mapping[str, str]
-) -> list[list[Object]]:
+) -> list[list[RawRefusal]]:
     return await read_topmost_quotas(
         asker, lambda quota: _first_allowed(asker, replace(query, quota=quota), extra)
     )
@@ -194,14 +200,15 @@ async def _answers_of_own_quotas(
 
 async def _first_allowed(
     asker: Asker, query: RefusalQuery, extra: Mapping[str, str]
-) -> list[Object]:
+) -> list[RawRefusal]:
     """Sends the query to each place in turn. If all are forbidden, it raises the error for the quota or namespace."""
     errors = []
     days = query.period.parameters if query.period else {}
     for path, scope in _places(query, asker.home):
         given = tuple((name, value) for name, value in {**days, **scope, **extra}.items() if value)
         try:
-            return (await asker.fetch(RefusalsRead(asker.visitor, path, given))).items
+            listing = await asker.fetch(RefusalsRead(asker.visitor, path, given))
+            return cast("list[RawRefusal]", listing.items)
         except Forbidden as error:
             errors.append(error)
     # The first error is about all namespaces, and the second about the quota or namespace that was asked for.

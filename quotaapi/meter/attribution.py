@@ -8,6 +8,7 @@ import sys
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
+from apis.garden.v1beta1.wire.quotaclaim import RawQuotaClaim
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.meter.slow_start import workload_of
@@ -45,10 +46,10 @@ def attribution_of(obj: Object, keys: Iterable[str]) -> Attribution:
     return Attribution(sys.intern(workload), tuple(pair for pair in values if pair[1]))
 
 
-def stored_attribution(claim: Object) -> Attribution:
-    ref = dict_at(claim, "spec", "objectRef")
-    labels = tuple(sorted(dict_at(ref, "labels").items()))
-    return Attribution(sys.intern(text_at(ref, "workload")), labels)
+def stored_attribution(claim: RawQuotaClaim) -> Attribution:
+    ref = claim["spec"].get("objectRef", {})
+    labels = tuple(sorted(ref.get("labels", {}).items()))
+    return Attribution(sys.intern(ref.get("workload", "")), labels)
 
 
 def _plain(text: str, length: int) -> str:

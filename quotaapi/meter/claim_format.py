@@ -8,14 +8,21 @@ Pending writes are an annotation:
 import hashlib
 import re
 from datetime import datetime
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 from admission.quota.usage import decode, encode
 from apis.garden.v1beta1.claim_owners import METER_FINALIZER, METERED_PREFIX
+from apis.garden.v1beta1.wire.quotaclaim import (
+    RawEviction,
+    RawNode,
+    RawNodeLabel,
+    RawQuotaClaim,
+    RawQuotaClaimStatus,
+)
 from apis.group import GROUP
 from apis.meta.encoding import codec
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from apis.meta.unstructured import dict_at, list_at, text_at
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.keys import Key
 from quotaapi.meter.attribution import Attribution, stored_attribution
@@ -36,7 +43,7 @@ class ShownEviction(NamedTuple):
     quota: Key
     metric: str
 
-    def status(self) -> Object:
+    def status(self) -> RawEviction:
         return {"quota": str(self.quota), "metric": self.metric, "time": format_rfc3339(self.time)}
 
 
@@ -71,10 +78,12 @@ def claim_name(cluster: str, resource: ApiResource, key: Key) -> str:
 
 
 def parse_claim(obj: Object) -> Claim:
-    metadata = obj["metadata"]
-    asked = decode(dict_at(obj, "spec", "metrics"))
-    observed = decode(dict_at(obj, "status", "observed"))
-    text = text_at(metadata, "annotations", PENDING_WRITES)
+    claim = cast("RawQuotaClaim", obj)
+    metadata = claim["metadata"]
+    status = claim.get("status", {})
+    asked = decode(claim["spec"].get("metrics", {}))
+    observed = decode(status.get("observed", {}))
+    text = (metadata.get("annotations") or {}).get(PENDING_WRITES, "")
     try:
         writes = tuple(map(_parse_write, codec.decode_json(text.encode()).value)) if text else ()
     except (codec.DecodeError, AttributeError, KeyError, TypeError, ValueError):
@@ -84,35 +93,38 @@ def parse_claim(obj: Object) -> Claim:
                 hashlib.sha256(text.encode()).hexdigest(), None, maximum(asked, observed)
             ),
         )
-    running = decode(dict_at(obj, "status", "running"))
-    uid = text_at(obj, "spec", "objectRef", "uid")
+    running = decode(status.get("running", {}))
+    uid = claim["spec"].get("objectRef", {}).get("uid", "")
     return Claim(
         metadata["resourceVersion"],
-        ClaimState(asked, observed, writes, running, _parse_node(obj), uid),
+        ClaimState(asked, observed, writes, running, _parse_node(status), uid),
         tuple(metadata.get("finalizers") or ()),
         "deletionTimestamp" in metadata,
-        stored_attribution(obj),
-        _parse_eviction(obj),
+        stored_attribution(claim),
+        _parse_eviction(status),
     )
 
 
-def _parse_eviction(claim: Object) -> ShownEviction | None:
-    if not (eviction := dict_at(claim, "status", "eviction")):
+def _parse_eviction(status: RawQuotaClaimStatus) -> ShownEviction | None:
+    if not (eviction := status.get("eviction")):
         return None
     namespace, _, name = eviction["quota"].partition("/")
     return ShownEviction(parse_rfc3339(eviction["time"]), Key(namespace, name), eviction["metric"])
 
 
-def _parse_node(claim: Object) -> NodeRecord | None:
-    node = dict_at(claim, "status", "node")
-    labels = {each["key"]: each.get("value") for each in list_at(node, "labels")}
-    return NodeRecord(text_at(node, "podUID"), labels) if node else None
+def _parse_node(status: RawQuotaClaimStatus) -> NodeRecord | None:
+    if not (node := status.get("node")):
+        return None
+    labels = {label["key"]: label.get("value") for label in node.get("labels", ())}
+    return NodeRecord(node.get("podUID", ""), labels)
 
 
-def node_status(node: NodeRecord) -> Object:
+def node_status(node: NodeRecord) -> RawNode:
     """Returns `status.node`."""
-    labels = ({"key": k} if v is None else {"key": k, "value": v} for k, v in node.labels.items())
-    return {"podUID": node.pod_uid, "labels": list(labels)}
+    labels: list[RawNodeLabel] = [
+        {"key": k} if v is None else {"key": k, "value": v} for k, v in node.labels.items()
+    ]
+    return {"podUID": node.pod_uid, "labels": labels}
 
 
 def _parse_write(entry: Object) -> AdmittedWrite:

@@ -6,7 +6,7 @@ Every write compares the claim's resourceVersion, except for a create, `raise_st
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any, NoReturn
+from typing import Any, NoReturn, cast
 
 from admission.quota.usage import Usage, encode
 from apis.garden.v1beta1.claim_increase import INCREASE, increase_annotation
@@ -14,10 +14,11 @@ from apis.garden.v1beta1.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
 from apis.garden.v1beta1.refusal_causes import objections_of, refusal_message, shortages_of
 from apis.garden.v1beta1.shoot import binding_of
+from apis.garden.v1beta1.wire.quotaclaim import RawQuotaClaim
 from apis.group import GARDEN_V1BETA1
 from apis.meta.types.selectors import escape_field_value
 from apis.meta.unstructured import at, dict_at, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.kube.api_client import JSON_PATCH, MERGE_PATCH
 from quotaapi.kube.errors import Conflict, Forbidden, NotFound, Refused
 from quotaapi.kube.keys import Key, key_of
@@ -82,10 +83,10 @@ class ClaimStore:
         """Returns the namespace at the server in which an object is charged."""
         return self._settings.shoot[0] if self._settings.shoot else key.namespace
 
-    def object_key(self, claim: Mapping[str, Any]) -> Key | None:
+    def object_key(self, claim: ReadOnlyObject) -> Key | None:
         """Returns the key of a claim's object, or None if the claim is not the meter's."""
-        ref = dict_at(claim, "spec", "objectRef")
-        key = Key(text_at(ref, "namespace"), text_at(ref, "name"))
+        ref = cast("RawQuotaClaim", claim).get("spec", {}).get("objectRef", {})
+        key = Key(ref.get("namespace", ""), ref.get("name", ""))
         return key if key_of(claim) == (self.namespace_of(key), self._name(key)) else None
 
     async def get(self, key: Key) -> Claim | None:

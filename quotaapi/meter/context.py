@@ -2,10 +2,11 @@
 
 import time
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from admission.meter_pricing.limited_metrics import Quota, limited_by, parse_quota
 from apis.garden.v1beta1.quota import MAX_DEPTH
+from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.clock import utc_now
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
@@ -39,6 +40,11 @@ def identity_and_spec(obj: Object) -> Object:
     """Returns the name, uid, generation and spec of a Meter or Shoot, without its status and other metadata."""
     metadata = {name: obj["metadata"].get(name) for name in ("name", "uid", "generation")}
     return {"metadata": metadata, "spec": obj["spec"]}
+
+
+def reduced_meter(obj: Object) -> RawMeter:
+    """Like `identity_and_spec`, but for a Meter only, whose fields have types."""
+    return cast("RawMeter", identity_and_spec(obj))
 
 
 class MeterContext:
@@ -153,9 +159,9 @@ class MeterContext:
         )
         return self._limited_by(dict(quotas))
 
-    async def read_meter(self, name: str) -> Object | None:
+    async def read_meter(self, name: str) -> RawMeter | None:
         found = (await read(self.server, METERS, Key("", name))).obj
-        return None if found is None else identity_and_spec(found)
+        return None if found is None else reduced_meter(found)
 
     async def read_shoot(self) -> Object | None:
         if self.settings.shoot is None:

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from admission.meter_pricing.keys import ObjectKey
 from apis.garden.v1beta1.meter import OBSERVE, PODS, fails_closed, group_and_resource
-from apis.meta.values import Object
+from apis.garden.v1beta1.wire.meter import RawMeter
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
 from quotaapi.meter.backlog import Backlog
@@ -45,12 +45,12 @@ class Inventory:
     `backlog`, and `enqueue_backlog` is then called with their namespace.
     """
 
-    def __init__(self, meter: Object, context: MeterContext) -> None:
+    def __init__(self, meter: RawMeter, context: MeterContext) -> None:
         self.meter = meter
         self.context = context
         self.shoot = context.shoot
         self.is_emergency = context.is_emergency
-        self.name: str = meter["metadata"]["name"]
+        self.name = meter["metadata"]["name"]
         settings = context.settings
         spec = meter["spec"]
         group, plural = group_and_resource(self.name)
@@ -66,7 +66,7 @@ class Inventory:
 
         self.store = ClaimStore(context.controller_batcher, settings, self.resource, self.shoot)
         self.review_store = ClaimStore(context.review_batcher, settings, self.resource, self.shoot)
-        self.labels: list[str] = spec.get("labels", [])
+        self.labels = spec.get("labels", [])
         self.pricer = pricer = Pricer(meter, self.shoot)
         self.nodes = Nodes(context.cluster, pricer.prices.keys, self._nodes_changed)
         self.node_prices = NodePrices(self.nodes, pricer)

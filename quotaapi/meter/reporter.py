@@ -22,10 +22,11 @@ from apis.garden.v1beta1.meter_status import (
     READY,
     ready_condition,
 )
+from apis.garden.v1beta1.wire.common import RawCondition
+from apis.garden.v1beta1.wire.meter import RawClusterStatus, RawUnpricedObject
 from apis.group import GARDEN_V1BETA1
 from apis.meta import metrics
 from apis.meta.types.times import format_rfc3339
-from apis.meta.values import Object
 from quotaapi.kube.api_client import APPLY
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.keys import Key
@@ -92,14 +93,17 @@ class Reporter:
     """
 
     def __init__(
-        self, inventory: Inventory, refused: Mapping[Key, str], stored: Callable[[], Object]
+        self,
+        inventory: Inventory,
+        refused: Mapping[Key, str],
+        stored: Callable[[], RawClusterStatus | None],
     ) -> None:
         self._inventory = inventory
         self._refused = refused
         self._stored = stored
         self._comparison = Comparison(inventory)
         self._settings = inventory.context.settings
-        self._generation: int = inventory.meter["metadata"]["generation"]
+        self._generation = inventory.meter["metadata"]["generation"]
         self._ready = (
             _CHARGED if inventory.action == inventory.meter["spec"]["action"] else _OBSERVING
         )
@@ -181,14 +185,14 @@ class Reporter:
 
     def _is_stored_as_ready(self) -> bool:
         stored = self._stored()
-        is_current = stored.get("observedGeneration") == self._generation
+        is_current = stored is not None and stored.get("observedGeneration") == self._generation
         return is_current and ready_condition(stored).get("reason") == self._ready.reason
 
-    async def _entry(self, readiness: Readiness) -> Object:
+    async def _entry(self, readiness: Readiness) -> RawClusterStatus:
         status = str(readiness.ready)
         before = ready_condition(self._stored())
         since = before.get("lastTransitionTime") if before.get("status") == status else None
-        condition = {
+        condition: RawCondition = {
             "type": READY,
             "status": status,
             "observedGeneration": self._generation,
@@ -204,7 +208,7 @@ class Reporter:
         _PENDING.labels(name).set(
             sum(map(self._comparison.is_waiting, self._inventory.changes.unsettled()))
         )
-        entry = {
+        entry: RawClusterStatus = {
             "name": self._settings.cluster,
             "observedGeneration": self._generation,
             "conditions": [condition],
@@ -215,26 +219,30 @@ class Reporter:
             entry["mayEvict"] = True
         if unpriced:
             entry["unpriced"] = [
-                {k: v for k, v in key._asdict().items() if v}
-                | {"message": why[:MAX_UNPRICED_MESSAGE]}
-                for key, why in sorted(unpriced.items())[:MAX_UNPRICED]
+                _unpriced_object(key, why) for key, why in sorted(unpriced.items())[:MAX_UNPRICED]
             ]
         if uncontrolled:
             entry["uncontrolled"] = [
                 {"metric": metric, "objects": objects} for metric, objects in uncontrolled.items()
             ]
         if self._settings.shoot and (shoot := self._inventory.shoot):
-            entry["shoot"] = Key(*self._settings.shoot)._asdict() | {
-                "uid": shoot["metadata"]["uid"]
+            namespace, shoot_name = self._settings.shoot
+            entry["shoot"] = {
+                "namespace": namespace,
+                "name": shoot_name,
+                "uid": shoot["metadata"]["uid"],
             }
         return entry
 
     def _may_evict(self) -> bool:
         """Reports whether the meter may evict pods. A replica that hasn't asked yet repeats what is stored."""
         known = self._inventory.context.may_evict
-        return bool(self._stored().get("mayEvict")) if known is None else known
+        if known is not None:
+            return known
+        stored = self._stored()
+        return stored is not None and stored.get("mayEvict", False)
 
-    async def _write(self, entry: Object) -> None:
+    async def _write(self, entry: RawClusterStatus) -> None:
         if entry == self._stored() or (self._settings.shoot and not self._inventory.shoot):
             return
         name = self._inventory.name
@@ -257,3 +265,10 @@ class Reporter:
         if failure and failure != self._failure:
             _log.warning("cannot write the status of the Meter %s, retrying: %s", name, failure)
         self._failure = failure
+
+
+def _unpriced_object(key: Key, why: str) -> RawUnpricedObject:
+    entry: RawUnpricedObject = {"name": key.name, "message": why[:MAX_UNPRICED_MESSAGE]}
+    if key.namespace:
+        entry["namespace"] = key.namespace
+    return entry

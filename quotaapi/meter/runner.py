@@ -7,8 +7,8 @@ from typing import Final
 
 from apis.garden.v1beta1.meter import meter_name
 from apis.garden.v1beta1.meter_status import SKIPPED
+from apis.garden.v1beta1.wire.meter import RawClusterStatus
 from apis.meta.unstructured import text_at
-from apis.meta.values import Object
 from quotaapi.kube.discovery import GroupResources, discover_group, versions_of
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.informer import RetryPauses
@@ -31,7 +31,7 @@ _ABSENT: Final = Readiness(
 class MeterRunner:
     """Runs a Meter, or reports why it is skipped. `stored` returns the cluster's entry in the Meter's status."""
 
-    def __init__(self, inventory: Inventory, stored: Callable[[], Object]) -> None:
+    def __init__(self, inventory: Inventory, stored: Callable[[], RawClusterStatus | None]) -> None:
         self._inventory = inventory
         self._controller = ClaimController(inventory)
         self.reporter = Reporter(inventory, self._controller.refused, stored)

@@ -1,7 +1,7 @@
 """Decides which namespaces a Meter applies to."""
 
+from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.types.selectors import LabelSelector
-from apis.meta.values import Object
 from quotaapi.meter.context import Labels, MeterContext
 
 
@@ -12,7 +12,7 @@ class Scope:
     with `--shoot` charges the whole cluster, as long as its Shoot exists.
     """
 
-    def __init__(self, meter: Object, context: MeterContext) -> None:
+    def __init__(self, meter: RawMeter, context: MeterContext) -> None:
         self._context = context
         self._has_shoot = context.shoot is not None
         self._selector = LabelSelector.of_object(meter["spec"]["namespaceSelector"])

@@ -5,17 +5,17 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Final
+from typing import Final, cast
 
 from apis.garden.v1beta1.meter import NODES, PODS
-from apis.garden.v1beta1.meter_status import clusters_of
+from apis.garden.v1beta1.wire.meter import RawClusterStatus, RawMeter
 from apis.meta import metrics
 from apis.meta.unstructured import at, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
-from quotaapi.meter.context import MeterContext, identity_and_spec
+from quotaapi.meter.context import MeterContext, reduced_meter
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.keys import METERS
 from quotaapi.meter.runner import MeterRunner
@@ -51,7 +51,7 @@ class MeteredResource:
     scope: str
     action: str
     fails_closed: bool
-    namespace_selector: Object
+    namespace_selector: ReadOnlyObject
     update_condition: str
 
 
@@ -183,13 +183,15 @@ class MeterService:
         response = await self._webhook.respond(request)
         return {**_REVIEW, "response": {"uid": request["uid"], **response}}
 
-    def _reduced(self, meter: Object) -> tuple[Object, Object]:
+    def _reduced(self, meter: Object) -> tuple[RawMeter, RawClusterStatus | None]:
         """Returns a Meter without its status, and this cluster's entry in the status."""
-        own = (each for each in clusters_of(meter) if each["name"] == self._settings.cluster)
-        return identity_and_spec(meter), next(own, {})
+        clusters = cast("RawMeter", meter).get("status", {}).get("clusters", [])
+        own = (entry for entry in clusters if entry["name"] == self._settings.cluster)
+        return reduced_meter(meter), next(own, None)
 
-    def _stored_entry(self, name: str) -> Object:
-        return self._meters.values.get(Key("", name), ({}, {}))[1]
+    def _stored_entry(self, name: str) -> RawClusterStatus | None:
+        found = self._meters.values.get(Key("", name))
+        return found[1] if found else None
 
     def _follow_meters(self, tasks: asyncio.TaskGroup) -> bool:
         """Stops and starts the work for Meters that have changed, and returns whether any has."""

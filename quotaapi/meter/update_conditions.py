@@ -13,7 +13,7 @@ from typing import Final
 from admission.meter_pricing.program import FieldPath, Program
 from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS, SERVICES, VOLUME_CLAIMS
 from apis.meta.encoding import codec
-from apis.meta.values import Object
+from apis.meta.values import ReadOnlyObject
 
 _BUILT_IN: Final = {
     PODS: (
@@ -49,7 +49,7 @@ _MAPS: Final = ("labels", "annotations")
 _LISTS: Final = ("ownerReferences", "finalizers")
 
 
-def update_condition(name: str, spec: Object) -> str:
+def update_condition(name: str, spec: ReadOnlyObject) -> str:
     """Returns a CEL expression that is true if an update may change an object's price under a Meter.
 
     `name` and `spec` are the Meter's. The result is empty if no update can change the price.

@@ -103,7 +103,7 @@ class Webhook:
         except (KubeError, TimeoutError) as error:
             # Only kube-apiserver knows the failurePolicy now.
             raise ValueError(f"the Meter {name} cannot be read: {error}") from None
-        if not fails_closed(dict_at(meter, "spec")):
+        if not fails_closed(meter["spec"] if meter else {}):
             return _admitted([])
         return _refused(refusals.unavailable(f"the Meter {name} has just changed"))
 

@@ -25,7 +25,7 @@ from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.unstructured import dict_at, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 
 MAX_PERCENT = 2**31 - 1
 """Usage can be any multiple of a limit that was set later, but clients have integers of a fixed size."""
@@ -129,7 +129,7 @@ def with_currency(obj: Object, currency: str) -> Object:
     return obj | {"spec": {**dict_at(obj, "spec"), "currency": currency}} if currency else obj
 
 
-def currency_of(*objects: Object) -> str:
+def currency_of(*objects: ReadOnlyObject) -> str:
     """Returns the currency that any of the AppliedQuotas or UsageReports has, or an empty string."""
     return next(filter(None, (text_at(each, "spec", "currency") for each in objects)), "")
 

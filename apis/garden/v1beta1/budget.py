@@ -27,7 +27,7 @@ from apis.meta.schema.structural import Format, MapOf, QuantityText, String, Str
 from apis.meta.types.quantity import coerce
 from apis.meta.types.times import parse_duration
 from apis.meta.unstructured import at, dict_at, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 
 
 class WhenSpent(StrEnum):
@@ -165,19 +165,19 @@ def period_of(obj: object, *path: str) -> Period:
     return Period(at(obj, *path, "budget", "period") or Period.MONTH)
 
 
-def when_spent_of(quota: Object) -> WhenSpent:
+def when_spent_of(quota: ReadOnlyObject) -> WhenSpent:
     """Returns what happens once the budget of a Quota or an AppliedQuota is spent. `action: Warn` switches that off."""
     if action_of(quota) is Action.WARN:
         return WhenSpent.REFUSE
     return declared_when_spent(quota)
 
 
-def declared_when_spent(quota: Object | None) -> WhenSpent:
+def declared_when_spent(quota: ReadOnlyObject | None) -> WhenSpent:
     """Returns a quota's `spec.budget.whenSpent`, even if `action: Warn` switches it off."""
     return WhenSpent(at(quota, "spec", "budget", "whenSpent") or WhenSpent.REFUSE)
 
 
-def grace_seconds_of(quota: Object) -> float:
+def grace_seconds_of(quota: ReadOnlyObject) -> float:
     """Returns the seconds between a notice and an eviction under a Quota or an AppliedQuota. Raises ValueError."""
     return parse_duration(text_at(quota, "spec", "budget", "gracePeriod") or DEFAULT_GRACE_PERIOD)
 

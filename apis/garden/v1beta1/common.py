@@ -19,7 +19,7 @@ from apis.meta.schema.structural import (
     Struct,
 )
 from apis.meta.unstructured import at, find_condition, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 
 MAX_METRICS = 256
 """The most metrics that one quota or limit may name: enough for all volume classes, and few enough to sum quickly."""
@@ -41,7 +41,7 @@ def quota_reference(doc: str) -> Struct:
     )
 
 
-def quota_of(obj: Object) -> tuple[str, str]:
+def quota_of(obj: ReadOnlyObject) -> tuple[str, str]:
     """Returns (namespace, name) of the quota in `spec.quotaRef`."""
     ref = ("spec", "quotaRef")
     return text_at(obj, *ref, "namespace"), text_at(obj, *ref, "name")
@@ -234,7 +234,7 @@ ACTION = String(
 )
 
 
-def action_of(quota: Object) -> Action:
+def action_of(quota: ReadOnlyObject) -> Action:
     """Returns the action of a Quota or an AppliedQuota."""
     return Action(text_at(quota, "spec", "action") or Action.DENY)
 

@@ -12,7 +12,7 @@ from apis.garden.v1beta1.quotaclaim_fields import CLUSTER_LENGTH
 from apis.meta.schema.common_fields import conditions, namespace_name, object_name
 from apis.meta.schema.structural import Boolean, Integer, ListOf, ListType, String, Struct
 from apis.meta.unstructured import at, dict_at, find_condition, list_at, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 
 READY: Final = "Ready"
 
@@ -128,7 +128,7 @@ STATUS = Struct(
 )
 
 
-def clusters_of(meter: Object) -> list[Any]:
+def clusters_of(meter: ReadOnlyObject) -> list[Any]:
     return list_at(meter, "status", "clusters")
 
 

@@ -46,7 +46,7 @@ from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struc
 from apis.meta.storage.record import Header
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import at, dict_at, find_condition, own_namespace, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 
 _METRICS = "spec.metrics"
 
@@ -207,7 +207,7 @@ def selector_of(quota: Object | None) -> Object | None:
     return selector
 
 
-def parent_of(quota: Object | None) -> tuple[str, str] | None:
+def parent_of(quota: ReadOnlyObject | None) -> tuple[str, str] | None:
     """Returns (namespace, name) of the quota in `spec.parentRef`, or None if there is none."""
     if (reference := at(quota, "spec", "parentRef")) is None:
         return None

@@ -19,7 +19,7 @@ from apis.garden.v1beta1.metric_names import (
     is_fixed_name,
     measured,
 )
-from apis.meta.values import Object
+from apis.meta.values import ReadOnlyObject
 from quotaapi.console.bill_values import Amounts
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.names import metric_named, metric_word
@@ -46,7 +46,7 @@ class Consumer:
 
     name: str
     amounts: Amounts
-    value: Object = field(default_factory=dict)
+    value: ReadOnlyObject = field(default_factory=dict)
     pending_count: int = 0
     cells: Row = field(default_factory=dict)
 

@@ -5,16 +5,16 @@ evicts, and none for any other. Whether a budget is spent is the server's verdic
 """
 
 from collections.abc import Mapping
-from typing import Final
+from typing import Final, cast
 
 from admission.quota.charge_targets import usage_name
 from apis.garden.v1beta1.budget import WhenSpent, grace_seconds_of, when_spent_of
 from apis.garden.v1beta1.common import EXHAUSTED
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.usagereport import SUBRESOURCE
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
+from apis.garden.v1beta1.wire.usagereport import RawUsageReport
 from apis.meta.types.times import parse_rfc3339
-from apis.meta.unstructured import dict_at
-from apis.meta.values import Object
 from quotaapi.kube.keys import Key
 from quotaapi.kube.objects import find
 from quotaapi.meter.context import MeterContext
@@ -37,12 +37,15 @@ async def read_spent(context: MeterContext, quota: Key) -> dict[str, Spent]:
     query = {"include": "projects"}
     found: dict[str, Spent] = {}
     while True:
-        report = (await context.server.request("GET", path, query=query)).body
+        report: RawUsageReport = (await context.server.request("GET", path, query=query)).body
         now_seconds = context.settings.unix_time()
-        for project in report["projects"]:
-            applied = {"spec": report["spec"], "status": project.get("applied")}
+        for namespace in report["projects"]:
+            applied: RawAppliedQuota = {
+                "spec": report["spec"],
+                "status": namespace.get("applied", {}),
+            }
             if spent := _spent(quota, applied, now_seconds):
-                found[project["name"]] = spent
+                found[namespace["name"]] = spent
         if "continue" not in report:
             return found
         query["continue"] = report["continue"]
@@ -54,11 +57,13 @@ async def read_spent_in(context: MeterContext, quota: Key, namespace: str) -> Sp
     Unlike a usage report, which comes from the server's watch cache, this reflects every write that has completed.
     """
     applied = await find(context.server, f"{APPLIED_QUOTAS.path(namespace)}/{usage_name(*quota)}")
-    return _spent(quota, applied, context.settings.unix_time()) if applied else {}
+    if not applied:
+        return {}
+    return _spent(quota, cast("RawAppliedQuota", applied), context.settings.unix_time())
 
 
-def _spent(quota: Key, applied: Object, now_seconds: float) -> Spent:
-    budget = dict_at(applied, "status", "budget")
+def _spent(quota: Key, applied: RawAppliedQuota, now_seconds: float) -> Spent:
+    budget = applied.get("status", {}).get("budget")
     if not budget or when_spent_of(applied) is not WhenSpent.EVICT:
         return {}
     if abs(parse_rfc3339(budget["asOf"]).timestamp() - now_seconds) > MAX_SKEW_SECONDS:

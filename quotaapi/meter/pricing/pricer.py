@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import accumulate
-from typing import Final
+from typing import Final, cast
 
 from admission.meter_pricing.expression import Unpriceable
 from admission.meter_pricing.gpu_slices import GpuWeights
@@ -26,9 +26,10 @@ from apis.garden.v1beta1.metric_names import (
     is_fixed_name,
 )
 from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS
+from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import dict_at, list_at, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.meter.pricing import built_in
 from quotaapi.meter.pricing.built_in import Amounts
 
@@ -90,17 +91,19 @@ class Pricer:
     """
 
     def __init__(
-        self, meter: Object, shoot: Object | None = None, *, cost_limit: int = COST_LIMIT
+        self, meter: ReadOnlyObject, shoot: Object | None = None, *, cost_limit: int = COST_LIMIT
     ) -> None:
-        self._name: str = meter["metadata"]["name"]
+        typed = cast("RawMeter", meter)
+        spec = typed["spec"]
+        self._name = typed["metadata"]["name"]
         self._count = meters.count_metric(self._name)
-        self._program = Program(meter["spec"])
+        self._program = Program(spec)
         self._shoot = shoot
         self._cost_limit = cost_limit
         self.resources = frozenset(self._program.resources)
-        self.prices = MeterPrices(meter["spec"])
-        self._weights = GpuWeights(meter["spec"])
-        self._is_built_in_pods = self._name == meters.PODS and not meter["spec"].get("charges")
+        self.prices = MeterPrices(spec)
+        self._weights = GpuWeights(spec)
+        self._is_built_in_pods = self._name == meters.PODS and not spec.get("charges")
         self._written = {self._count, *self._program.written_metrics, *self.prices.metrics}
         self._has_cost = shoot is None or self._name not in (meters.PODS, meters.NODES)
         if not self._has_cost:

@@ -18,7 +18,7 @@ from apis.meta.values import Object
 from quotaapi.cli.meter.preflight import connect
 from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS
 from quotaapi.kube.keys import Key
-from quotaapi.meter.context import MeterContext, identity_and_spec
+from quotaapi.meter.context import MeterContext, reduced_meter
 from quotaapi.meter.controller import ClaimController
 from quotaapi.meter.inventory import Inventory
 from quotaapi.meter.settings import MeterSettings
@@ -139,7 +139,7 @@ async def scene(
             limits_changed=lambda: None,
             shoot_changed=lambda: None,
         )
-        inventory: Inventory = Inventory(identity_and_spec(meter), context)
+        inventory: Inventory = Inventory(reduced_meter(meter), context)
         scene = Scene(metered, team, inventory)
         yield scene
         await stop(*scene.tasks)

@@ -2,6 +2,7 @@
 
 from datetime import UTC, datetime
 from io import StringIO
+from typing import Any
 
 from rich.console import Console
 
@@ -22,7 +23,7 @@ def printed(*, is_terminal: bool) -> list[str]:
         "count": 14,
         "lastTime": "2026-01-01T11:57:00Z",
     }
-    items = [
+    items: list[Any] = [
         common | GPU | {"workload": LONG_NAME, "alsoExceeded": [COST]},
         common | {"workload": "", "quota": "leads/vision", "metric": "", "reason": ""},
     ]

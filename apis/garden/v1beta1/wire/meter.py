@@ -1,0 +1,91 @@
+"""The JSON of a Meter."""
+
+from typing import Required, TypedDict
+
+from apis.garden.v1beta1.wire.common import RawCondition, RawLabelSelector, RawObject
+
+
+class RawPrice(TypedDict, total=False):
+    metric: Required[str]
+    perHour: Required[str]
+    per: str
+    nodeLabels: dict[str, str]
+
+
+class RawReferencedResource(TypedDict, total=False):
+    apiVersion: Required[str]
+    resource: Required[str]
+    kind: str
+
+
+class RawReference(TypedDict, total=False):
+    name: Required[str]
+    resources: Required[list[RawReferencedResource]]
+    objectKind: str
+    objectNamespace: str
+    objectName: Required[str]
+    optional: bool
+
+
+class RawVariable(TypedDict):
+    name: str
+    expression: str
+
+
+class RawCharge(TypedDict, total=False):
+    forEach: str
+    times: str
+    metrics: Required[str]
+
+
+class RawMeterSpec(TypedDict, total=False):
+    version: Required[str]
+    action: Required[str]
+    failurePolicy: Required[str]
+    namespaceSelector: Required[RawLabelSelector]
+    labels: list[str]
+    prices: list[RawPrice]
+    gpuWeights: dict[str, str]
+    references: list[RawReference]
+    variables: list[RawVariable]
+    charges: list[RawCharge]
+
+
+class RawClusterShoot(TypedDict):
+    namespace: str
+    name: str
+    uid: str
+
+
+class RawUnpricedObject(TypedDict, total=False):
+    namespace: str
+    name: Required[str]
+    message: Required[str]
+
+
+class RawUncontrolledMetric(TypedDict):
+    metric: str
+    objects: int
+
+
+class RawClusterStatus(TypedDict, total=False):
+    name: Required[str]
+    shoot: RawClusterShoot
+    observedGeneration: int
+    conditions: list[RawCondition]
+    mayEvict: bool
+    objects: int
+    unpricedObjects: int
+    unpriced: list[RawUnpricedObject]
+    uncontrolled: list[RawUncontrolledMetric]
+
+
+class RawMeterStatus(TypedDict, total=False):
+    clusters: list[RawClusterStatus]
+    conditions: list[RawCondition]
+    observedGeneration: int
+
+
+class RawMeter(RawObject, total=False):
+    spec: Required[RawMeterSpec]
+    status: RawMeterStatus

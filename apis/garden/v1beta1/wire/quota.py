@@ -1,0 +1,93 @@
+"""The JSON of a Quota and an AppliedQuota."""
+
+from typing import Required, TypedDict
+
+from apis.garden.v1beta1.wire.common import (
+    RawAmounts,
+    RawCondition,
+    RawLabelSelector,
+    RawObject,
+    RawQuotaRef,
+)
+
+
+class RawBudget(TypedDict, total=False):
+    metrics: Required[RawAmounts]
+    period: Required[str]
+    whenSpent: Required[str]
+    gracePeriod: str
+
+
+class RawQuotaSpec(TypedDict, total=False):
+    scope: Required[str]
+    namespaceSelector: RawLabelSelector
+    parentRef: RawQuotaRef
+    metrics: RawAmounts
+    budget: RawBudget
+    action: str
+    clusterLifetimeDays: int
+    machineTypes: list[str]
+    contact: str
+    warnAtPercent: int
+
+
+class RawBudgetUse(TypedDict, total=False):
+    state: str
+    hard: str
+    spent: str
+    overdrawn: str
+    rate: str
+    runsOutAt: str
+
+
+class RawBudgetStatus(TypedDict, total=False):
+    asOf: str
+    period: str
+    renewsAt: str
+    metrics: dict[str, RawBudgetUse]
+
+
+class RawQuotaStatus(TypedDict, total=False):
+    hard: RawAmounts
+    used: RawAmounts
+    budget: RawBudgetStatus
+    observedGeneration: int
+    conditions: list[RawCondition]
+
+
+class RawQuota(RawObject, total=False):
+    spec: Required[RawQuotaSpec]
+    status: RawQuotaStatus
+
+
+class RawAppliedQuotaSpec(TypedDict, total=False):
+    quotaRef: Required[RawQuotaRef]
+    scope: Required[str]
+    metrics: Required[RawAmounts]
+    budget: RawBudget
+    clusterLifetimeDays: int
+    machineTypes: list[str]
+    currency: str
+    action: str
+    contact: str
+    warnAtPercent: int
+
+
+class RawAppliedQuotaStatus(TypedDict, total=False):
+    hard: RawAmounts
+    clusterLifetimeDays: int
+    used: RawAmounts
+    usedHere: RawAmounts
+    left: RawAmounts
+    budget: RawBudgetStatus
+    percent: int
+    conditions: list[RawCondition]
+    bindings: list[str]
+    terminatingBindings: list[str]
+    shoots: int
+    quotaclaims: int
+
+
+class RawAppliedQuota(RawObject, total=False):
+    spec: RawAppliedQuotaSpec
+    status: RawAppliedQuotaStatus

@@ -1,0 +1,63 @@
+"""The JSON of a QuotaClaim."""
+
+from typing import Required, TypedDict
+
+from apis.garden.v1beta1.wire.common import RawAmounts, RawObject
+
+
+class RawBindingRef(TypedDict):
+    kind: str
+    name: str
+
+
+class RawObjectRef(TypedDict, total=False):
+    cluster: str
+    group: str
+    resource: str
+    namespace: str
+    name: str
+    uid: str
+    workload: str
+    labels: dict[str, str]
+
+
+class RawShootRef(TypedDict):
+    name: str
+    uid: str
+
+
+class RawQuotaClaimSpec(TypedDict, total=False):
+    metrics: RawAmounts
+    secretBindingRef: RawBindingRef
+    objectRef: RawObjectRef
+    shootRef: RawShootRef
+    expirationTime: str
+
+
+class RawNodeLabel(TypedDict, total=False):
+    key: Required[str]
+    value: str
+
+
+class RawNode(TypedDict, total=False):
+    podUID: str
+    labels: list[RawNodeLabel]
+
+
+class RawEviction(TypedDict):
+    quota: str
+    metric: str
+    time: str
+
+
+class RawQuotaClaimStatus(TypedDict, total=False):
+    observed: RawAmounts
+    running: RawAmounts
+    node: RawNode
+    eviction: RawEviction
+    charged: RawAmounts
+
+
+class RawQuotaClaim(RawObject, total=False):
+    spec: Required[RawQuotaClaimSpec]
+    status: RawQuotaClaimStatus
