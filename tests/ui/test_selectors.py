@@ -8,7 +8,7 @@ import pytest
 
 from admission.quota.selection import MAX_QUOTAS
 from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
-from quotaapi.console.page.models.attention import not_ready
+from quotaapi.console.page.models.attention import Rank, unenforced_items
 from quotaapi.console.page.models.object_columns import enforcement
 from tests.builders import a_claim, a_meter, a_quota, a_request
 from tests.harness.api import Object
@@ -312,7 +312,7 @@ def test_a_quota_whose_meter_is_starting_is_not_called_unenforced() -> None:
     quota = quota_of("blue") | {"status": {"conditions": [starting]}}
 
     assert enforcement(quota).text == "May not be enforced"
-    assert [it.is_certain for it in not_ready([quota], ())] == [False]
+    assert [item.rank for item in unenforced_items([quota])] == [Rank.IN_DOUBT]
 
 
 def test_a_member_sees_claims_and_what_is_left(site, browser, team) -> None:

@@ -10,7 +10,7 @@ from apis.garden.v1beta1.meter import OBSERVE
 from apis.garden.v1beta1.meter_status import EMERGENCY_ANNOTATION, ready_condition
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, find_condition, list_at, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.cli.doctor.dependencies import dependencies
 from quotaapi.cli.doctor.state import API_SERVICE, ClusterState
 from quotaapi.meter.installation.configuration import NAME as WEBHOOK_NAME
@@ -183,7 +183,7 @@ NEED_THE_API: Final = (check_meters, check_deletion_policy, check_quotas)
 """These checks can't find anything while the API is unavailable."""
 
 
-def _selects(holder: Object, labels: Mapping[str, str]) -> bool:
+def _selects(holder: ReadOnlyObject, labels: Mapping[str, str]) -> bool:
     return LabelSelector.of_object(dict_at(holder, "namespaceSelector")).matches(labels)
 
 

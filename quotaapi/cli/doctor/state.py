@@ -6,7 +6,7 @@ from typing import Final
 
 from apis.group import GARDEN_V1BETA1, GROUP, VERSION
 from apis.meta.unstructured import dict_at, list_at, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.cli.register.objects import NAME
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable, NotFound
@@ -50,7 +50,7 @@ class ClusterState:
         return text_at(self.api_service, "spec", "service", "namespace")
 
     @property
-    def meter_service(self) -> Object:
+    def meter_service(self) -> ReadOnlyObject:
         """The Service through which kube-apiserver calls the meter. It is empty if the meter is called by URL."""
         return dict_at(self.webhooks[0], "clientConfig", "service") if self.webhooks else {}
 

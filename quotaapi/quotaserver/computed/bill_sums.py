@@ -88,7 +88,8 @@ class BillSums:
     def costs(self) -> dict[str, int]:
         """Returns the cost of each group after its corrections. The bill must not be by day."""
         return {
-            name: sum(part.spent.get(COST, 0) for part in (group, *group.corrections))
+            name: group.spent.get(COST, 0)
+            + sum(line.spent.get(COST, 0) for line in group.corrections)
             for (_, name), group in self._groups.items()
         }
 

@@ -22,7 +22,7 @@ async def of_quota(visit: Visit, quota: QuotaKey) -> Bill | None:
 
 async def of_trees(visit: Visit, trees: Iterable[Tree]) -> dict[str, InUse]:
     """Returns the present usage of the quotas in the trees, by `namespace/name`, as far as the visitor may read it."""
-    found = {}
+    found: dict[str, InUse] = {}
     for tree in trees:
         query = BillQuery(PRESENT, group_by=BY_QUOTA, quota=tree.root.key)
         bill = await if_readable(read_bill(visit, query))

@@ -13,7 +13,7 @@ from quotaapi.cli.doctor.state import ClusterState
 from tests.builders import a_meter, a_quota
 
 LABEL = {"quota.garden.sapcloud.io/metered": "true"}
-METERED = {"namespaceSelector": {"matchLabels": LABEL}}
+METERED: Object = {"namespaceSelector": {"matchLabels": LABEL}}
 
 
 def status(kind: str, value: str, reason: str = "Reason") -> Object:

@@ -5,15 +5,22 @@ import pytest
 from apis.garden.v1beta1.amounts import PlainUnit
 from apis.meta.types.quantity import nanos_of
 from quotaapi.console.page.models.paging import PAGE_SIZE
-from quotaapi.console.page.models.tables import Cell, Table, TableColumn, amount_cell, table
+from quotaapi.console.page.models.tables import Cell, Table, TableColumn, table
 
 Row = tuple[str, str]
+
+
+def memory_cell(nanos: int) -> Cell:
+    unit = PlainUnit.of("memory")
+    return Cell(unit.text(nanos) if nanos else "", unit.number(nanos))
+
+
 COLUMNS = (
     TableColumn[Row]("name", "Name", lambda row: Cell(row[0])),
     TableColumn[Row](
         "memory",
         "Memory",
-        lambda row: amount_cell(PlainUnit.of("memory"), nanos_of(row[1])),
+        lambda row: memory_cell(nanos_of(row[1])),
         "number",
         "GiB",
     ),
@@ -64,4 +71,4 @@ def test_an_export_has_the_matches_of_all_pages_with_plain_numbers() -> None:
     ],
 )
 def test_an_amount_is_a_plain_number(metric, amount, text) -> None:
-    assert amount_cell(PlainUnit.of(metric), nanos_of(amount)).text == text
+    assert PlainUnit.of(metric).text(nanos_of(amount)) == text
