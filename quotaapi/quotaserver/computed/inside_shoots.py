@@ -34,11 +34,12 @@ async def requests_inside_shoots(
     }
     found: dict[str, Usage] = {}
     for namespace in namespaces:
-        for record in reader.cached(resource_prefix(SHOOT.plural, namespace)) or ():
-            shoot = record.object()
-            inside = await _requests_in(reader, shoot)
-            for account in _accounts_of(reader, views, shoot) & charges.keys():
-                add(found.setdefault(account, {}), inside)
+        async for some in in_parts(reader.cached(resource_prefix(SHOOT.plural, namespace)) or ()):
+            for record in some:
+                shoot = record.object()
+                inside = await _requests_in(reader, shoot)
+                for account in await _accounts_of(reader, views, shoot) & charges.keys():
+                    add(found.setdefault(account, {}), inside)
     return found
 
 
@@ -62,13 +63,12 @@ def hardware_requests(names: Iterable[str]) -> Collection[str]:
     ]
 
 
-def _accounts_of(reader: Reader, views: ViewCache, shoot: Object) -> set[str]:
+async def _accounts_of(reader: Reader, views: ViewCache, shoot: Object) -> set[str]:
     """Returns the accounts that include a Shoot: its namespace, and one for each quota of its binding."""
     namespace = shoot["metadata"]["namespace"]
     accounts = {namespace}
     for key in CHARGED_KINDS[SHOOT.plural].bindings(shoot):
-        for binding in reader.cached(resource_prefix(split_object_key(key)[0], namespace)) or ():
-            if binding.key == key:
-                for quota_key in views.binding(binding).quota_keys:
-                    accounts.add(f"{namespace}/{usage_name(*split_object_key(quota_key)[1:])}")
+        if (binding := await reader.get(key, resource_version=0)) is not None:
+            for quota_key in views.binding(binding).quota_keys:
+                accounts.add(f"{namespace}/{usage_name(*split_object_key(quota_key)[1:])}")
     return accounts

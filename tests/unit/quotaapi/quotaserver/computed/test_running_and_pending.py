@@ -9,9 +9,11 @@ import pytest_asyncio
 from admission.quota.usage import decode
 from apis.garden.v1beta1.metric_names import measured
 from apis.meta.encoding.codec import Decoded
+from apis.meta.storage.record import Record
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions
+from storage.interface import Reader
 from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
 from tests.fakes.registry_rig import USER
 from tests.unit.quotaapi.quotaserver.computed.world import World, a_world
@@ -119,6 +121,31 @@ async def test_pods_inside_a_shoot_are_not_added_to_its_machines(world: World) -
     assert await cpus("quota=garden-trial/quota") == [8, 8, 0]
     in_use = (await world.bill("namespace=garden-dev&objectsBy=workload"))["inUse"]
     assert measured(decode(in_use["groupsTotal"]["running"]), "cpu") == (3 + 1) * NANOS
+
+
+async def test_a_bill_does_not_scan_the_bindings_for_each_shoot(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    count = 10
+    await world.have(a_priced_profile(small="0.5"), a_quota())
+    await world.have(*(a_binding(name=f"spare-{n}", quotas=["quota"]) for n in range(count)))
+    await world.have(a_binding(quotas=["quota"]))
+    await world.have(*(a_shoot(name=f"shoot-{n}", machines=1) for n in range(count)))
+    await have_pod(world, "outside", 1, running=True, namespace="garden-dev")
+    reader = type(world.registry.reader)
+    cached = reader.cached
+    scanned: list[Record] = []
+
+    def counting(self: Reader, prefix: str) -> Sequence[Record]:
+        records = cached(self, prefix) or ()
+        scanned.extend(records)
+        return records
+
+    monkeypatch.setattr(reader, "cached", counting)
+
+    await world.bill(f"{ALL_METRICS}&namespace=garden-dev")
+
+    assert count <= len(scanned) < count * count
 
 
 @pytest.mark.parametrize("source", ["bill", "usage report"])
