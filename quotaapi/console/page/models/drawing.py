@@ -36,7 +36,7 @@ def draw(series: Sequence[Sequence[float]], levels: Sequence[float], *, stacked:
     """
     if stacked:
         series = list(zip(*map(accumulate, zip(*series, strict=True)), strict=True))
-    scale = Linear(0, max([*map(max, series), *levels], default=0))
+    scale = _scale_up_to(max([*map(max, series), *levels], default=0))
     return Drawing(
         [_columns(values, scale) if stacked else _centred_line(values, scale) for values in series],
         [_line([(0, level), (1, level)], scale) for level in levels],
@@ -46,7 +46,14 @@ def draw(series: Sequence[Sequence[float]], levels: Sequence[float], *, stacked:
 
 def ticks_up_to(highest: float) -> list[float]:
     """Returns round, evenly spaced values for an axis, from 0 to at least `highest`."""
-    return [float(tick) for tick in Linear(0, highest).ticks()]
+    return [float(tick) for tick in _scale_up_to(highest).ticks()]
+
+
+def _scale_up_to(highest: float) -> Any:
+    # leather fails if a tick has more digits than the decimal context allows, and a budget can be as high as 1e100.
+    with localcontext() as context:
+        context.prec += len(str(int(highest)))
+        return Linear(0, highest)
 
 
 def sparkline(values: Sequence[float]) -> str:
