@@ -23,8 +23,9 @@ DIVISIBLE_QUOTA: Final = Resource(
     singular="divisiblequota",
     schema=Schema(
         Struct(
-            doc="A quota of scope `shared` on which you have the `divide` verb. The list is the "
-            "same in every namespace, and shows only names. The server checks at most "
+            doc="A quota of scope `shared` on which you have the `divide` verb. The list shows "
+            "only names, and is empty in namespaces in which you may not create quotas. "
+            "The server checks at most "
             f"{MAX_CHECKED} quotas, beginning with the top-level ones.",
             fields={"quotaRef": quota_reference("The namespace and name of the quota.")},
         )

@@ -1,4 +1,8 @@
-"""Lists DivisibleQuotas, by asking the authorizer about each quota that can have children."""
+"""Lists DivisibleQuotas, by asking the authorizer about each quota that can have children.
+
+One list can cost kube-apiserver hundreds of access reviews, and the web UI requests it for every team member. So a single
+review comes first: whoever may not create quotas in the request's namespace can divide nothing there.
+"""
 
 import asyncio
 from collections.abc import Sequence
@@ -10,7 +14,7 @@ from admission.quota.view_cache import ViewCache
 from admission.quota.views import QuotaView
 from apis.garden.storage_keys import object_key, resource_prefix
 from apis.garden.v1beta1.divisiblequota import DIVISIBLE_QUOTA, MAX_CHECKED
-from apis.garden.v1beta1.quota import DIVIDE, QUOTA, Scope
+from apis.garden.v1beta1.quota import DIVIDE, MAX_DEPTH, QUOTA, Scope
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.registry import interpret, selection
@@ -38,6 +42,10 @@ class DivisibleQuotaRest(ComputedRest):
         # Tools look for a label in every kind. This kind has no labels, so no right needs to be checked.
         if not query.labels.matches({}):
             return Page([], version)
+        if not await self._rights.may(
+            query.user, "create", QUOTA.group, QUOTA.plural, namespace, ""
+        ):
+            return Page([], version)
         records = []
         for quota in await self._divisible(query.user, quotas.records):
             place = namespace or quota.namespace
@@ -55,9 +63,9 @@ class DivisibleQuotaRest(ComputedRest):
         return Page(sorted(records, key=lambda record: record.key), version)
 
     async def _divisible(self, user: UserInfo, records: Sequence[Record]) -> Sequence[QuotaView]:
-        shared = [quota for quota in map(self._views.quota, records) if quota.scope is Scope.SHARED]
-        # Department admins create children, and must not be able to crowd out the top-level quotas.
-        candidates = sorted(shared, key=lambda quota: quota.parent is not None)[:MAX_CHECKED]
+        candidates = _possible_parents([self._views.quota(record) for record in records])[
+            :MAX_CHECKED
+        ]
         found = []
         for start in range(0, len(candidates), _CONCURRENT_CHECKS):
             some = candidates[start : start + _CONCURRENT_CHECKS]
@@ -69,3 +77,18 @@ class DivisibleQuotaRest(ComputedRest):
         return await self._rights.may(
             user, DIVIDE, QUOTA.group, QUOTA.plural, quota.namespace, quota.name
         )
+
+
+def _possible_parents(quotas: Sequence[QuotaView]) -> list[QuotaView]:
+    """Returns the quotas that can have children, level by level from the top.
+
+    Department admins create the lower levels, and must not be able to crowd out the higher ones.
+    """
+    shared = [quota for quota in quotas if quota.scope is Scope.SHARED]
+    found: list[QuotaView] = []
+    parents: set[tuple[str, str] | None] = {None}
+    for _ in range(1, MAX_DEPTH):
+        level = [quota for quota in shared if quota.parent in parents]
+        parents = {(quota.namespace, quota.name) for quota in level}
+        found += level
+    return found

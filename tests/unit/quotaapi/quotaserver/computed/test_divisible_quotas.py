@@ -12,11 +12,17 @@ from tests.unit.quotaapi.quotaserver.computed.world import a_world
 
 
 class DividesOwnName:
-    """Lets each user divide the quotas that begin with their name."""
+    """Lets each user divide the quotas that begin with their name, and create quotas in `leads`."""
+
+    def __init__(self) -> None:
+        self.reviews = 0
 
     async def may(
         self, user: UserInfo, verb: str, group: str, resource: str, namespace: str, name: str
     ) -> bool:
+        self.reviews += 1
+        if verb == "create":
+            return (resource, namespace) == ("quotas", "leads")
         return (verb, resource) == ("divide", "quotas") and name.startswith(user.name)
 
 
@@ -34,3 +40,34 @@ async def test_only_the_names_of_the_callers_shared_quotas_are_listed() -> None:
     (item,) = (record.object() for record in page.records)
     assert item["quotaRef"] == {"namespace": "platform", "name": "research"}
     assert item.keys() == {"apiVersion", "kind", "metadata", "quotaRef"}
+
+
+async def test_a_team_member_causes_only_one_access_review() -> None:
+    rights = DividesOwnName()
+    async with a_world() as world:
+        for name in ("research", "sales", "support"):
+            await world.have(a_quota(name=name, namespace="platform", scope="shared", selects={}))
+        rest = DivisibleQuotaRest(world.registry.reader, ViewCache(), rights)
+        query = replace(list_query(DIVISIBLE_QUOTA, ""), user=UserInfo("ada"))
+
+        page = await rest.list("vision", query)
+
+    assert (page.records, rights.reviews) == ([], 1)
+
+
+async def test_quotas_of_the_lowest_level_are_neither_checked_nor_listed() -> None:
+    parents = {"platform": None, "research": "platform/lab", "vision": "research/lab"}
+    rights = DividesOwnName()
+    async with a_world() as world:
+        for namespace, parent in parents.items():
+            await world.have(
+                a_quota(name="lab", namespace=namespace, scope="shared", selects={}, parent=parent)
+            )
+        rest = DivisibleQuotaRest(world.registry.reader, ViewCache(), rights)
+        query = replace(list_query(DIVISIBLE_QUOTA, ""), user=UserInfo("lab"))
+
+        page = await rest.list("leads", query)
+
+    owners = [record.object()["quotaRef"]["namespace"] for record in page.records]
+    assert owners == ["platform", "research"]
+    assert rights.reviews == 1 + 2
