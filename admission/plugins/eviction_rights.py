@@ -6,7 +6,8 @@ action to `Deny`. A list of harmless edits would have to be revisited for every 
 change to a spec that has `Evict` afterwards needs the verb. Removing `Evict` or deleting the quota doesn't.
 
 A quota also decides what its descendants select. Creating a missing parent or widening its selector brings new
-namespaces under a descendant's `Evict`, so those writes need the verb on that descendant.
+namespaces under a descendant's `Evict`, so those writes need the verb on that descendant. That includes a descendant
+with `action: Warn`, because the administrator who later switches it to `Deny` wouldn't see the change in its spec.
 """
 
 from collections.abc import AsyncIterator
@@ -63,7 +64,7 @@ class EvictionRights:
         self, namespace: str, name: str, levels: int = MAX_DEPTH - 1
     ) -> AsyncIterator[QuotaView]:
         for child in await self._tree.children(namespace, name) if levels else ():
-            if child.budget and child.budget.when_spent is WhenSpent.EVICT:
+            if child.budget and child.budget.declared_when_spent is WhenSpent.EVICT:
                 yield child
             async for below in self._evicting_descendants(child.namespace, child.name, levels - 1):
                 yield below

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from admission.quota.usage import QuotaLimit, limits_of
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.budget import WhenSpent, when_spent_of
+from apis.garden.v1beta1.budget import WhenSpent, declared_when_spent, when_spent_of
 from apis.garden.v1beta1.common import Action, action_of
 from apis.garden.v1beta1.period import Period
 from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
@@ -25,11 +25,15 @@ class QuotaLifetime:
 
 @dataclass(frozen=True, slots=True)
 class QuotaBudget:
-    """A decoded `spec.budget`. The nanos of its `limits` are those of the metric times hours."""
+    """A decoded `spec.budget`. The nanos of its `limits` are those of the metric times hours.
+
+    `when_spent` is what happens at present. `declared_when_spent` is the value in the spec, even if it is switched off.
+    """
 
     limits: tuple[QuotaLimit, ...]
     period: Period
     when_spent: WhenSpent
+    declared_when_spent: WhenSpent
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,6 +113,7 @@ def budget_of(quota: Object) -> QuotaBudget | None:
         limits=limits_of(budget["metrics"]),
         period=Period(budget.get("period", Period.MONTH)),
         when_spent=when_spent_of(quota),
+        declared_when_spent=declared_when_spent(quota),
     )
 
 

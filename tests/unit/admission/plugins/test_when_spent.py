@@ -104,14 +104,15 @@ async def test_a_department_admin_may_remove_evict_and_change_labels() -> None:
     assert not await Server().needs_evict(labelled, old)
 
 
+@pytest.mark.parametrize("action", ["Deny", "Warn"])
 @pytest.mark.parametrize("is_grandchild", [False, True])
 async def test_a_department_admin_cannot_widen_what_a_descendant_with_evict_selects(
-    is_grandchild: bool,
+    is_grandchild: bool, action: str
 ) -> None:
     top = a_quota(namespace="top", scope="shared", selects={"group": "a"})
     middle = a_quota(namespace="middle", scope="shared", selects={}, parent="top/quota")
     evicting = budgeted("Evict", parent="middle/quota" if is_grandchild else "top/quota")
-    server = Server(middle, evicting)
+    server = Server(middle, edited(evicting, {"action": action}))
     widened = edited(top, {"namespaceSelector": {"matchLabels": None}})
 
     assert await server.needs_evict(widened, top)
