@@ -1,7 +1,8 @@
 """Warns the author of a quota about limits that are already exceeded, and about budgets that are already spent.
 
 Only a change for the worse gets a warning: a new or lower amount, a budget with another period, a selector that reaches
-further namespaces, or the switch from `Warn` to `Deny`. Applying the same quota again is silent, and so is raising a limit.
+further namespaces, the switch from `Warn` to `Deny`, or the switch to `whenSpent: Evict`. Applying the same quota again
+is silent, and so is raising a limit.
 
 A quota's total is no secret from its author, who can read it in the status. But the namespaces of a quota with scope
 `project` are only named to someone who may read its usage.
@@ -84,8 +85,10 @@ class ExceededLimitWarnings:
         before = old.budget if old is not None else None
         earlier = before.limits if before is not None and before.period is budget.period else ()
         consequence = f"New usage will {_effect(quota)}"
-        if quota.action is Action.DENY and budget.when_spent is WhenSpent.EVICT:
+        if budget.when_spent is WhenSpent.EVICT:
             consequence += ", and running pods may be evicted"
+            if before is not None and before.when_spent is not WhenSpent.EVICT:
+                earlier = ()
         for limit in budget.limits:
             if not _is_tightened(limit, earlier):
                 continue

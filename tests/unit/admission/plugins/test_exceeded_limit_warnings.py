@@ -147,6 +147,19 @@ async def test_a_new_budget_is_compared_with_what_was_spent_in_its_period(
     assert await warnings(world, quota, {"budget": {"metrics": {"cost": "401"}}}) == []
 
 
+@pytest.mark.parametrize(("before", "count"), [("Refuse", 1), ("Evict", 0)])
+async def test_adding_evict_to_a_budget_that_is_spent_gets_a_warning(
+    world: World, before: str, count: int
+) -> None:
+    budget = {"metrics": {"cost": "200"}, "whenSpent": before}
+    quota = await stored(world, limiting(100, budget=budget))
+    world.wait(hours=10)
+
+    change = {"budget": budget | {"whenSpent": "Evict", "gracePeriod": "2h"}}
+
+    assert len(await warnings(world, quota, change)) == count
+
+
 @pytest.mark.parametrize("scope", ["secret", "project"])
 async def test_a_quota_with_bindings_counts_only_what_is_bound(world: World, scope: str) -> None:
     quota = await stored(world, a_quota(scope=scope, metrics={"cost": "20"}))
