@@ -19,6 +19,7 @@ from apis.garden.storage_keys import (
     split_object_key,
 )
 from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA, MAX_PERCENT
+from apis.garden.v1beta1.budget import WhenSpent, has_stopped_evicting
 from apis.garden.v1beta1.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot
@@ -112,6 +113,9 @@ def applied_spec(quota: Object) -> Object:
     """Returns the spec of a Quota's AppliedQuotas."""
     reference = {field: quota["metadata"][field] for field in ("namespace", "name")}
     spec = quota["spec"]
+    # An AppliedQuota has no deletionTimestamp, and the meter relies on it just before an eviction.
+    if has_stopped_evicting(quota):
+        spec = spec | {"budget": spec["budget"] | {"whenSpent": WhenSpent.REFUSE.value}}
     return {"quotaRef": reference, **{field: spec[field] for field in _FROM_SPEC if field in spec}}
 
 

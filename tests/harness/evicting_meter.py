@@ -67,18 +67,22 @@ class ClusterConnection(Connection):
     """Records evictions and deletes of pods instead of sending them, so that a pod stays until the test removes it.
 
     `denied` has the resources on which the meter has no right. `refusals` has a response by the end of a path.
+    Nobody waits for `refusal_seconds`, but a request with a shorter timeout misses its refusal.
     """
 
     def __init__(self, client: KubeClient) -> None:
         super().__init__(client)
         self.denied: set[str] = set()
         self.refusals: dict[str, KubeResponse] = {}
+        self.refusal_seconds = 0
         self.evicted: dict[str, Object] = {}
         self.deleted: dict[str, Object] = {}
 
     async def _answer(self, method: str, path: str, body: Any, **options: Any) -> KubeResponse:
         *_, parent, last = path.split("/")
         if last in self.refusals:
+            if self.refusal_seconds > options.get("timeout_seconds", self._client.timeout_seconds):
+                raise KubeUnavailable("no response in time", response_lost=True)
             raise error_of(self.refusals[last])
         if path == "/apis":
             return KubeResponse(200, {"groups": []})

@@ -167,9 +167,18 @@ def period_of(obj: object, *path: str) -> Period:
 
 def when_spent_of(quota: ReadOnlyObject) -> WhenSpent:
     """Returns what happens once the budget of a Quota or an AppliedQuota is spent. `action: Warn` switches that off."""
-    if action_of(quota) is Action.WARN:
+    if action_of(quota) is Action.WARN or has_stopped_evicting(quota):
         return WhenSpent.REFUSE
     return declared_when_spent(quota)
+
+
+def has_stopped_evicting(quota: ReadOnlyObject) -> bool:
+    """Reports whether a Quota has `whenSpent: Evict`, but evicts nothing because it is being deleted.
+
+    Deleting a quota ends its grants, which can exhaust its budget, and a finalizer can keep it for any length of time.
+    """
+    is_terminating = bool(at(quota, "metadata", "deletionTimestamp"))
+    return is_terminating and declared_when_spent(quota) is WhenSpent.EVICT
 
 
 def declared_when_spent(quota: ReadOnlyObject | None) -> WhenSpent:

@@ -29,6 +29,8 @@ _RIGHTS: Final = (
 )
 _DEFAULT_STOP_SECONDS: Final = 30
 _EVENT_LIFETIME: Final = timedelta(minutes=10)
+_EVICTION_TIMEOUT_SECONDS: Final = 20.0
+"""kube-apiserver retries an eviction for more than ten seconds before it reports a conflict, which tenants can cause."""
 
 
 async def has_rights(cluster: KubeClient) -> bool:
@@ -76,7 +78,9 @@ async def evict(cluster: KubeClient, pod: Object) -> bool:
         "deleteOptions": options,
     }
     try:
-        await cluster.request("POST", f"{path}/eviction", eviction)
+        await cluster.request(
+            "POST", f"{path}/eviction", eviction, timeout_seconds=_EVICTION_TIMEOUT_SECONDS
+        )
     except KubeError as error:
         if not _is_tenants_obstacle(error):
             raise
@@ -91,7 +95,7 @@ def _is_tenants_obstacle(error: KubeError) -> bool:
     """
     if any(cause.get("reason") == "DisruptionBudget" for cause in error.causes):
         return True
-    # Constant writes to the pod cause conflicts. If the uid is the cause instead, the delete fails in the same way.
+    # Constant writes to the pod or its budget cause conflicts. If the uid is the cause instead, the delete fails in the same way.
     if isinstance(error, Conflict) or text_at(error.details, "kind").startswith(
         "poddisruptionbudget"
     ):

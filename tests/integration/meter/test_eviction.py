@@ -215,6 +215,19 @@ async def test_a_pod_is_deleted_only_if_a_disruption_budget_refuses_its_eviction
     assert [options["gracePeriodSeconds"] for options in deleted.values()] == [30] * is_deleted
 
 
+async def test_a_pod_is_deleted_if_constant_writes_make_its_eviction_fail_slowly(
+    scene: Scene,
+) -> None:
+    conflict = KubeResponse(409, {"kind": "Status", "reason": "Conflict"})
+    scene.meter.cluster.refusals["eviction"] = conflict
+    # kube-apiserver makes 20 attempts, and pauses for up to 550 ms between them.
+    scene.meter.cluster.refusal_seconds = 11
+
+    await scene.meter.run_for(GRACE)
+
+    assert list(scene.meter.cluster.deleted) == ["web"]
+
+
 @pytest.mark.parametrize("refused", [[], ["events"], ["eviction", "web"]])
 async def test_a_pod_that_does_not_stop_is_reported(scene: Scene, refused: list[str]) -> None:
     """The last case is a pod that is too large for its deletionTimestamp."""
@@ -322,6 +335,26 @@ async def test_a_change_after_the_round_has_read_the_budget_still_counts(
     await scene.assert_spared(GRACE)
 
     assert not scene.meter.cluster.before
+
+
+async def test_a_deleted_quota_evicts_nothing_while_a_finalizer_keeps_it(scene: Scene) -> None:
+    """A department admin can add a finalizer without the verb evict."""
+
+    async def set_finalizers(*names: str) -> None:
+        patch = {"metadata": {"finalizers": list(names)}}
+        answer = await scene.api.patch("Quota", scene.team, "quota", patch)
+        assert answer.status == 200, answer
+
+    await set_finalizers("example.com/keep")
+    before = scene.meter.cluster.before
+    before[SWITCH_PATH] = lambda: scene.api.delete("Quota", scene.team, "quota")
+
+    try:
+        await scene.assert_spared(GRACE)
+        assert not before
+        await until(lambda: not scene.meter.service.context.evicting_quotas())
+    finally:
+        await set_finalizers()
 
 
 async def test_a_shorter_grace_period_does_not_shorten_a_notice(scene: Scene) -> None:
