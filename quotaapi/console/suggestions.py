@@ -18,7 +18,7 @@ from zlib import crc32
 from apis.garden.v1beta1.amounts import is_size
 from apis.garden.v1beta1.bill import BY_NAMESPACE, LABEL_PREFIX
 from apis.garden.v1beta1.common import Action, some_names
-from apis.garden.v1beta1.metric_names import counts_as
+from apis.garden.v1beta1.metric_names import counts_as, is_fixed_name
 from apis.garden.v1beta1.quota import QUOTA, selector_of
 from apis.meta.encoding import codec
 from apis.meta.types.names import dns1123_label
@@ -124,10 +124,13 @@ def _divide_up(dividend: int, divisor: int) -> int:
 
 
 def _default_metrics(usage: Iterable[InUse]) -> list[str]:
-    """Returns the requests for CPUs and memory, and each kind of GPU that the pods of any namespace use."""
+    """Returns the requests for CPUs and memory, and each built-in kind of GPU that the pods of any namespace use.
+
+    Tenants can invent other names, and could then fill the quotas of all teams with them.
+    """
     # Plain `gpu` counts machines, and has no slash.
     used = {metric for row in usage for metric in row.charged if "/" in metric}
-    gpus = (metric for metric in used if counts_as(metric, "gpu"))
+    gpus = (metric for metric in used if counts_as(metric, "gpu") and is_fixed_name(metric))
     return ["requests.cpu", "requests.memory", *sorted(gpus)]
 
 

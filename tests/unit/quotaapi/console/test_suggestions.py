@@ -37,6 +37,18 @@ def limits(suggestions: Suggestions) -> dict[str, Object]:
     return {quota["metadata"]["name"]: quota["spec"]["metrics"] for quota in suggestions.quotas}
 
 
+def test_a_team_cannot_add_invented_gpus_to_the_suggestions() -> None:
+    invented = {"requests.example.com/gpu": "1", "gpu.x.deviceclass.resource.k8s.io/devices": "1"}
+
+    suggestions = for_teams(
+        {"web": "shop", "train": "vision"},
+        in_use("web", {CPU: "8"}),
+        in_use("train", {CPU: "8", **invented}),
+    )
+
+    assert limits(suggestions) == {"shop": {CPU: "10"}, "vision": {CPU: "10"}}
+
+
 @pytest.mark.parametrize(
     ("metric", "used", "limit"),
     [
