@@ -20,8 +20,9 @@ RUN /opt/quotaapi/bin/pip install --no-cache-dir --no-index --no-deps --no-build
 RUN /opt/quotaapi/bin/python hack/image/sbom.py > /opt/quotaapi/sbom.cdx.json
 
 FROM base
+# OpenShift runs the image with a random uid, in group 0.
 RUN useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin quotaapi \
-    && install --directory --owner quotaapi --mode 0700 /data
+    && install --directory --owner quotaapi --group 0 --mode 0775 /data
 COPY --from=build /opt/quotaapi /opt/quotaapi
 ENV PATH=/opt/quotaapi/bin:$PATH
 # Each TLS connection has a buffer of 256 KiB, of which it uses little. By default glibc soon puts these buffers on its
@@ -36,4 +37,4 @@ STOPSIGNAL SIGTERM
 ENTRYPOINT ["/opt/quotaapi/bin/quotaapi"]
 # In a pod, the server uses the pod's service account. Elsewhere it needs a certificate and a list of users, and
 # says so (docs/operations.md).
-CMD ["serve", "--bind-address=0.0.0.0", "--data-dir=/data/quotaapi.data"]
+CMD ["serve", "--bind-address=::", "--data-dir=/data/quotaapi.data"]

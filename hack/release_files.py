@@ -27,7 +27,8 @@ CHART: Final = ROOT / "hack" / "helm-chart"
 NAMESPACE: Final = "quotaapi"
 
 _PACKAGES: Final = ("quotaapi", "admission", "storage", "apis")
-_MANIFEST_VALUES: Final = "register=true,etcd.members=3,meter.enabled=true"
+_REGISTER: Final = "quotaapi-register"
+"""The name of the Job that registers the API, and of its binding to cluster-admin."""
 _TIMEOUT_SECONDS: Final = 600
 
 
@@ -86,11 +87,28 @@ def install_manifest(chart: Path) -> str:
 
     kubectl doesn't know Helm's hooks, and would run all of them at once. So the hooks for uninstalling are left out.
     """
-    arguments = (f"--namespace={NAMESPACE}", f"--set={_MANIFEST_VALUES}", "--kube-version=1.31.0")
+    arguments = (f"--namespace={NAMESPACE}", "--kube-version=1.31.0")
     rendered = _run("helm", "template", "quotaapi", str(chart), *arguments)
-    objects = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}]
+    objects: list[Object] = [
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}
+    ]
     objects += filter(_is_installed, filter(None, yaml.safe_load_all(rendered)))
+    for obj in objects:
+        if obj["kind"] == "Job":
+            _adapt_job(obj)
     return yaml.safe_dump_all(objects, sort_keys=False)
+
+
+def _adapt_job(job: Object) -> None:
+    """Makes a hook's Job clean up after itself, which is otherwise Helm's task."""
+    spec = job["spec"]
+    # A finished Job must disappear, so that the next `kubectl apply` runs it again. One that has
+    # trouble keeps trying instead, so that its pods and their logs stay visible.
+    spec |= {"ttlSecondsAfterFinished": 0, "backoffLimit": 100}
+    del spec["activeDeadlineSeconds"]
+    if job["metadata"]["name"] == _REGISTER:
+        (container,) = spec["template"]["spec"]["containers"]
+        container["args"].append(f"--then-delete-binding={_REGISTER}")
 
 
 def _is_installed(obj: Object) -> bool:

@@ -25,6 +25,7 @@ _COMMANDS = {
     "import": "load an exported file into an empty store",
     "register": "register this server with a cluster",
     "unregister": "remove the registration from the cluster",
+    "install-meters": "create or update the built-in Meters, as the Helm chart does",
     "version": "print the version",
 }
 _MODULES = {
@@ -41,6 +42,7 @@ _MODULES = {
     "import": "transfer.command",
     "register": "register.command",
     "unregister": "register.command",
+    "install-meters": "install_meters",
 }
 
 
@@ -53,7 +55,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         "quotaapi",
         description="Quotas and budgets for Kubernetes that span namespaces and clusters.",
     )
-    commands = "\n".join(f"  {name:11} {text}" for name, text in _COMMANDS.items())
+    commands = "\n".join(f"  {name:15} {text}" for name, text in _COMMANDS.items())
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
     parser.epilog = (
         f"commands:\n{commands}\n\nUse `quotaapi COMMAND --help` for more information about a "
@@ -78,7 +80,7 @@ def _run(command: str, arguments: Sequence[str]) -> int:
     gc.set_threshold(*GC_THRESHOLDS)
     # Each command imports only what it needs, since imports are most of the start-up time.
     run: Callable[..., int] = import_module(f"quotaapi.cli.{_MODULES[command]}").run
-    if command in ("demo", "doctor", "observe", "serve", "meter", "ui", "verify"):
+    if command in ("demo", "doctor", "install-meters", "observe", "serve", "meter", "ui", "verify"):
         return run(arguments)
     return run(command, arguments)  # modules with two commands
 

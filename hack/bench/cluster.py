@@ -149,8 +149,10 @@ class Installation(Cluster):
 
     def _apply_chart(self, chart: Path) -> None:
         """Applies the chart for its roles and flow control. No controller turns its Deployments into pods."""
-        values = "--set=etcd.servers={https://unused:2379},meter.enabled=true"
-        objects = _run("helm", "template", "quotaapi", str(chart), "--namespace=quotaapi", values)
+        values = "--set=etcd.servers={https://unused:2379},meter.enabled=true,register=false"
+        objects = _run(
+            "helm", "template", "quotaapi", str(chart), "--namespace=quotaapi", "--no-hooks", values
+        )
         kubectl = str(servers.kube_apiserver_binary().with_name("kubectl"))
         cache = f"--cache-dir={self.api.directory}"
         _run(kubectl, self._admin, cache, "create", "--validate=false", "-f-", stdin=objects)

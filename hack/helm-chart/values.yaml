@@ -1,10 +1,37 @@
-# `python -m hack.chart_values` copies these comments to docs/install.md.
+# `python -m hack.chart_values` copies these comments to docs/chart.md.
 
 image:
   # The image name, including your registry but without a tag.
   repository: quotaapi
   # The image tag. Defaults to the chart's appVersion.
   tag: ""
+  # When the kubelet pulls the image: `IfNotPresent`, `Always` or `Never`.
+  pullPolicy: IfNotPresent
+
+# The keys without a comment are the same for each component, and add to or replace those under `global`.
+# See docs/chart.md, "Pod settings".
+
+global:
+  # Secrets for pulling the images, as a list of `{name: …}`.
+  imagePullSecrets: []
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  affinity: {}
+  tolerations: []
+  # The security context of all pods. It sets no uid, so pods run as the image's user 10001, or as [the user that the platform assigns](platforms.md#openshift).
+  securityContext:
+    runAsNonRoot: true
+    fsGroup: 10001
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile:
+      type: RuntimeDefault
+  # The security context of all containers.
+  containerSecurityContext:
+    allowPrivilegeEscalation: false
+    readOnlyRootFilesystem: true
+    capabilities:
+      drop: [ALL]
 
 # Number of server replicas. All of them serve requests, and the leader also runs the controllers.
 replicas: 2
@@ -17,16 +44,44 @@ resources:
   limits:
     memory: 512Mi
 
+# The port on which the servers listen. By default, [private GKE clusters](platforms.md#gke) let kube-apiserver reach this one.
+securePort: 10250
+# Run the servers in the nodes' network, [if kube-apiserver can't reach pods](platforms.md#eks-with-an-overlay-network). Requires another `securePort`.
+hostNetwork: false
+
+podLabels: {}
+podAnnotations: {}
+nodeSelector: {}
+affinity: {}
+tolerations: []
+topologySpreadConstraints: []
+securityContext: {}
+containerSecurityContext: {}
+
 etcd:
-  # Install [an etcd](operations.md#the-charts-etcd) with this many members: 3 for production, or 1 to try quotaapi out. Cannot be changed later.
-  members: 0
+  # The number of members of [the chart's etcd](operations.md#the-charts-etcd): 3 for production, or 1 to try quotaapi out. Cannot be changed later.
+  members: 3
+  image:
+    # The name of a quotaapi image, from which the members take etcd. Defaults to `image.repository`.
+    repository: ""
+    # The tag of that image. It doesn't follow `image.tag`, so that [an upgrade restarts no member](operations.md#upgrading-etcd).
+    tag: "0.1.0"
+    # Defaults to `image.pullPolicy`.
+    pullPolicy: ""
+  # The minor version of etcd. A member refuses to start if its image has another one.
+  version: "3.5"
+  # Resource requests and limits of each member. The memory limit defaults to `quotaGiB`.
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi
   # StorageClass for etcd's volumes, which should be SSDs. Defaults to the cluster's default class. Cannot be changed later.
   storageClass: ""
-  # Size in GiB at which etcd's database is [full](operations.md#etcd-is-full). This is also the memory limit of each etcd member. The default is enough for 80,000 pods, or for 40,000 pods in 2,000 namespaces. For [5,000 namespaces](operations.md#many-namespaces), set it to 4.
+  # Size in GiB at which etcd's database is [full](operations.md#etcd-is-full). The default is enough for 80,000 pods, or for 40,000 pods in 2,000 namespaces. For [5,000 namespaces](operations.md#many-namespaces), set it to 4.
   quotaGiB: 2
   # Size of each volume in GiB. It must be at least four times `quotaGiB`, so that a restore fits. Cannot be changed later.
   volumeGiB: 8
-  # URLs of [your own etcd](#your-own-etcd), including ports. Either this or `etcd.members` is required.
+  # URLs of [your own etcd](#your-own-etcd), including ports. If set, the chart installs no etcd.
   servers: []
   # Name of a Secret with the client certificate for your own etcd, in the keys `ca.crt`, `tls.crt` and `tls.key`.
   tlsSecret: ""
@@ -34,6 +89,17 @@ etcd:
   prefix: ""
   # Confirms an upgrade that switches to another etcd or prefix. Without it, such an upgrade fails with an error that gives the value to set.
   moveTo: ""
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  affinity: {}
+  tolerations: []
+  topologySpreadConstraints: []
+  securityContext: {}
+  containerSecurityContext: {}
+
+# Stop the servers and the meter, and start a pod in which you can [import data](operations.md#import-into-a-new-installation). Only for a new installation.
+importMode: false
 
 backup:
   # Name of an existing PersistentVolumeClaim in which to store etcd snapshots. If empty, no backups are made.
@@ -48,7 +114,7 @@ currency: ""
 # The namespace labels by which the bill can be grouped. Their values are recorded every day, so a new label applies only from the day you add it.
 billingLabels: [team, department, cost-center]
 
-# Additional arguments for `quotaapi serve`, other than `--etcd-servers` and `--etcd-prefix`.
+# Additional arguments for `quotaapi serve`, other than `--etcd-servers`, `--etcd-prefix` and `--secure-port`.
 extraArgs: []
 
 # Additional volumes for the servers, for example a ConfigMap with an audit policy.
@@ -57,8 +123,16 @@ volumes: []
 # Where the servers mount these volumes.
 volumeMounts: []
 
-# Settings for all of the chart's pods: `affinity`, `imagePullSecrets`, `nodeSelector` and `tolerations`.
-pod: {}
+jobs:
+  # Resource requests and limits of all Jobs and helper pods. If empty, each has its own defaults.
+  resources: {}
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  affinity: {}
+  tolerations: []
+  securityContext: {}
+  containerSecurityContext: {}
 
 # PriorityClass of the servers, the meter and etcd. A tenant's pod with a higher priority can preempt them.
 priorityClassName: system-cluster-critical
@@ -77,7 +151,20 @@ verify: true
 
 meter:
   # Run [the meter](#the-meter), which counts this cluster's pods and other objects against quotas.
-  enabled: false
+  enabled: true
+  # The resources for which the chart [creates a Meter](#the-built-in-meters). Removing one from this list doesn't delete its Meter.
+  builtIn: [pods, persistentvolumeclaims, services]
+  # What these Meters do with an object that exceeds a quota: `Deny`, `Warn` or `Observe`.
+  action: Deny
+  # What `Deny` does [while quotaapi is down](meter.md#fail-or-ignore): `Fail` refuses new objects in metered namespaces, and `Ignore` admits them.
+  failurePolicy: Fail
+  # The [prices](#the-built-in-meters) of each of these Meters.
+  prices:
+    pods: []
+    persistentvolumeclaims: []
+    services: []
+  # Confirms prices that rise more than tenfold, such as `requests.cpu=0.5`.
+  confirmPrices: ""
   # Number of replicas. While none is running, the API requests covered by a Meter with the action `Deny` are refused, unless its `failurePolicy` is `Ignore`.
   replicas: 2
   # Resource requests and limits of each replica. The defaults are enough for [100,000 pods](operations.md#sizing).
@@ -95,12 +182,33 @@ meter:
   deletionPolicy: false
   # Allow the meter to evict and delete pods, which [budgets with `whenSpent: Evict`](eviction.md) need.
   evict: false
+  # The port on which the meter listens.
+  securePort: 10250
+  # Run the meter in the nodes' network. Requires another `meter.securePort`.
+  hostNetwork: false
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  affinity: {}
+  tolerations: []
+  topologySpreadConstraints: []
+  securityContext: {}
+  containerSecurityContext: {}
 
 ui:
   # Run [the web UI](ui.md#in-a-cluster). Users sign in with a token.
   enabled: false
   # The URL at which users open the web UI, such as `https://quota.example.com`. It must use HTTPS and have no path. The default is for `kubectl port-forward`.
   url: http://localhost:8080
+  # Number of replicas.
+  replicas: 2
+  # Resource requests and limits of each replica.
+  resources:
+    requests:
+      cpu: 50m
+      memory: 128Mi
+    limits:
+      memory: 512Mi
   ingress:
     # Create an Ingress of this class, with the certificate in Secret `quotaapi-ui-tls`. If empty, route traffic to the Service `quotaapi-ui` yourself.
     className: ""
@@ -111,6 +219,21 @@ ui:
     issuer: ""
     # The oauth2-proxy image, including your registry and a tag.
     image: ""
+    # Resource requests and limits of oauth2-proxy.
+    resources:
+      requests:
+        cpu: 10m
+        memory: 32Mi
+      limits:
+        memory: 128Mi
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  affinity: {}
+  tolerations: []
+  topologySpreadConstraints: []
+  securityContext: {}
+  containerSecurityContext: {}
 
 monitoring:
   # Create ServiceMonitors, a PrometheusRule and Grafana dashboards. Requires the Prometheus operator.
@@ -119,5 +242,5 @@ monitoring:
   labels: {}
 
 # Run `quotaapi register` before each installation and upgrade, and `quotaapi unregister` after uninstalling, in a Job with
-# cluster-admin permissions. If false, run both commands yourself. Leave it false if you bring your own certificate.
-register: false
+# cluster-admin permissions. If false, run both commands yourself. Set it to false if you bring your own certificate.
+register: true

@@ -2,7 +2,6 @@
 
 import argparse
 import asyncio
-import socket
 import sys
 from collections.abc import Sequence
 from ipaddress import ip_address, ip_network
@@ -12,6 +11,7 @@ from urllib.parse import urlsplit
 
 from quotaapi.cli.connection_flags import add_connection_flags, overrides_of
 from quotaapi.cli.parser import CommandParser, address, unreadable_files
+from quotaapi.https.addresses import bound_socket
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.kubeconfig import Overrides
 
@@ -23,9 +23,9 @@ def run(arguments: Sequence[str]) -> int:
     options = _parse(arguments)
     from quotaapi.cli.page_server import serve
 
-    family = socket.AF_INET6 if ":" in options.listen[0] else socket.AF_INET
     try:
-        with socket.create_server(options.listen, family=family) as listener:
+        with bound_socket(*options.listen) as listener:
+            listener.listen()
             asyncio.run(serve(options, listener))
     except (ClusterAccessError, OSError) as error:
         print(f"quotaapi ui: {error}", file=sys.stderr)

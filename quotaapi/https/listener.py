@@ -13,6 +13,7 @@ from typing import Final
 from aiohttp import HttpVersion10, hdrs, web
 
 from apis.meta import errors, metrics
+from quotaapi.https.addresses import bound_socket
 from quotaapi.https.connection import (
     HEAD_SECONDS,
     Request,
@@ -195,16 +196,14 @@ class _Handshake:
 
 
 def _listen(address: str, port: int) -> socket.socket:
-    bound = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
+    bound = bound_socket(address, port)
     try:
-        bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         # The small events of a watch must not wait for more data.
         bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # Otherwise the kernel buffers megabytes for each slow reader, which count towards a container's memory
         # limit. Not every build of Python has the option.
         if option := getattr(socket, "TCP_NOTSENT_LOWAT", None):
             bound.setsockopt(socket.IPPROTO_TCP, option, _UNSENT_BYTES)
-        bound.bind((address, port))
         bound.listen(_BACKLOG)
         bound.setblocking(False)
     except OSError as error:

@@ -13,7 +13,8 @@ from tests.harness.server import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
-RELEASE = "quotaapi hack/helm-chart -n quotaapi"
+RELEASE = "quotaapi hack/helm-chart -n quotaapi --no-hooks"
+"""Without a kubelet, the Jobs of the chart's hooks would never finish."""
 UPGRADE = f"helm upgrade {RELEASE} --reset-then-reuse-values"
 INSTALLED = ["--etcd-servers=https://a:2379,https://b:2379", "--etcd-prefix=/mine"]
 
@@ -45,7 +46,7 @@ def installed(cluster: RealCluster) -> Iterator[None]:
     # The test of certificate renewal leaves objects of the same names.
     assert run(cluster, f"helm install {RELEASE} --take-ownership --set {values}") == ""
     yield
-    assert run(cluster, "helm uninstall quotaapi -n quotaapi") == ""
+    assert run(cluster, "helm uninstall quotaapi -n quotaapi --no-hooks") == ""
 
 
 @pytest.mark.usefixtures("installed")
@@ -54,7 +55,7 @@ def test_an_upgrade_that_changes_the_store_is_refused(cluster: RealCluster) -> N
 
     assert "--reset-then-reuse-values" in run(cluster, forgetful)
     for command in (
-        f"{forgetful} --set etcd.members=1,register=true",
+        f"{forgetful} --set etcd.members=1",
         f"{forgetful} --set etcd.servers={{https://a:2379}}",
         f"{UPGRADE} --set etcd.servers={{https://c:2379}}",
     ):
@@ -66,7 +67,9 @@ def test_an_upgrade_that_changes_the_store_is_refused(cluster: RealCluster) -> N
 
 @pytest.mark.usefixtures("installed")
 def test_the_documented_upgrade_and_a_change_of_members_keep_the_store(cluster) -> None:
-    assert run(cluster, example("docs/operations.md", "helm-upgrade")) == ""
+    documented = example("docs/operations.md", "helm-upgrade")
+
+    assert run(cluster, documented.replace("--wait", "--no-hooks")) == ""
     assert deployed(cluster) == ("quotaapi:0.2.0", INSTALLED)
 
     assert run(cluster, f"{UPGRADE} --set etcd.servers={{https://c:2379,https://b:2379}}") == ""
@@ -83,7 +86,7 @@ def test_the_value_that_the_refusal_names_confirms_one_move(cluster: RealCluster
 
 
 def test_the_charts_etcd_needs_its_certificate_and_keeps_its_size(cluster: RealCluster) -> None:
-    install = f"helm install {RELEASE} --take-ownership --set etcd.members=1"
+    install = f"helm install {RELEASE} --take-ownership --set etcd.members=1,register=false"
     assert "there is no Secret quotaapi-etcd" in run(cluster, install)
     cluster.kubectl("create", "secret", "generic", "quotaapi-etcd", "-n", "quotaapi")
     # This kube-apiserver publishes no endpoint itself.
@@ -104,6 +107,6 @@ def test_the_charts_etcd_needs_its_certificate_and_keeps_its_size(cluster: RealC
         egress = cluster.get("networkpolicy", "quotaapi", "-n", "quotaapi")["spec"]["egress"]
         assert 16443 in [each["port"] for rule in egress for each in rule["ports"]]
     finally:
-        run(cluster, "helm uninstall quotaapi -n quotaapi")
+        run(cluster, "helm uninstall quotaapi -n quotaapi --no-hooks")
         cluster.kubectl("delete", "endpointslice", "kubernetes", "-n", "default")
         cluster.kubectl("delete", "secret", "quotaapi-etcd", "-n", "quotaapi")

@@ -17,19 +17,18 @@ from tests.harness.meter import MeterProcess
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 HELM = (
-    f"helm install {RELEASE} --take-ownership --set etcd.servers={{https://a:2379}},meter.enabled=true",
+    f"helm install {RELEASE} --take-ownership --set etcd.servers={{https://a:2379}}",
     f"{UPGRADE} --set meter.enabled=false",
-    "helm uninstall quotaapi -n quotaapi",
+    "helm uninstall quotaapi -n quotaapi --no-hooks",
 )
 
 
-def a_reader(name: str, resources: list[str], **labels: str) -> dict[str, object]:
-    verbs = ["list", "watch", "get"] if labels else ["list", "watch"]
+def a_reader(name: str, resources: list[str]) -> dict[str, object]:
     return {
         "apiVersion": f"{RBAC}/v1",
         "kind": "ClusterRole",
-        "metadata": {"name": name, "labels": labels},
-        "rules": [{"apiGroups": [""], "resources": resources, "verbs": verbs}],
+        "metadata": {"name": name},
+        "rules": [{"apiGroups": [""], "resources": resources, "verbs": ["list", "watch"]}],
     }
 
 
@@ -38,10 +37,7 @@ def turn_off(cluster: RealCluster) -> Iterator[Callable[[], str]]:
     """Installs the meter, and yields a function that removes only it."""
     install, remove, clean_up = HELM
     assert run(cluster, install) == ""
-    label = {"quota.garden.sapcloud.io/aggregate-to-meter": "true"}
-    cluster.apply(a_reader("meter-pods", ["pods", "nodes"], **label))
     yield lambda: run(cluster, remove)
-    cluster.kubectl("delete", "clusterrole", "meter-pods")
     run(cluster, remove)
     assert run(cluster, clean_up) == ""
 
@@ -55,7 +51,8 @@ def start_as_its_pod(cluster: RealCluster, metering: Metering) -> tuple[MeterPro
     # Nothing routes to the address of the real Service.
     local = {"type": "ExternalName", "externalName": "localhost"}
     cluster.apply(a_core("Service", "local-meter", "quotaapi", spec=local))
-    shipped = [each for each in pod["containers"][0]["args"][1:] if "--service" not in each]
+    arguments = pod["containers"][0]["args"][1:]
+    shipped = [flag for flag in arguments if not flag.startswith(("--service", "--listen"))]
     (meter,) = metering.start(
         *(*shipped, "--namespace=quotaapi", "--shutdown-delay=0"),
         kubeconfig=config,

@@ -4,7 +4,7 @@ set -euo pipefail
 # Outside those namespaces it would change the host.
 [[ $$ -eq 1 && $(ip -oneline link | wc -l) -eq 1 ]] || { echo "$0: run node.sh instead" >&2; exit 1; }
 folder=$1
-address=10.250.0.1
+address=$NODE_IP
 tools=/var/lib/tools
 export PATH=$tools/usr/bin:$tools/usr/sbin:$tools/conda/bin:$PATH
 export KUBECONFIG=/var/lib/super-admin.conf KUBECACHEDIR=/var/lib/kubectl
@@ -36,10 +36,19 @@ create_network() {
     ip link set lo up
     # A bridge without ports. The route leads nowhere, but a Service's address needs one before it is translated.
     ip link add nowhere up type bridge
-    ip address add "$address/24" dev nowhere
-    ip route add default dev nowhere
-    echo 1 >/proc/sys/net/ipv4/ip_forward
-    echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables
+    if [[ $address == *:* ]]; then
+        # Without this, a new address can't be used for its first second or two.
+        echo 0 >/proc/sys/net/ipv6/conf/default/accept_dad
+        ip address add "$address/64" dev nowhere nodad
+        ip -6 route add default dev nowhere
+        echo 1 >/proc/sys/net/ipv6/conf/all/forwarding
+        echo 1 >/proc/sys/net/bridge/bridge-nf-call-ip6tables
+    else
+        ip address add "$address/24" dev nowhere
+        ip route add default dev nowhere
+        echo 1 >/proc/sys/net/ipv4/ip_forward
+        echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables
+    fi
 }
 
 start() { "$@" >"/var/log/$1" 2>&1 </dev/null & }
@@ -58,7 +67,7 @@ start_control_plane() {
     cd /var/lib/pki
     start etcd --data-dir=/var/lib/etcd --logger=zap --log-level=error
     start kube-apiserver --etcd-servers=http://127.0.0.1:2379 --advertise-address="$address" \
-        --service-cluster-ip-range=10.96.0.0/16 --authorization-mode=Node,RBAC --client-ca-file=ca.crt \
+        --service-cluster-ip-range="$SERVICE_RANGE" --authorization-mode=Node,RBAC --client-ca-file=ca.crt \
         --tls-cert-file=apiserver.crt --tls-private-key-file=apiserver.key --kubelet-preferred-address-types=InternalIP \
         --kubelet-client-certificate=apiserver-kubelet-client.crt --kubelet-client-key=apiserver-kubelet-client.key \
         --service-account-issuer=https://kubernetes.default.svc.cluster.local \
@@ -86,7 +95,7 @@ start_node() {
     done
     # The zeros keep it from setting sysctls of the host. The libraries are for nft.
     LD_LIBRARY_PATH=$tools/usr/lib/$(uname -m)-linux-gnu start kube-proxy --kubeconfig="$KUBECONFIG" \
-        --proxy-mode=nftables --cluster-cidr=10.244.0.0/22 --oom-score-adj=0 --conntrack-max-per-core=0 \
+        --proxy-mode=nftables --bind-address="$address" --cluster-cidr="$POD_RANGE" --oom-score-adj=0 --conntrack-max-per-core=0 \
         --conntrack-tcp-timeout-established=0 --conntrack-tcp-timeout-close-wait=0
     start kubelet --kubeconfig=/var/lib/kubelet.conf --config=/var/lib/config/kubelet.yaml --node-ip="$address"
     retry kubectl wait --for=condition=Ready node/node --timeout=10s

@@ -70,6 +70,8 @@ save)
     build --tag quotaapi
     create_busybox "$3"
     buildah push --quiet quotaapi "docker-archive:$2/quotaapi.tar:quotaapi:$version"
+    etcd_version=$(sed -n 's/^    tag: "\(.*\)"$/\1/p' hack/helm-chart/values.yaml)
+    [[ $etcd_version == "$version" ]] || buildah push --quiet quotaapi "docker-archive:$2/etcd.tar:quotaapi:$etcd_version"
     buildah push --quiet busybox "docker-archive:$2/busybox.tar:busybox:test"
     buildah rmi --prune >/dev/null
     ;;

@@ -1,11 +1,17 @@
 """quotaapi on the node, installed by its guide, and the teams that use it."""
 
+import secrets
 import subprocess
 from dataclasses import dataclass
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from apis.meta.encoding import codec
+from apis.meta.types.quantity import nanos_of
+from hack.release_files import package_chart
 from tests.documented import example
 from tests.harness.api import Object
+from tests.harness.server import GROUP_PATH
 from tests.node.node import BUSYBOX, TIMEOUT, Node, decode, until
 
 NAMESPACE = "quotaapi"
@@ -17,10 +23,16 @@ _METERED = "quota.garden.sapcloud.io/metered"
 
 
 def install(node: Node) -> None:
-    """Installs quotaapi under the Pod Security Standard `restricted`, with the page and the catalog's Meters for Kubernetes."""
+    """Installs a release's chart with the web UI, under the Pod Security Standard `restricted` and with a random uid."""
     node.apply(_namespace(NAMESPACE, {"pod-security.kubernetes.io/enforce": "restricted"}))
-    node.shell(example("docs/install.md", "install"))
-    node.kubectl("apply", "--filename=hack/meter-catalog/kubernetes.yaml")
+    # This is how OpenShift runs pods.
+    uid = 1_000_000_000 + secrets.randbelow(1_000_000)
+    identity = {"runAsUser": uid, "runAsGroup": 0, "fsGroup": uid}
+    values = ",".join(f"global.securityContext.{key}={value}" for key, value in identity.items())
+    with TemporaryDirectory() as folder:
+        chart = package_chart(Path(folder), Path(folder), "quotaapi")
+        command = example("docs/install.md", "install").replace("hack/helm-chart", str(chart))
+        node.shell(f"{command.strip()} --set {values}")
     node.shell(example("docs/ui.md", "enable-page"))
 
 
@@ -80,6 +92,23 @@ class Team:
         self.node.kubectl(
             "wait", self.namespace, "squota", self.name, "--for=condition=Ready", TIMEOUT
         )
+
+    def grant(self, budget: dict[str, str]) -> None:
+        """Asks for more budget in the QuotaRequest `more`, and grants it."""
+        spec = {
+            "quotaRef": {"namespace": self.name, "name": self.name},
+            "budget": {"metrics": budget},
+            "reason": "The training isn't finished.",
+        }
+        self.node.apply(self.manifest("garden.sapcloud.io/v1beta1", "QuotaRequest", "more", spec))
+        path = f"{GROUP_PATH}/namespaces/{self.name}/quotarequests/more/approval"
+        self.node.run("kubectl", "replace", "--raw", path, "-f-", stdin='{"decision": "Grant"}')
+
+    def spent(self, metric: str) -> int:
+        """Returns the total of a metric on the team's bill, in nanos."""
+        path = f"{GROUP_PATH}/namespaces/{self.name}/bills?from=2000-01-01"
+        (bill,) = decode(self.node.kubectl("get", "--raw", path))["items"]
+        return nanos_of(bill["total"]["spent"].get(metric, "0"))
 
     def used(self) -> Object | str:
         """Returns the quota's `status.used`, or the error while it cannot be read."""

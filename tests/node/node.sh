@@ -50,6 +50,12 @@ flock --nonblock 8 || { echo "$0: another node is running" >&2; exit 1; }
 "$here/image.sh" save "$folder/lib/images" "$tools/bin/busybox" </dev/null
 ln -s "$tools" "$folder/lib/tools"
 cp -r "$here/config" "$folder/lib"
+case ${NODE_IP_FAMILY:=IPv4} in
+IPv4) export NODE_IP=10.250.0.1 POD_RANGE=10.244.0.0/22 SERVICE_RANGE=10.96.0.0/16 ;;
+IPv6) export NODE_IP=fd00:250::1 POD_RANGE=fd00:244::/64 SERVICE_RANGE=fd00:96::/112 ;;
+*) echo "$0: NODE_IP_FAMILY must be IPv4 or IPv6" >&2; exit 2 ;;
+esac
+sed -i "s|NODE_IP|$NODE_IP|; s|POD_RANGE|$POD_RANGE|; s|SERVICE_RANGE|$SERVICE_RANGE|" "$folder"/lib/config/*
 export PATH=${KUBE_BIN:?}:$PATH
 
 cgroups=()

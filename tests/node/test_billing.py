@@ -6,11 +6,10 @@ from datetime import datetime
 import pytest
 
 from apis.meta.encoding import codec
-from apis.meta.types.quantity import NANOS, nanos_of
+from apis.meta.types.quantity import NANOS
 from tests.harness.api import Object
-from tests.harness.server import GROUP_PATH
 from tests.node.installation import Team, pod_spec, wait_until_whole
-from tests.node.node import TIMEOUT, Node, decode, until
+from tests.node.node import TIMEOUT, Node, until
 
 pytestmark = [pytest.mark.node, pytest.mark.timeout(1800)]
 
@@ -58,9 +57,7 @@ def lifetime_seconds(status: Object) -> float:
 
 
 def spent(team: Team) -> float:
-    path = f"{GROUP_PATH}/namespaces/{team.name}/bills?from=2000-01-01"
-    (bill,) = decode(team.node.kubectl("get", "--raw", path))["items"]
-    return nanos_of(bill["total"]["spent"].get("cost", "0")) / NANOS
+    return team.spent("cost") / NANOS
 
 
 @pytest.mark.usefixtures("_prices")

@@ -16,7 +16,6 @@ from apis.meta.encoding import codec
 from quotaapi.meter.eviction.pod_api import EVICTED, NOTICE
 from tests.documented import example
 from tests.harness.api import Object
-from tests.harness.server import GROUP_PATH
 from tests.node.installation import BACKGROUND, Team, ensure_installed, pod_spec
 from tests.node.node import TIMEOUT, WAIT_SECONDS, Node, until
 
@@ -75,17 +74,6 @@ def give_budget(team: Team, cpu_hours: str) -> None:
     team.node.kubectl("patch", team.namespace, "squota", team.name, "--type=merge", "-p", patch)
 
 
-def grant(team: Team) -> None:
-    spec = {
-        "quotaRef": {"namespace": team.name, "name": team.name},
-        "budget": {"metrics": {CPU: "10"}},
-        "reason": "The training isn't finished.",
-    }
-    team.node.apply(team.manifest("garden.sapcloud.io/v1beta1", "QuotaRequest", "more", spec))
-    path = f"{GROUP_PATH}/namespaces/{team.name}/quotarequests/more/approval"
-    team.node.run("kubectl", "replace", "--raw", path, "-f-", stdin='{"decision": "Grant"}')
-
-
 def pods_of(team: Team) -> dict[str, Object]:
     return {pod["metadata"]["name"]: pod for pod in team.node.items("pods", team.namespace)}
 
@@ -128,7 +116,7 @@ def follow_story(team: Team, spenders: set[str]) -> Outcome:
     pods = pods_of(team)
     events = team.node.items("events", team.namespace)
 
-    grant(team)
+    team.grant({CPU: "10"})
     until(lambda: any(name.startswith("web-") for name in running(team)))
     after_grant = running(team)
     team.node.kubectl("delete", team.namespace, "deployments,statefulsets,jobs,pdb", "--all")

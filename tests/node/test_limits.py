@@ -1,13 +1,29 @@
 """What the members of a team meet: limits that stop real controllers, and the page."""
 
 import re
+import sys
 
 import pytest
 
+from tests.documented import example
 from tests.node.installation import OURS, Team, our_pods, pod_spec
 from tests.node.node import TIMEOUT, Node, until
 
 pytestmark = [pytest.mark.node, pytest.mark.timeout(1800)]
+
+
+def test_the_installation_guide_ends_with_a_refused_deployment(node: Node) -> None:
+    try:
+        for step in ("label", "quota", "deployment"):
+            node.shell(example("docs/install.md", step))
+
+        at_the_limit = "requested: pods=1, used: pods=2, limited: pods=2"
+        until(lambda: any(at_the_limit in message for message in Team(node, "shop").refusals()))
+        until(lambda: len(Team(node, "shop").phases()), 2)
+        node.run(sys.executable, "-m", "quotaapi", "doctor")
+    finally:
+        node.kubectl("delete", "namespace", "shop", "--wait=false")
+        node.kubectl("delete", "--namespace=default", "squota", "shop", "--wait=false")
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "Job", "StatefulSet"])
@@ -50,7 +66,7 @@ def test_a_member_signs_in_at_the_page_and_sees_her_quota(node: Node, team: Team
     def request(path: str, *options: str) -> str:
         """Returns head and body of the response to what an ingress would pass on."""
         headers = ("-H", "Host: quota.example.com", "-H", "Origin: https://quota.example.com")
-        url = f"http://{service}{path}"
+        url = f"http://[{service}]{path}" if ":" in service else f"http://{service}{path}"
         return node.run("curl", "-sSi", "--noproxy", "*", *headers, *options, url)
 
     own_page = f"/namespaces/{team.name}"

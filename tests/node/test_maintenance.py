@@ -84,11 +84,13 @@ def test_an_upgrade_refuses_nothing_and_no_process_fails(node: Node, team: Team)
     ]
     names = (f"docker.io/library/{image}", f"docker.io/library/quotaapi:{tag}")
     node.run("ctr", "--namespace=k8s.io", "images", "tag", "--force", *names)
-    before = set(our_pods(node).values())
+    pods = our_pods(node)
+    before = set(pods.values())
+    members = {pods[member] for member in ETCD_MEMBERS}
 
     with no_process_fails(node), nothing_is_refused(team):
         node.shell(upgrade)
-        until(lambda: before & set(our_pods(node).values()), set())
+        until(lambda: before & set(our_pods(node).values()), members)
         wait_until_whole(node)
 
 

@@ -1,4 +1,4 @@
-"""Backup, restore, the emergency switch and uninstallation, with the commands of the guides."""
+"""Backup, restore, the emergency switch, uninstallation and import, with the commands of the guides."""
 
 import threading
 import time
@@ -9,14 +9,17 @@ from pathlib import Path
 
 import pytest
 
+from apis.meta.encoding import codec
 from tests.documented import example
-from tests.harness.server import ROOT
+from tests.harness.api import Object
+from tests.harness.server import GROUP_PATH, ROOT
 from tests.node.installation import OURS, Team, our_pods, pod_spec, wait_until_whole
-from tests.node.node import TIMEOUT, Node, until
+from tests.node.node import TIMEOUT, Node, decode, until
 
 pytestmark = [pytest.mark.node, pytest.mark.timeout(1800)]
 
 ETCD = "statefulset/quotaapi-etcd"
+MEMORY = "requests.memory"
 PAUSE_SECONDS = 0.2
 
 
@@ -94,27 +97,72 @@ def test_the_emergency_switch_admits_pods_while_etcd_is_down(node: Node, team: T
     assert team.charged_objects() == {"before", "during"}
 
 
-def test_uninstalling_leaves_a_cluster_that_works(installed: Node) -> None:
-    """It comes last, because a later test would have to install again.
-
-    It need not wait until the Meters are Ready again after the emergency switch, which takes 45 seconds.
-    """
-    node = installed
-    team = Team(node, "last-team")
-    team.create()
-    team.limit({"pods": "1"})
+def spend_and_get_a_grant(team: Team) -> None:
+    """Leaves the pod `first` running. Another pod has spent memory and is gone, so that amount no longer changes."""
+    node = team.node
+    team.limit({"pods": "2"})
+    patch = codec.encode({"spec": {"budget": {"metrics": {MEMORY: "1Ti"}, "period": "Once"}}})
+    node.kubectl("patch", team.namespace, "squota", team.name, "--type=merge", "-p", patch.decode())
+    team.grant({MEMORY: "1Gi"})
+    spender = pod_spec()
+    spender["containers"][0]["resources"] = {"requests": {"memory": "64Mi"}}
     assert team.create_pod("first", pod_spec()).returncode == 0
+    assert team.create_pod("spender", spender).returncode == 0
+    until(lambda: team.spent(MEMORY) > 0)
+    node.kubectl("delete", team.namespace, "pod/spender", TIMEOUT)
+    until(team.charged_objects, {"first"})
 
+
+def accounts(team: Team) -> Object:
+    """Returns what has to survive an export and an import."""
+    path = f"{GROUP_PATH}/namespaces/{team.name}/quotas/{team.name}"
+    quota = decode(team.node.kubectl("get", "--raw", path))
+    budget = quota["status"]["budget"]["metrics"][MEMORY]
+    return {
+        "quota": (quota["metadata"]["uid"], quota["spec"]),
+        "budget": (budget["hard"], budget["spent"]),
+        "request": team.node.get(team.namespace, "quotarequest/more")["status"],
+        "bill": team.spent(MEMORY),
+    }
+
+
+def uninstall_and_check_the_cluster(node: Node) -> None:
     node.shell(example("docs/install.md", "uninstall"))
 
     until(lambda: our_pods(node), {})
     kinds = "apiservices,validatingwebhookconfigurations,flowschemas,clusterrolebindings"
     left = node.kubectl("get", kinds, "--output=name").split()
     assert [name for name in left if "quotaapi" in name or "garden" in name] == []
-    assert team.create_pod("second", pod_spec()).returncode == 0
-    node.kubectl("delete", "namespace", team.name, TIMEOUT)
+    node.kubectl("create", "namespace", "short-lived")
+    node.kubectl("delete", "namespace", "short-lived", TIMEOUT)
 
     of_etcd = ("pvc", OURS, "--selector=app.kubernetes.io/name=quotaapi-etcd")
     assert len(node.items(*of_etcd)) == 3
     node.shell(example("docs/install.md", "delete-volumes"))
     assert node.items(*of_etcd) == []
+
+
+def test_uninstalling_leaves_a_cluster_that_works_and_an_import_brings_everything_back(
+    installed: Node, tmp_path: Path
+) -> None:
+    """It comes last, so that no other test has to wait until the new installation's Meters are Ready.
+
+    Nor does it wait until they are Ready again after the emergency switch, which takes 45 seconds.
+    """
+    node = installed
+    (tmp_path / "hack").symlink_to(ROOT / "hack")
+    team = Team(node, "last-team")
+    team.create()
+    spend_and_get_a_grant(team)
+    before = accounts(team)
+    node.shell(example("docs/operations.md", "export-chart"), cwd=tmp_path)
+
+    uninstall_and_check_the_cluster(node)
+    assert team.create_pod("second", pod_spec()).returncode == 0
+    node.shell(example("docs/operations.md", "import-chart"), cwd=tmp_path)
+
+    until(team.charged_objects, {"first", "second"})
+    assert accounts(team) == before
+    until(team.phases, ["Running"] * 2)
+    dry_run = ("kubectl", "run", "third", team.namespace, "--image=none", "--dry-run=server")
+    until(lambda: "used: pods=2, limited: pods=2" in node.attempt(*dry_run).stderr)

@@ -15,6 +15,7 @@ from tests.harness.chart import EVERYTHING, TRIAL, Object, Objects, by_name, hel
 
 OWN_ETCD = {"etcd": {"servers": ["https://a:2379", "https://b:2380"], "tlsSecret": "client"}}
 SERVERS, ETCD = ("Deployment", "quotaapi"), ("StatefulSet", "quotaapi-etcd")
+PRICE = {"metric": "requests.cpu", "perHour": "0.04"}
 REGISTERED = {(o["kind"], o["metadata"]["name"]): o for o in registration(ServiceLocation(), b"")}
 
 
@@ -41,7 +42,8 @@ def test_the_meter_may_only_evict_if_the_value_says_so(evict: bool) -> None:
     objects = rendered({"meter": {"enabled": True} | ({"evict": True} if evict else {})})
 
     rules = [rule for obj in objects.values() for rule in obj.get("rules", ())]
-    resources = {name for rule in rules for name in rule.get("resources", ())}
+    writing = [rule for rule in rules if {"create", "delete"} & set(rule["verbs"])]
+    resources = {name for rule in writing for name in rule.get("resources", ())}
     assert resources & {"pods", "pods/eviction"} == ({"pods", "pods/eviction"} if evict else set())
 
 
@@ -51,7 +53,7 @@ def test_the_registered_service_leads_to_the_servers() -> None:
     (container,) = pod["spec"]["containers"]
 
     assert service["selector"].items() <= pod["metadata"]["labels"].items()
-    assert service["ports"][0]["targetPort"] == container["ports"][0]["containerPort"]
+    assert service["ports"][0]["targetPort"] == container["ports"][0]["name"]
     assert pod["spec"]["volumes"][0]["secret"]["secretName"] == "quotaapi-serving"
 
 
@@ -71,7 +73,7 @@ def test_every_job_has_a_deadline_and_no_pod_gets_the_key_of_etcds_ca() -> None:
     jobs = [o["spec"].get("jobTemplate", o) for (kind, _), o in objects.items() if "Job" in kind]
     secrets = [v.get("secret", {}) for pod in pods_of(objects) for v in pod.get("volumes", [])]
     keys = {i["key"] for s in secrets if s.get("secretName") == ETCD[1] for i in s["items"]}
-    assert ["activeDeadlineSeconds" in job["spec"] for job in jobs] == [True] * 5
+    assert ["activeDeadlineSeconds" in job["spec"] for job in jobs] == [True] * 6
     assert keys == {"ca.crt", "tls.crt", "tls.key"}
 
 
@@ -92,16 +94,16 @@ def test_network_policies_lead_to_the_given_port_of_kube_apiserver() -> None:
 
 
 def test_the_documented_values_for_production_install_every_part() -> None:
-    values = yaml.safe_load(example("docs/install.md", "production"))
+    values = yaml.safe_load(example("docs/chart.md", "production"))
 
-    assert rendered(values).keys() == rendered(EVERYTHING).keys()
+    assert by_name(helm(values).stdout).keys() == rendered(EVERYTHING).keys()
 
 
 def test_the_documented_base_for_kustomize_has_the_charts_objects(tmp_path: Path) -> None:
     (tmp_path / "hack").symlink_to(CHART.parent)
-    expected = rendered({"etcd": {"members": 3}, "meter": {"enabled": True}})
+    expected = by_name(helm({"register": False}, "--no-hooks").stdout)
 
-    done = run("sh", "-ec", f"cd {tmp_path}\n" + example("docs/install.md", "kustomize"))
+    done = run("sh", "-ec", f"cd {tmp_path}\n" + example("docs/chart.md", "kustomize"))
 
     assert by_name(done.stdout) == expected, done.stderr
 
@@ -142,8 +144,9 @@ def test_only_the_given_clients_reach_the_meter() -> None:
 
 
 def test_etcd_admits_every_pod_that_connects_to_it() -> None:
-    objects = rendered({"backup": {"claim": "snapshots"}})
-    pods = [objects[each]["spec"]["template"] for each in (SERVERS, ETCD)]
+    objects = {**rendered({"backup": {"claim": "snapshots"}}), **rendered({"importMode": True})}
+    importer = ("Deployment", "quotaapi-import")
+    pods = [objects[name]["spec"]["template"] for name in (SERVERS, ETCD, importer)]
     pods += [
         obj["spec"]["jobTemplate"]["spec"]["template"]
         for (kind, _), obj in objects.items()
@@ -216,15 +219,18 @@ def test_servers_and_verification_use_the_given_etcd() -> None:
         ({"replica": 3}, "replica.* not allowed"),
         ({"etcd": {"servers": ["etcd:2379"]}}, "etcd.servers.0.* not match pattern"),
         ({"etcd": {"servers": ["https://u:secret@a:2379"]}}, "etcd.servers.0.* not match pattern"),
-        ({}, "set etcd.members to 3"),
+        ({"hostNetwork": True}, "securePort must not be 10250"),
+        (
+            {"meter": {"builtIn": [], "prices": {"pods": [PRICE]}}},
+            "meter.prices.pods has no effect",
+        ),
         ({"etcd": {"members": 2}}, "etcd.members"),
         ({"etcd": {"members": 1, "quotaGiB": 3}}, "at least four times"),
-        ({"etcd": {"servers": ["https://a:2379"], "members": 1}}, "not both"),
         ({**TRIAL, "extraArgs": ["--etcd-prefix=/other"]}, "extraArgs.0"),
         ({**TRIAL, "ui": {"url": "http://quota.example.com"}}, "ui.url"),
         ({**TRIAL, "image": {"repository": "registry:5000/quotaapi:1"}}, "must not have a tag"),
         ({**TRIAL, "meter": {"clients": [{"cidr": "10.0.0.0/28"}]}}, "cidr.* not allowed"),
-        ({"pod": {"volumes": []}}, "pod.*volumes.* not allowed"),
+        ({"jobs": {"volumes": []}}, "jobs.*volumes.* not allowed"),
     ],
 )
 def test_unknown_and_unsuitable_values_are_refused(values: Object, told: str) -> None:
@@ -239,7 +245,10 @@ def test_the_documentation_has_every_value() -> None:
     values = yaml.safe_load((CHART / "values.yaml").read_text())
     groups = (
         "image",
+        "global",
+        "jobs",
         "etcd",
+        "etcd.image",
         "backup",
         "meter",
         "monitoring",
@@ -254,4 +263,10 @@ def test_the_documentation_has_every_value() -> None:
             yield from paths(value, f"{path}.") if path in groups else [path]
 
     assert text == updated(text), "run `.venv/bin/python -m hack.chart_values`"
-    assert [path for path in paths(values) if f"\n| `{path}` |" not in text] == []
+    pod_settings = text.partition("## Pod settings")[2].partition("\n## ")[0]
+    missing = [
+        path
+        for path in paths(values)
+        if f"\n| `{path}` |" not in text and f"`{path.rpartition('.')[2]}`" not in pod_settings
+    ]
+    assert missing == []

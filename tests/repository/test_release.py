@@ -73,6 +73,9 @@ def test_the_manifest_uses_the_published_image_and_uninstalls_nothing(release: P
     assert container["image"] == f"{IMAGE}:{__version__}"
     assert next(iter(objects)) == ("Namespace", "quotaapi")
     assert ("Job", "quotaapi-unregister") not in objects
+    (register,) = objects["Job", "quotaapi-register"]["spec"]["template"]["spec"]["containers"]
+    assert "--then-delete-binding=quotaapi-register" in register["args"]
+    assert ("Job", "quotaapi-install-meters") in objects
 
 
 @pytest.mark.slow

@@ -235,11 +235,26 @@ groups:
       severity: warning
     annotations:
       summary: The last run of CronJob {{ $labels.namespace }}/{{ $labels.cronjob }} did not save a snapshot of etcd.
-  - alert: QuotaapiEtcdNearlyFull
+  - alert: QuotaapiEtcdMemberDown
+    # The chart's etcd has one member or three. A member without a pod has no series, so it only shows in the count.
     expr: |
-      max by (job) (apiserver_storage_size_bytes and on (job, instance) quotaapi_build_info)
-        / min by (job) (quotaapi_etcd_size_limit_bytes)
-      > 0.8
+      count by (job) (up{job="quotaapi-etcd"}) == 2
+        or min by (job) (up{job="quotaapi-etcd"}) == 0
+        or min by (job) (etcd_server_has_leader{job="quotaapi-etcd"}) == 0
+    for: 10m
+    labels:
+      severity: warning
+    annotations:
+      summary: A member of quotaapi's etcd is down or cut off from the others. etcd stops working unless most of its members are up.
+  - alert: QuotaapiEtcdNearlyFull
+    # The chart's etcd reports the size of every member. For any other etcd, the servers report it.
+    expr: |
+      (
+        max by (job) (etcd_mvcc_db_total_size_in_bytes{job="quotaapi-etcd"} / etcd_server_quota_backend_bytes)
+        or on ()
+        max by (job) (apiserver_storage_size_bytes and on (job, instance) quotaapi_build_info)
+          / min by (job) (quotaapi_etcd_size_limit_bytes)
+      ) > 0.8
     for: 5m
     labels:
       severity: warning

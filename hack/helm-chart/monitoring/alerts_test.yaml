@@ -363,6 +363,36 @@ tests:
       exp_annotations:
         summary: etcd's database is full. No changes can be stored.
 
+- name: a member of the chart's etcd is restarted, and later loses its pod, while another fills up
+  interval: 1m
+  input_series:
+  - series: 'up{job="quotaapi-etcd", instance="0"}'
+    values: '1x50'
+  - series: 'up{job="quotaapi-etcd", instance="1"}'
+    values: '1x50'
+  - series: 'up{job="quotaapi-etcd", instance="2"}'
+    values: '1x5 0x3 1x15 stale'
+  - series: 'etcd_mvcc_db_total_size_in_bytes{job="quotaapi-etcd", instance="0"}'
+    values: '100x20 900x30'
+  - series: 'etcd_server_quota_backend_bytes{job="quotaapi-etcd", instance="0"}'
+    values: '1000x50'
+  alert_rule_test:
+  - eval_time: 18m
+    alertname: QuotaapiEtcdMemberDown
+    exp_alerts: []
+  - eval_time: 45m
+    alertname: QuotaapiEtcdMemberDown
+    exp_alerts:
+    - exp_labels: {severity: warning, job: quotaapi-etcd}
+      exp_annotations:
+        summary: A member of quotaapi's etcd is down or cut off from the others. etcd stops working unless most of its members are up.
+  - eval_time: 45m
+    alertname: QuotaapiEtcdNearlyFull
+    exp_alerts:
+    - exp_labels: {severity: warning, job: quotaapi-etcd}
+      exp_annotations:
+        summary: etcd's database has reached 90% of its limit.
+
 - name: the disk with the audit log is full
   interval: 1m
   input_series:

@@ -1,20 +1,31 @@
-{{- define "quotaapi.image" -}}
-{{- if regexMatch ":[^/]*$" .Values.image.repository }}
-{{- fail "image.repository must not have a tag: use image.tag instead" }}
+{{- /* The image of a container. The argument has a repository, a tag and a pullPolicy. */}}
+{{- define "quotaapi.imageFields" -}}
+{{- if regexMatch ":[^/]*$" .repository }}
+{{- fail "image.repository and etcd.image.repository must not have a tag: use image.tag or etcd.image.tag instead" }}
 {{- end -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+image: {{ .repository }}:{{ .tag }}
+imagePullPolicy: {{ .pullPolicy }}
+{{- end }}
+
+{{- define "quotaapi.image" -}}
+{{ include "quotaapi.imageFields" (merge (deepCopy .Values.image) (dict "tag" .Chart.AppVersion)) }}
+{{- end }}
+
+{{- /* The size of the chart's etcd. It is empty if the servers use another etcd. */}}
+{{- define "quotaapi.etcdMembers" -}}
+{{ if not .Values.etcd.servers }}{{ .Values.etcd.members }}{{ end }}
 {{- end }}
 
 {{- define "quotaapi.etcdServers" -}}
 {{- $urls := .Values.etcd.servers }}
-{{- range until (int .Values.etcd.members) }}
+{{- range until (include "quotaapi.etcdMembers" . | int) }}
 {{- $urls = append $urls (printf "https://quotaapi-etcd-%d.%s.svc:2379" . $.Release.Namespace) }}
 {{- end }}
 {{- join "," $urls }}
 {{- end }}
 
 {{- define "quotaapi.etcdSecret" -}}
-{{ if .Values.etcd.members }}quotaapi-etcd{{ else }}{{ .Values.etcd.tlsSecret }}{{ end }}
+{{ if .Values.etcd.servers }}{{ .Values.etcd.tlsSecret }}{{ else }}quotaapi-etcd{{ end }}
 {{- end }}
 
 {{- define "quotaapi.etcdArgs" -}}
@@ -31,6 +42,13 @@
 - --etcd-certfile=/etcd-tls/tls.crt
 - --etcd-keyfile=/etcd-tls/tls.key
 {{- end }}
+{{- end }}
+
+{{- /* For `quotaapi export` and `quotaapi import` under `kubectl exec`. */}}
+{{- define "quotaapi.etcdEnv" -}}
+env:
+- name: ETCD_OPTIONS
+  value: {{ include "quotaapi.etcdArgs" . | fromYamlArray | join " " | quote }}
 {{- end }}
 
 {{- define "quotaapi.etcdMount" -}}
@@ -56,30 +74,6 @@
 {{- end }}
 {{- end }}
 
-{{- /* The fields of every pod. With those of every container, they meet the Pod Security Standard `restricted`. */}}
-{{- define "quotaapi.pod" -}}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 10001
-  runAsGroup: 10001
-  fsGroup: 10001
-  # Otherwise every start would make etcd's files and the backups accessible to the group.
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile:
-    type: RuntimeDefault
-{{- with .Values.pod }}
-{{ toYaml . }}
-{{- end }}
-{{- end }}
-
-{{- define "quotaapi.container" -}}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities:
-    drop: ["ALL"]
-{{- end }}
-
 {{- /* The PodDisruptionBudget of the pods with the given name. */}}
 {{- define "quotaapi.disruptionBudget" -}}
 apiVersion: policy/v1
@@ -102,6 +96,13 @@ spec:
     protocol: UDP
   - port: 53
     protocol: TCP
+  {{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" }}
+  # NetworkPolicies see the port of OpenShift's DNS pods, rather than that of their Service.
+  - port: 5353
+    protocol: UDP
+  - port: 5353
+    protocol: TCP
+  {{- end }}
 {{- end }}
 
 {{- /* NetworkPolicies see the port behind the Service `kubernetes`. Under `helm template`, lookup finds nothing. */}}

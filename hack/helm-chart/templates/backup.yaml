@@ -7,6 +7,9 @@ metadata:
   namespace: {{ .Release.Namespace }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
+  {{- if .Values.importMode }}
+  suspend: true
+  {{- end }}
   concurrencyPolicy: Forbid
   successfulJobsHistoryLimit: 1
   failedJobsHistoryLimit: 1
@@ -16,28 +19,21 @@ spec:
       backoffLimit: 2
       template:
         metadata:
-          labels:
-            # Not quotaapi, since the Service would select it.
-            app.kubernetes.io/name: quotaapi-backup
+          {{- include "quotaapi.podMetadata" (list $ $.Values.jobs "quotaapi-backup") | nindent 10 }}
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
           containers:
           - name: backup
-            image: {{ include "quotaapi.image" . }}
+            {{- include "quotaapi.image" $ | nindent 12 }}
             args:
             - backup
             - /backup
             - --keep={{ .Values.backup.keep }}
             - --etcd-servers={{ include "quotaapi.etcdServers" . }}
             {{- include "quotaapi.etcdTlsArgs" . | nindent 12 }}
-            resources:
-              requests:
-                cpu: 100m
-                memory: 128Mi
-              limits:
-                memory: 256Mi
-            {{- include "quotaapi.container" . | nindent 12 }}
+            {{- include "quotaapi.jobResources" (list $ "100m" "256Mi") | nindent 12 }}
+            {{- include "quotaapi.container" (list $ $.Values.jobs) | nindent 12 }}
             volumeMounts:
             - name: backup
               mountPath: /backup
@@ -47,7 +43,7 @@ spec:
             persistentVolumeClaim:
               claimName: {{ .Values.backup.claim }}
           {{- include "quotaapi.etcdVolume" . | nindent 10 }}
-          {{- include "quotaapi.pod" . | nindent 10 }}
+          {{- include "quotaapi.pod" (list $ $.Values.jobs) | nindent 10 }}
 ---
 # Scaled up by hand, to copy snapshots out of the volume (docs/operations.md, "Scheduled backups").
 apiVersion: apps/v1
@@ -62,22 +58,16 @@ spec:
       app.kubernetes.io/name: quotaapi-backup-reader
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: quotaapi-backup-reader
+      {{- include "quotaapi.podMetadata" (list $ $.Values.jobs "quotaapi-backup-reader") | nindent 6 }}
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 1
       containers:
       - name: reader
-        image: {{ include "quotaapi.image" . }}
+        {{- include "quotaapi.image" $ | nindent 8 }}
         command: [sleep, infinity]
-        resources:
-          requests:
-            cpu: 10m
-            memory: 16Mi
-          limits:
-            memory: 128Mi
-        {{- include "quotaapi.container" . | nindent 8 }}
+        {{- include "quotaapi.jobResources" (list $ "10m" "128Mi") | nindent 8 }}
+        {{- include "quotaapi.container" (list $ $.Values.jobs) | nindent 8 }}
         volumeMounts:
         - name: backup
           mountPath: /backup
@@ -86,5 +76,5 @@ spec:
       - name: backup
         persistentVolumeClaim:
           claimName: {{ .Values.backup.claim }}
-      {{- include "quotaapi.pod" . | nindent 6 }}
+      {{- include "quotaapi.pod" (list $ $.Values.jobs) | nindent 6 }}
 {{- end }}

@@ -16,27 +16,20 @@ spec:
       activeDeadlineSeconds: 300
       template:
         metadata:
-          labels:
-            # Not quotaapi, since the Service would select it.
-            app.kubernetes.io/name: quotaapi-certificate-renewal
+          {{- include "quotaapi.podMetadata" (list $ $.Values.jobs "quotaapi-certificate-renewal") | nindent 10 }}
         spec:
           restartPolicy: Never
           serviceAccountName: quotaapi-certificate-renewal
           containers:
           - name: register
-            image: {{ include "quotaapi.image" . }}
+            {{- include "quotaapi.image" $ | nindent 12 }}
             args:
             - register
             - --renew
             - --namespace={{ .Release.Namespace }}
-            resources:
-              requests:
-                cpu: 10m
-                memory: 128Mi
-              limits:
-                memory: 256Mi
-            {{- include "quotaapi.container" . | nindent 12 }}
-          {{- include "quotaapi.pod" . | nindent 10 }}
+            {{- include "quotaapi.jobResources" (list $ "10m" "256Mi") | nindent 12 }}
+            {{- include "quotaapi.container" (list $ $.Values.jobs) | nindent 12 }}
+          {{- include "quotaapi.pod" (list $ $.Values.jobs) | nindent 10 }}
 ---
 apiVersion: v1
 kind: ServiceAccount

@@ -6,18 +6,14 @@ metadata:
   labels:
     app.kubernetes.io/name: quotaapi
 spec:
-  replicas: {{ .Values.replicas }}
+  replicas: {{ ternary 0 .Values.replicas .Values.importMode }}
   selector:
     matchLabels:
       app.kubernetes.io/name: quotaapi
-  strategy:
-    rollingUpdate:
-      maxUnavailable: 0
-      maxSurge: 1
+  {{- include "quotaapi.strategy" $.Values | nindent 2 }}
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: quotaapi
+      {{- include "quotaapi.podMetadata" (list $ $.Values "quotaapi") | nindent 6 }}
     spec:
       serviceAccountName: quotaapi
       priorityClassName: {{ quote .Values.priorityClassName }}
@@ -25,6 +21,9 @@ spec:
       # was begun is cut off.
       terminationGracePeriodSeconds: 60
       topologySpreadConstraints:
+      {{- with $.Values.topologySpreadConstraints }}
+      {{- toYaml . | nindent 6 }}
+      {{- else }}
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
@@ -37,13 +36,14 @@ spec:
         labelSelector:
           matchLabels:
             app.kubernetes.io/name: quotaapi
+      {{- end }}
       containers:
       - name: quotaapi
-        image: {{ include "quotaapi.image" . }}
+        {{- include "quotaapi.image" $ | nindent 8 }}
         args:
         - serve
-        - --bind-address=0.0.0.0
-        - --secure-port=8443
+        - "--bind-address=::"
+        - --secure-port={{ .Values.securePort }}
         - --data-dir=/data
         - --tls-cert-file=/serving/tls.crt
         - --tls-private-key-file=/serving/tls.key
@@ -55,9 +55,10 @@ spec:
         {{- with .Values.extraArgs }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+        {{- include "quotaapi.etcdEnv" . | nindent 8 }}
         ports:
         - name: https
-          containerPort: 8443
+          containerPort: {{ .Values.securePort }}
         startupProbe:
           httpGet:
             path: /livez
@@ -87,7 +88,7 @@ spec:
               command: ["sleep", "5"]
         resources:
           {{- toYaml .Values.resources | nindent 10 }}
-        {{- include "quotaapi.container" . | nindent 8 }}
+        {{- include "quotaapi.container" (list $ $.Values) | nindent 8 }}
         volumeMounts:
         - name: serving
           mountPath: /serving
@@ -109,7 +110,7 @@ spec:
       {{- with .Values.volumes }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
-      {{- include "quotaapi.pod" . | nindent 6 }}
+      {{- include "quotaapi.pod" (list $ $.Values) | nindent 6 }}
 ---
 {{ include "quotaapi.disruptionBudget" (dict "name" "quotaapi" "namespace" .Release.Namespace) }}
 ---

@@ -1,4 +1,4 @@
-{{- if .Values.etcd.members }}
+{{- if not .Values.etcd.servers }}
 {{- $members := int .Values.etcd.members }}
 {{- /* A restore holds the old data, the snapshot and the new data. The rest is for the write-ahead log. */}}
 {{- if lt (int .Values.etcd.volumeGiB) (mul 4 .Values.etcd.quotaGiB) }}
@@ -63,12 +63,14 @@ spec:
       app.kubernetes.io/name: quotaapi-etcd
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: quotaapi-etcd
+      {{- include "quotaapi.podMetadata" (list $ $.Values.etcd "quotaapi-etcd") | nindent 6 }}
     spec:
       automountServiceAccountToken: false
       priorityClassName: {{ quote .Values.priorityClassName }}
       topologySpreadConstraints:
+      {{- with $.Values.etcd.topologySpreadConstraints }}
+      {{- toYaml . | nindent 6 }}
+      {{- else }}
       # Members share a node only if there are fewer nodes than members.
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
@@ -83,18 +85,22 @@ spec:
         labelSelector:
           matchLabels:
             app.kubernetes.io/name: quotaapi-etcd
+      {{- end }}
       containers:
       - name: etcd
-        image: {{ include "quotaapi.image" . }}
+        # Nothing in this pod depends on the release's version, so an ordinary upgrade restarts no member.
+        {{- include "quotaapi.imageFields" (merge (deepCopy .Values.etcd.image) (omit .Values.image "tag")) | nindent 8 }}
         command: [sh, /scripts/start]
         env:
         - name: ETCD_NAME
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - {name: EXPECTED_VERSION, value: {{ quote .Values.etcd.version }}}
         - {name: ETCD_DATA_DIR, value: /etcd/data}
         - {name: ETCD_QUOTA_BACKEND_BYTES, value: {{ mul .Values.etcd.quotaGiB 1073741824 | quote }}}
         - {name: ETCD_INITIAL_CLUSTER, value: {{ join "," $cluster | quote }}}
+        # For etcd, 0.0.0.0 includes all IPv6 addresses, whereas [::] would fail on a host without IPv6.
         - {name: ETCD_LISTEN_CLIENT_URLS, value: "https://0.0.0.0:2379"}
         - {name: ETCD_LISTEN_PEER_URLS, value: "https://0.0.0.0:2380"}
         - {name: ETCD_LISTEN_METRICS_URLS, value: "http://0.0.0.0:2381"}
@@ -142,13 +148,10 @@ spec:
           periodSeconds: 3
           timeoutSeconds: 5
         resources:
-          requests:
-            cpu: 100m
-            memory: 256Mi
-          limits:
-            # etcd maps its whole database.
-            memory: {{ int .Values.etcd.quotaGiB }}Gi
-        {{- include "quotaapi.container" . | nindent 8 }}
+          {{- /* etcd maps its whole database into memory. */}}
+          {{- $limits := dict "memory" (printf "%dGi" (int .Values.etcd.quotaGiB)) }}
+          {{- merge (deepCopy .Values.etcd.resources) (dict "limits" $limits) | toYaml | nindent 10 }}
+        {{- include "quotaapi.container" (list $ $.Values.etcd) | nindent 8 }}
         volumeMounts:
         # A cluster of three must never start on the volume that a cluster of one has left.
         {{- $volume := eq $members 1 | ternary "single" "data" }}
@@ -163,7 +166,7 @@ spec:
         configMap:
           name: quotaapi-etcd
       {{- include "quotaapi.etcdVolume" . | nindent 6 }}
-      {{- include "quotaapi.pod" . | nindent 6 }}
+      {{- include "quotaapi.pod" (list $ $.Values.etcd) | nindent 6 }}
   volumeClaimTemplates:
   - metadata:
       name: {{ $volume }}
@@ -195,12 +198,24 @@ spec:
         matchExpressions:
         - key: app.kubernetes.io/name
           operator: In
-          values: [quotaapi, quotaapi-verify, quotaapi-backup, quotaapi-etcd]
+          values: [quotaapi, quotaapi-verify, quotaapi-backup, quotaapi-import, quotaapi-etcd]
     ports:
     - port: 2379
       protocol: TCP
     - port: 2380
       protocol: TCP
+  {{- if .Values.hostNetwork }}
+  # No selector matches servers in the nodes' network. etcd still requires their client certificate.
+  - ports:
+    - port: 2379
+      protocol: TCP
+  {{- end }}
+  {{- if .Values.monitoring.enabled }}
+  # This port serves only metrics and health checks.
+  - ports:
+    - port: 2381
+      protocol: TCP
+  {{- end }}
   egress:
   - to:
     - podSelector:

@@ -7,35 +7,36 @@ metadata:
   labels:
     app.kubernetes.io/name: quotaapi-meter
 spec:
-  replicas: {{ .Values.meter.replicas }}
+  replicas: {{ ternary 0 .Values.meter.replicas .Values.importMode }}
   selector:
     matchLabels:
       app.kubernetes.io/name: quotaapi-meter
-  strategy:
-    rollingUpdate:
-      maxUnavailable: 0
-      maxSurge: 1
+  {{- include "quotaapi.strategy" $.Values.meter | nindent 2 }}
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: quotaapi-meter
+      {{- include "quotaapi.podMetadata" (list $ $.Values.meter "quotaapi-meter") | nindent 6 }}
     spec:
       serviceAccountName: quotaapi-meter
       priorityClassName: {{ quote .Values.priorityClassName }}
       # A restart takes seconds. The rest is for releasing all claims when the meter is uninstalled.
       terminationGracePeriodSeconds: 600
       topologySpreadConstraints:
+      {{- with $.Values.meter.topologySpreadConstraints }}
+      {{- toYaml . | nindent 6 }}
+      {{- else }}
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
         labelSelector:
           matchLabels:
             app.kubernetes.io/name: quotaapi-meter
+      {{- end }}
       containers:
       - name: meter
-        image: {{ include "quotaapi.image" . }}
+        {{- include "quotaapi.image" $ | nindent 8 }}
         args:
         - meter
+        - --listen=[::]:{{ .Values.meter.securePort }}
         - --service=quotaapi-meter
         - --owner=quotaapi:meter-installation
         # kube-apiserver goes on calling this pod until it has heard that it is ending.
@@ -45,7 +46,7 @@ spec:
         {{- end }}
         ports:
         - name: https
-          containerPort: 8443
+          containerPort: {{ .Values.meter.securePort }}
         startupProbe:
           httpGet:
             path: /livez
@@ -69,7 +70,7 @@ spec:
           timeoutSeconds: 3
         resources:
           {{- toYaml .Values.meter.resources | nindent 10 }}
-        {{- include "quotaapi.container" . | nindent 8 }}
+        {{- include "quotaapi.container" (list $ $.Values.meter) | nindent 8 }}
         volumeMounts:
         - name: tmp
           mountPath: /tmp
@@ -79,7 +80,7 @@ spec:
         emptyDir:
           medium: Memory
           sizeLimit: 1Mi
-      {{- include "quotaapi.pod" . | nindent 6 }}
+      {{- include "quotaapi.pod" (list $ $.Values.meter) | nindent 6 }}
 ---
 apiVersion: v1
 kind: Service
@@ -121,7 +122,7 @@ spec:
       resources: ["quotaclaims", "quotaclaims/status", "quotaclaims/batch"]
       namespaces: ["*"]
       clusterScope: true
-{{- if .Values.networkPolicy }}
+{{- if and .Values.networkPolicy (not .Values.meter.hostNetwork) }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -134,9 +135,9 @@ spec:
       app.kubernetes.io/name: quotaapi-meter
   policyTypes: ["Ingress", "Egress"]
   ingress:
-  # docs/install.md, "The meter", says why to add `from` with the addresses of kube-apiserver.
+  # docs/chart.md, "The meter", says why to add `from` with the addresses of kube-apiserver.
   - ports:
-    - port: 8443
+    - port: {{ .Values.meter.securePort }}
       protocol: TCP
     {{- with .Values.meter.clients }}
     from:

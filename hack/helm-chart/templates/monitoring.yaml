@@ -88,6 +88,44 @@ spec:
     tlsConfig:
       # No credentials are sent, and a replica that cannot read its Secret has to be scraped, too.
       insecureSkipVerify: true
+{{- if not .Values.etcd.servers }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: quotaapi-etcd-metrics
+  namespace: {{ .Release.Namespace }}
+  labels:
+    app.kubernetes.io/name: quotaapi-etcd
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: quotaapi-etcd
+  ports:
+  - name: metrics
+    port: 2381
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: quotaapi-etcd
+  namespace: {{ .Release.Namespace }}
+  labels:
+    app.kubernetes.io/name: quotaapi-etcd
+    {{- with .Values.monitoring.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  # The alerts select job="quotaapi-etcd".
+  jobLabel: app.kubernetes.io/name
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: quotaapi-etcd
+  endpoints:
+  - port: metrics
+    interval: 30s
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

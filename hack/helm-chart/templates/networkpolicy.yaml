@@ -1,4 +1,4 @@
-{{- if .Values.networkPolicy }}
+{{- if and .Values.networkPolicy (not .Values.hostNetwork) }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -12,7 +12,7 @@ spec:
   ingress:
   # kube-apiserver usually isn't a pod that a selector could match. Instead, the server asks every client for a certificate.
   - ports:
-    - port: 8443
+    - port: {{ .Values.securePort }}
       protocol: TCP
   egress:
   {{- if .Values.etcd.servers }}

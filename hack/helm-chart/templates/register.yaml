@@ -39,20 +39,23 @@ spec:
   # Shorter than Helm's five minutes: a pod that cannot start must not use these rights later.
   activeDeadlineSeconds: 240
   template:
+    metadata:
+      {{- include "quotaapi.podMetadata" (list $ $.Values.jobs (print "quotaapi-" $command)) | nindent 6 }}
     spec:
       restartPolicy: Never
       serviceAccountName: quotaapi-register
       containers:
       - name: {{ $command }}
-        image: {{ include "quotaapi.image" $ }}
+        {{- include "quotaapi.image" $ | nindent 8 }}
         args:
         - {{ $command }}
         - --namespace={{ $.Release.Namespace }}
-        {{- include "quotaapi.container" $ | nindent 8 }}
-      {{- include "quotaapi.pod" $ | nindent 6 }}
+        {{- include "quotaapi.jobResources" (list $ "10m" "256Mi") | nindent 8 }}
+        {{- include "quotaapi.container" (list $ $.Values.jobs) | nindent 8 }}
+      {{- include "quotaapi.pod" (list $ $.Values.jobs) | nindent 6 }}
 {{- end }}
 {{- else if lookup "v1" "Namespace" "" "kube-system" }}
-{{- range list "quotaapi-serving" (ternary "quotaapi-etcd" "" (gt (int .Values.etcd.members) 0)) | compact }}
+{{- range list "quotaapi-serving" (ternary "quotaapi-etcd" "" (empty .Values.etcd.servers)) | compact }}
 {{- if not (lookup "v1" "Secret" $.Release.Namespace .) }}
 {{- fail (printf "there is no Secret %s: run `quotaapi register --namespace=%s` first, or set register=true" . $.Release.Namespace) }}
 {{- end }}

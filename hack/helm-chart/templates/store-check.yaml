@@ -2,16 +2,10 @@
 Renders nothing, but refuses values that would put the servers on another store by accident. Clients would see every
 object deleted, and a provisioner might act on that.
 */}}
-{{- if and .Values.etcd.members .Values.etcd.servers }}
-{{- fail "set either etcd.servers or etcd.members, not both" }}
-{{- else if not (or .Values.etcd.members .Values.etcd.servers) }}
-{{- fail "set etcd.members to 3, or to 1 for a trial, or set etcd.servers to use your own etcd. Note that an upgrade with --set or --values resets your earlier values, unless you pass --reset-then-reuse-values" }}
-{{- end }}
-
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "quotaapi-etcd" }}
 {{- $old := get (.metadata.annotations | default dict) "quota.garden.sapcloud.io/members" }}
-{{- if and $.Values.etcd.members (ne $old (toString $.Values.etcd.members)) }}
-{{- fail (printf "etcd.members is %s and cannot be changed: take a snapshot, uninstall, install again and restore it (docs/operations.md)" $old) }}
+{{- if and (not $.Values.etcd.servers) (ne $old (toString $.Values.etcd.members)) }}
+{{- fail (printf "etcd.members is %s and cannot be changed: take a snapshot, uninstall, install again and restore it (docs/operations.md). To keep your earlier values, pass --reset-then-reuse-values" $old) }}
 {{- end }}
 {{- end }}
 
@@ -38,6 +32,6 @@ object deleted, and a provisioner might act on that.
 {{- /* The confirmation names the new store, so it does not cover a later change if it stays in the values. */}}
 {{- $confirmation := print (first (splitList "," $servers)) $prefix }}
 {{- if and (not $same) (ne $.Values.etcd.moveTo $confirmation) }}
-{{- fail (printf "this upgrade would change the store from %s in %s to %s in %s. If you have already moved the data, confirm the change with --set etcd.moveTo=%s" $oldPrefix $oldServers $prefix $servers $confirmation) }}
+{{- fail (printf "this upgrade would change the store from %s in %s to %s in %s. To keep your earlier values, pass --reset-then-reuse-values. If you have already moved the data, confirm the change with --set etcd.moveTo=%s" $oldPrefix $oldServers $prefix $servers $confirmation) }}
 {{- end }}
 {{- end }}

@@ -10,23 +10,26 @@ metadata:
   labels:
     app.kubernetes.io/name: quotaapi-ui
 spec:
-  replicas: 2
+  replicas: {{ .Values.ui.replicas }}
   selector:
     matchLabels:
       app.kubernetes.io/name: quotaapi-ui
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: quotaapi-ui
+      {{- include "quotaapi.podMetadata" (list $ $.Values.ui "quotaapi-ui") | nindent 6 }}
     spec:
       # The web UI has no permissions of its own.
       automountServiceAccountToken: false
+      {{- with .Values.ui.topologySpreadConstraints }}
+      topologySpreadConstraints:
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
       containers:
       - name: ui
-        image: {{ include "quotaapi.image" . }}
+        {{- include "quotaapi.image" $ | nindent 8 }}
         args:
         - ui
-        - --listen=0.0.0.0:8080
+        - --listen=[::]:8080
         - --origin={{ $url }}
         - --server=https://kubernetes.default.svc
         - --certificate-authority=/cluster/ca.crt
@@ -45,12 +48,8 @@ spec:
               # The ingress goes on sending here until it has heard that this pod is ending.
               command: ["sleep", "5"]
         resources:
-          requests:
-            cpu: 50m
-            memory: 128Mi
-          limits:
-            memory: 512Mi
-        {{- include "quotaapi.container" . | nindent 8 }}
+          {{- toYaml .Values.ui.resources | nindent 10 }}
+        {{- include "quotaapi.container" (list $ $.Values.ui) | nindent 8 }}
         volumeMounts:
         - name: cluster
           mountPath: /cluster
@@ -59,6 +58,7 @@ spec:
       - name: oauth2-proxy
         image: {{ required "ui.oauth2Proxy.issuer needs ui.oauth2Proxy.image" $proxy.image }}
         args:
+        # In Go programs, this includes IPv6.
         - --http-address=0.0.0.0:4180
         - --upstream=http://127.0.0.1:8080
         - --redirect-url={{ $url }}/oauth2/callback
@@ -81,18 +81,14 @@ spec:
             path: /ping
             port: 4180
         resources:
-          requests:
-            cpu: 10m
-            memory: 32Mi
-          limits:
-            memory: 128Mi
-        {{- include "quotaapi.container" . | nindent 8 }}
+          {{- toYaml $proxy.resources | nindent 10 }}
+        {{- include "quotaapi.container" (list $ $.Values.ui) | nindent 8 }}
       {{- end }}
       volumes:
       - name: cluster
         configMap:
           name: kube-root-ca.crt
-      {{- include "quotaapi.pod" . | nindent 6 }}
+      {{- include "quotaapi.pod" (list $ $.Values.ui) | nindent 6 }}
 ---
 apiVersion: v1
 kind: Service

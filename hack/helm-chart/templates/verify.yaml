@@ -1,4 +1,4 @@
-{{- if .Values.verify }}
+{{- if and .Values.verify (not .Values.importMode) }}
 # Checks all balances at every revision (docs/operations.md, "Verifying the balances"). There is an alert for failed jobs.
 apiVersion: batch/v1
 kind: CronJob
@@ -26,29 +26,20 @@ spec:
             values: [1]
       template:
         metadata:
-          labels:
-            # Not quotaapi, since the Service would select it.
-            app.kubernetes.io/name: quotaapi-verify
+          {{- include "quotaapi.podMetadata" (list $ $.Values.jobs "quotaapi-verify") | nindent 10 }}
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
           containers:
           - name: verify
-            image: {{ include "quotaapi.image" . }}
+            {{- include "quotaapi.image" $ | nindent 12 }}
             args:
             - verify
             - --continue
             {{- include "quotaapi.etcdArgs" . | nindent 12 }}
-            resources:
-              requests:
-                cpu: 100m
-                memory: 128Mi
-              {{- with dig "limits" "memory" "" .Values.resources }}
-              # It needs less memory for each object than a server does.
-              limits:
-                memory: {{ . }}
-              {{- end }}
-            {{- include "quotaapi.container" . | nindent 12 }}
+            # It needs less memory for each object than a server does.
+            {{- include "quotaapi.jobResources" (list $ "100m" (dig "limits" "memory" "" .Values.resources)) | nindent 12 }}
+            {{- include "quotaapi.container" (list $ $.Values.jobs) | nindent 12 }}
             {{- with include "quotaapi.etcdMount" . }}
             volumeMounts:
             {{- . | nindent 12 }}
@@ -57,5 +48,5 @@ spec:
           volumes:
           {{- . | nindent 10 }}
           {{- end }}
-          {{- include "quotaapi.pod" . | nindent 10 }}
+          {{- include "quotaapi.pod" (list $ $.Values.jobs) | nindent 10 }}
 {{- end }}

@@ -10,7 +10,7 @@ from quotaapi.apiserver.certificates.data_dir import CertificateFiles, write_pri
 from quotaapi.apiserver.options.config import Config
 
 _NAME = "quotaapi"
-_LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 -- nothing is bound here
+_LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "127.0.0.1"}  # noqa: S104 -- nothing is bound here
 
 
 @dataclass(frozen=True, slots=True)

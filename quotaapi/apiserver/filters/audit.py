@@ -23,6 +23,7 @@ from quotaapi.apiserver.observability.audit.event import (
 )
 from quotaapi.apiserver.observability.audit.log import AuditLog
 from quotaapi.apiserver.observability.audit.policy import LEVEL_NAMES, Evaluate, Level
+from quotaapi.https.addresses import client_address
 
 _NOBODY: Final = UserInfo("")
 
@@ -99,7 +100,7 @@ def _begin(exchange: Exchange, user: UserInfo, audit: Audit) -> AuditContext | N
     info = exchange.info
     uri = f"{info.path}?{info.query}".removesuffix("?") if exchange.item else request.raw_path
     fields: Object = {"requestURI": uri, "verb": info.verb}
-    if addresses := source_ips(request.headers, request.remote):
+    if addresses := source_ips(request.headers, client_address(request.remote)):
         fields["sourceIPs"] = addresses
     if agent := request.headers.get("User-Agent"):
         fields["userAgent"] = shown_user_agent(agent)

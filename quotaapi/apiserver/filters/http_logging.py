@@ -10,6 +10,7 @@ from aiohttp import web
 from apis.meta import trace
 from apis.meta.trace import Trace
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
+from quotaapi.https.addresses import client_address
 
 _log = logging.getLogger("quotaapi.http")
 
@@ -60,7 +61,7 @@ def _write(exchange: Exchange, status: int, steps: Trace, *, is_slow: bool) -> N
         "user": exchange.user.name,
         "userAgent": exchange.header("User-Agent"),
         "audit-ID": exchange.audit_id,
-        "srcIP": exchange.request.remote or "",
+        "srcIP": client_address(exchange.request.remote),
         "resp": status,
     }
     if is_slow:

@@ -16,6 +16,7 @@ from quotaapi.cli.doctor.state import API_SERVICE, ClusterState
 from quotaapi.meter.installation.configuration import NAME as WEBHOOK_NAME
 
 _NAMES_SHOWN: Final = 5
+_RECOVERY_HINT: Final = 'Then see docs/operations.md, "If the namespace was deleted".'
 _SWITCH_HINT: Final = 'To admit pods meanwhile, see docs/operations.md, "The emergency switch".'
 
 
@@ -52,7 +53,7 @@ def check_api(state: ClusterState) -> Iterator[Finding]:
             f"The namespace {namespace} was deleted, but the APIService still points to it. "
             "As long as it does, no namespace in the cluster can finish deleting."
         )
-        remedy = f"Install quotaapi again, or run `kubectl delete apiservice {API_SERVICE}`."
+        remedy = f"Run `kubectl delete apiservice {API_SERVICE}`. {_RECOVERY_HINT}"
         yield Finding(Severity.ERROR, "NamespaceDeleted", problem, remedy)
     elif available.get("status") != "True" or state.api_error:
         cause = available.get("message") if available.get("status") == "False" else state.api_error
@@ -76,7 +77,9 @@ def check_webhook(state: ClusterState) -> Iterator[Finding]:
         yield Finding(Severity.ERROR, "EmergencySwitch", problem, remedy)
     elif service and service["namespace"] not in state.namespaces:
         problem = f"The namespace {service['namespace']} was deleted, but kube-apiserver still calls the meter there."
-        remedy = f"Install quotaapi again, or run `kubectl delete validatingwebhookconfiguration {WEBHOOK_NAME}`."
+        remedy = (
+            f"Run `kubectl delete validatingwebhookconfiguration {WEBHOOK_NAME}`. {_RECOVERY_HINT}"
+        )
         yield Finding(Severity.ERROR, "WebhookLeftBehind", problem, remedy)
     elif service and not state.ready_meters:
         remedy = f"Check `kubectl -n {service['namespace']} logs deploy/{service['name']}`. {_SWITCH_HINT}"
@@ -95,14 +98,12 @@ def check_meters(state: ClusterState) -> Iterator[Finding]:
     if state.api_service is None or state.api_error:
         return
     if not state.meters:
-        remedy = (
-            "Create one, for example with `kubectl apply -f hack/meter-catalog/kubernetes.yaml`."
-        )
+        remedy = "Set the Helm values meter.enabled and meter.builtIn. If they are set, check `kubectl logs job/quotaapi-install-meters`."
         yield Finding(
             Severity.WARNING, "NoMeters", "There is no Meter, so pods aren't counted.", remedy
         )
     elif not _metered_namespaces(state, state.meters):
-        remedy = "Label a namespace so that it matches the namespaceSelector in `kubectl get meters -o yaml`."
+        remedy = "Label a namespace with quota.garden.sapcloud.io/metered=true, or as the selectors in `kubectl get meters -o yaml` require."
         yield Finding(Severity.WARNING, "NoNamespaces", "No namespace is metered.", remedy)
     for meter in state.meters:
         name = meter["metadata"]["name"]
@@ -118,7 +119,7 @@ def check_meters(state: ClusterState) -> Iterator[Finding]:
 def check_clients(state: ClusterState) -> Iterator[Finding]:
     if state.ready_meters and not _restricts_clients(state.network_policy):
         problem = "Any pod can connect to the meter, so a tenant could reserve other teams' quota."
-        remedy = 'Set the Helm value meter.clients to the addresses of kube-apiserver and Prometheus. See docs/install.md, "The meter".'
+        remedy = 'Set the Helm value meter.clients to the addresses of kube-apiserver and Prometheus. See docs/chart.md, "The meter".'
         yield Finding(Severity.WARNING, "OpenToAll", problem, remedy)
 
 

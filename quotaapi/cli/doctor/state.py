@@ -23,7 +23,8 @@ _ADMISSION: Final = "/apis/admissionregistration.k8s.io/v1"
 class ClusterState:
     """The parts of a cluster that matter for an installation. An object that doesn't exist is None.
 
-    `namespaces` maps each name to its labels. `api_error` says why the Meters and quotas couldn't be read, if so.
+    `namespaces` maps each name to its labels. It leaves out terminating namespaces, because quotaapi's own namespace
+    can't finish terminating while its APIService exists. `api_error` says why the Meters and quotas couldn't be read, if so.
     `webhooks` belong to the meter, and `other_webhooks` to everyone else. `ready_meters` is the number of ready pods
     behind the meter's Service.
     """
@@ -64,7 +65,9 @@ async def read_state(client: KubeClient) -> ClusterState:
     others = [obj for obj in configurations if obj not in ours]
     state = ClusterState(
         namespaces={
-            obj["metadata"]["name"]: dict_at(obj, "metadata", "labels") for obj in namespaces
+            obj["metadata"]["name"]: dict_at(obj, "metadata", "labels")
+            for obj in namespaces
+            if "deletionTimestamp" not in obj["metadata"]
         },
         api_service=await find(
             client, f"/apis/apiregistration.k8s.io/v1/apiservices/{API_SERVICE}"

@@ -17,6 +17,7 @@ from quotaapi.cli.parser import (
     interval,
     unreadable_files,
 )
+from quotaapi.https.addresses import ALL_ADDRESSES
 from quotaapi.meter.settings import RESERVATION_SECONDS
 
 _ABOUT = (
@@ -51,7 +52,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
 def _complete_address(options: argparse.Namespace) -> str:
     """Fills in how kube-apiserver reaches the meter. Returns what is missing, or an empty string."""
     if options.service:
-        options.listen = options.listen or ("0.0.0.0", 8443)  # noqa: S104 -- a pod's own addresses
+        options.listen = options.listen or (ALL_ADDRESSES, 8443)
         return ""
     if not options.listen:
         in_pod = "--service NAME, " if has_service_account(os.environ) else ""
@@ -122,7 +123,7 @@ def _add_webhook(parser: CommandParser) -> None:
     add(
         "--listen", type=address, metavar="IP:PORT",
         help="the HTTPS address for the webhook, /livez, /readyz and /metrics (default with "
-        "--service: 0.0.0.0:8443)",
+        "--service: [::]:8443, which is all IPv4 and IPv6 addresses)",
     )  # fmt: skip
     reached(
         "--url", type=_url, metavar="URL",

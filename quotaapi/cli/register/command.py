@@ -126,6 +126,13 @@ def _add_register_flags(parser: argparse.ArgumentParser) -> None:
         help="only renew the generated certificates, if they expire soon. This needs access only "
         "to their Secrets and the APIService (the Helm chart runs this every day)",
     )
+    add(
+        "--then-delete-binding",
+        default="",
+        metavar="NAME",
+        help="after registering, delete this ClusterRoleBinding. The Job in install.yaml uses "
+        "this to give up its permissions",
+    )
 
 
 def _run_register(options: argparse.Namespace) -> None:
@@ -140,8 +147,10 @@ def _run_register(options: argparse.Namespace) -> None:
         )
     if options.dry_run:
         _print(registration(location, given), secret=not given)
-    else:
-        asyncio.run(_with_client(options, lambda client: _register(client, location, given)))
+        return
+    asyncio.run(_with_client(options, lambda client: _register(client, location, given)))
+    if binding := options.then_delete_binding:
+        asyncio.run(_with_client(options, lambda client: _delete_binding(client, binding)))
 
 
 def _run_unregister(options: argparse.Namespace) -> None:
@@ -230,6 +239,11 @@ async def _register(client: KubeClient, location: ServiceLocation, given: bytes)
         print(await _apply(client, current_or_new_etcd_secret(stored, location, datetime.now(UTC))))
     certificates = serving.ca_bundle.count(b"BEGIN CERTIFICATE")
     print(f"registered {objects[-1]['metadata']['name']} with {certificates} CA(s) in its caBundle")
+
+
+async def _delete_binding(client: KubeClient, name: str) -> None:
+    found = await remove(client, f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{name}")
+    print(f"ClusterRoleBinding {name}", "deleted" if found else "not found")
 
 
 async def _renew(client: KubeClient, location: ServiceLocation) -> None:

@@ -12,7 +12,6 @@ from quotaapi.https.service_certificate import ServiceCertificate
 
 NAME: Final = "quotaapi"
 LABELS: Final = {"app.kubernetes.io/name": NAME}
-SECURE_PORT: Final = 8443
 SERVING_SECRET: Final = f"{NAME}-serving"
 ETCD: Final = f"{NAME}-etcd"
 """The name of the Helm chart's etcd, and of the Secret with its certificate."""
@@ -84,7 +83,7 @@ def _object(version: str, kind: str, name: str, namespace: str = "") -> Object:
 def _service(location: ServiceLocation) -> Object:
     spec: Object = {
         "selector": dict(LABELS),
-        "ports": [{"name": "https", "port": location.port, "targetPort": SECURE_PORT}],
+        "ports": [{"name": "https", "port": location.port, "targetPort": "https"}],
     }
     if location.external_name:
         spec = {"type": "ExternalName", "externalName": location.external_name}

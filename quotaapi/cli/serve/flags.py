@@ -85,7 +85,11 @@ def add_serve_flags(parser: argparse.ArgumentParser) -> None:
 
 
 def _add_serving_flags(add: _Add) -> None:
-    add("--bind-address", metavar="IP", help="the IP address to listen on (default 127.0.0.1)")
+    add(
+        "--bind-address",
+        metavar="IP",
+        help="the IP address to listen on, or :: for all IPv4 and IPv6 addresses (default 127.0.0.1)",
+    )
     add(
         "--secure-port", type=int, metavar="PORT",
         help="HTTPS port (default 8443); 0 picks a free port",

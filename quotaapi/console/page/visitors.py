@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 
 from aiohttp import web
 
+from quotaapi.https.addresses import client_address
 from quotaapi.kube.api_client import KubeClient
 
 
@@ -91,7 +92,7 @@ class ProxyLogin(Login):
         self._proxies = proxies
 
     def _identify(self, request: web.Request) -> Visitor:
-        peer = request.remote
+        peer = client_address(request.remote)
         if not (peer and any(ip_address(peer) in network for network in self._proxies)):
             raise web.HTTPForbidden(text=f"{peer} is not a --trusted-proxy.")
         scheme, _, token = request.headers.get("Authorization", "").partition(" ")

@@ -171,3 +171,10 @@ async def test_two_lost_volumes_make_no_empty_cluster_and_a_snapshot_restores_al
     members.start(*NAMES)
     await until(members.are_ready, seconds=90)
     assert members.values("key") == [b"first"] * 3
+
+
+@pytest.mark.skipif(not ETCD.with_name("etcdutl").exists(), reason="needs the image's etcd")
+def test_a_member_does_not_start_with_another_minor_version(tmp_path: Path) -> None:
+    done = Members(tmp_path).run("sh", str(CHART / "etcd/start"), EXPECTED_VERSION="3.4")
+
+    assert (done.returncode, b"etcd.version is 3.4" in done.stderr) == (1, True)

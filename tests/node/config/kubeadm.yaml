@@ -2,7 +2,7 @@
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 localAPIEndpoint:
-  advertiseAddress: 10.250.0.1
+  advertiseAddress: "NODE_IP"
 nodeRegistration:
   name: node
   criSocket: unix:///run/containerd/containerd.sock
@@ -14,4 +14,4 @@ kubernetesVersion: v1.34.3
 certificatesDir: /var/lib/pki
 encryptionAlgorithm: ECDSA-P256
 networking:
-  serviceSubnet: 10.96.0.0/16
+  serviceSubnet: "SERVICE_RANGE"

@@ -4,7 +4,7 @@ authentication:
   x509:
     clientCAFile: /var/lib/pki/ca.crt
 containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
-clusterDNS: [10.250.0.1]
+clusterDNS: ["NODE_IP"]
 clusterDomain: cluster.local
 resolvConf: ""
 volumePluginDir: /var/lib/kubelet/volume-plugins

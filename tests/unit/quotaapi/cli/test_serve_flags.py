@@ -90,7 +90,7 @@ def test_the_image_listens_on_all_addresses_and_on_the_port_that_it_exposes() ->
 
     config = parse([*flags, "--kubeconfig", __file__])
 
-    assert (command, config.bind_address) == ("serve", "0.0.0.0")
+    assert (command, config.bind_address) == ("serve", "::")
     assert config.secure_port == int(instructions["EXPOSE"])
 
 
