@@ -12,7 +12,7 @@ from apis.garden.v1beta1.quotarequest import terms_text
 from apis.garden.v1beta1.secretbindings import quotas_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.names import full_name, quota_name_of, worded
 
 END_OF_DAY: Final = time(23, 59, 59)
@@ -78,13 +78,13 @@ def amounts_words(amounts: Mapping[str, str], currency: str = "") -> str:
     return ", ".join(sorted(parts, key=str.casefold))
 
 
-def terms_words(terms: Object, currency: str = "") -> str:
+def terms_words(terms: ReadOnlyObject, currency: str = "") -> str:
     """Formats what is requested or granted: `gpu: 2, +14d, until 2027-03-31`."""
     named = terms | {"metrics": worded(dict_at(terms, "metrics"))}
     return with_end(terms_text(named, currency=currency), terms)
 
 
-def with_end(text: str, terms: Object) -> str:
+def with_end(text: str, terms: ReadOnlyObject) -> str:
     """Appends `until 2027-03-31` to the text of what is requested or granted, if that has an end."""
     until = f"until {time_words(parse_rfc3339(terms['until']))}" if "until" in terms else ""
     return ", ".join(filter(None, (text, until)))

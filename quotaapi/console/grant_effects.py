@@ -19,9 +19,10 @@ from apis.garden.v1beta1.budget import budget_metrics, unit_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import COST, canonical_name, format_of
 from apis.garden.v1beta1.quotarequest import is_granted
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.quantity import NANOS, Quantity, nanos_of
 from apis.meta.unstructured import dict_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.headroom import bindings_of
 from quotaapi.console.limits import AppliedLimit, applied_limits
 from quotaapi.console.names import metric_word, quota_name_of
@@ -50,7 +51,7 @@ class Increase:
         return all(other.enough for other in self.other_limits)
 
 
-def increases(request: Object, terms: Object, applied: Sequence[Object]) -> list[Increase]:
+def increases(request: RawQuotaRequest, terms: Object, applied: Sequence[Object]) -> list[Increase]:
     """Returns the effects of granting `terms` in place of what the request has been granted so far.
 
     `applied` are the AppliedQuotas of the request's namespace. Terms that the API would refuse are left out.
@@ -96,7 +97,7 @@ def companions(quota: Object, applied: Sequence[Object]) -> list[Object]:
     ]
 
 
-def more_text(terms: Object, currency: str = "") -> str:
+def more_text(terms: ReadOnlyObject, currency: str = "") -> str:
     """Formats what is requested or granted as increases: "2 more GPUs, 14 more days of lifetime"."""
     metrics = dict_at(terms, "metrics")
     budget = dict_at(terms, "budget", "metrics")
@@ -117,7 +118,7 @@ def more_text(terms: Object, currency: str = "") -> str:
     return ", ".join(parts)
 
 
-def halved(terms: Object) -> Object:
+def halved(terms: ReadOnlyObject) -> Object:
     """Returns half of the amounts, the budget and the days. Whole numbers stay whole, and are rounded up."""
 
     def halves(*path: str) -> Object:
@@ -176,6 +177,6 @@ def _shorter_lifetimes(others: Sequence[Object], days: int) -> Iterator[OtherLim
             )
 
 
-def _nanos(terms: Object, path: Sequence[str]) -> dict[str, int]:
+def _nanos(terms: ReadOnlyObject, path: Sequence[str]) -> dict[str, int]:
     amounts = dict_at(terms, *path).items()
     return {canonical_name(metric): parsed_nanos(text) or 0 for metric, text in amounts}

@@ -12,7 +12,7 @@ from apis.garden.v1beta1.common import Action, action_of, quota_of
 from apis.garden.v1beta1.metric_names import canonical_name
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.secretbindings import quotas_of
-from apis.meta.unstructured import dict_at
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.values import Object
 from quotaapi.console.limits import (
     AppliedBudget,
@@ -131,13 +131,13 @@ def quota_to_request(found: Iterable[Headroom]) -> str:
     return next((quota_name_of(quota) for quota in quotas if is_requestable(quota)), "")
 
 
-def grants_of(headroom: Headroom, requests: Iterable[Object]) -> list[Object]:
-    """Returns the granted QuotaRequests that raise what the allowance shows, the first to end first."""
+def grants_of(headroom: Headroom, requests: Iterable[RawQuotaRequest]) -> list[RawQuotaRequest]:
+    """Returns the granted QuotaRequests that raise the limits in `headroom`, the first to end first."""
     quotas = set(map(quota_of, headroom.quotas))
     metrics = {each.metric for each in headroom.limits}
 
-    def counts(request: Object) -> bool:
-        raised = dict_at(request, "status", "granted", "metrics")
+    def counts(request: RawQuotaRequest) -> bool:
+        raised = request["status"].get("granted", {}).get("metrics")
         return not raised or not metrics.isdisjoint(map(canonical_name, raised))
 
     found = (each for each in requests if is_granted(each) and quota_of(each) in quotas)

@@ -7,20 +7,23 @@ An empty `project` stands for all projects. All functions raise KubeError.
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Protocol, TypeVar, cast
 
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.register import DIVISIBLE_QUOTA, QUOTA_USAGE
 from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of
 from apis.garden.v1beta1.usagereport import APPLIED_QUOTAS, OWN_QUOTA
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.names import namespace_and_name
 from quotaapi.console.reads import Caller, Listing, ListRead, Read, ReportsRead
 from quotaapi.console.usage_reports import usage_path
 from quotaapi.kube.errors import Forbidden
+
+_ObjectT = TypeVar("_ObjectT", bound=ReadOnlyObject)
 
 QuotaKey = tuple[str, str]
 """The namespace and the name of a quota."""
@@ -156,7 +159,7 @@ async def quotas_of_namespace(asker: Asker, project: str) -> NamespaceQuotas:
     return NamespaceQuotas(_applied_quotas(found), complete=False)
 
 
-async def quotas_for_decision(asker: Asker, request: Object) -> NamespaceQuotas:
+async def quotas_for_decision(asker: Asker, request: RawQuotaRequest) -> NamespaceQuotas:
     """Returns the AppliedQuotas of a request's project, or at least those that share a binding with its quota."""
     project = own_namespace(request)
     asked = quota_of(request)
@@ -184,23 +187,39 @@ async def namespaces_of(asker: Asker, quotas: Sequence[Object]) -> dict[QuotaKey
     return found
 
 
-async def requests_for(asker: Asker, quotas: Sequence[Object]) -> list[Object] | None:
+async def listed_requests(
+    asker: Asker, namespace: str = "", selector: str = ""
+) -> list[RawQuotaRequest] | None:
+    """Lists the QuotaRequests in one namespace or in all, or returns None if that is forbidden."""
+    listed = await if_allowed(asker.items("quotarequests", namespace, selector))
+    return cast("list[RawQuotaRequest] | None", listed)
+
+
+async def _reported_requests(
+    asker: Asker, quotas: Sequence[Object], namespace: str = ""
+) -> list[RawQuotaRequest] | None:
+    return cast(
+        "list[RawQuotaRequest] | None", await _reported(asker, quotas, "requests", namespace)
+    )
+
+
+async def requests_for(asker: Asker, quotas: Sequence[Object]) -> list[RawQuotaRequest] | None:
     """Returns the QuotaRequests for more of the Quotas, or None if the person may see none."""
     if not (keys := set(map(namespace_and_name, quotas))):
         return []
-    listed = await if_allowed(asker.items("quotarequests", "", _referring_to(keys)))
+    listed = await listed_requests(asker, "", _referring_to(keys))
     if listed is None:
-        return await _reported(asker, quotas, "requests")
+        return await _reported_requests(asker, quotas)
     return [each for each in listed if quota_of(each) in keys]
 
 
-async def requests(asker: Asker, project: str = "") -> list[Object]:
+async def requests(asker: Asker, project: str = "") -> list[RawQuotaRequest]:
     """Returns the QuotaRequests that the person may see."""
-    if (listed := await if_allowed(asker.items("quotarequests", project))) is not None:
+    if (listed := await listed_requests(asker, project)) is not None:
         return listed
-    found = await _reported(asker, await own_quotas(asker), "requests", project) or []
+    found = await _reported_requests(asker, await own_quotas(asker), project) or []
     if asker.home and not project:
-        found += await if_allowed(asker.items("quotarequests", asker.home)) or ()
+        found += await listed_requests(asker, asker.home) or ()
     return _unique(found)
 
 
@@ -245,5 +264,5 @@ def _referring_to(quotas: Collection[QuotaKey]) -> str:
     )
 
 
-def _unique(objects: Sequence[Object]) -> list[Object]:
+def _unique(objects: Sequence[_ObjectT]) -> list[_ObjectT]:
     return list({each["metadata"]["uid"]: each for each in objects}.values())

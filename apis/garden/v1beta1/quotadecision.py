@@ -18,7 +18,7 @@ from apis.meta.schema.structural import Format, Integer, String, Struct
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 
 KIND: Final = "QuotaDecision"
 GRANT: Final = "Grant"
@@ -84,7 +84,7 @@ def status_of(decision: Object, request: Object, *, by: str, now: datetime) -> O
     return phase_fields(before, phase, summary, time) | status
 
 
-def granted_terms(decision: Object, request: Object) -> Object:
+def granted_terms(decision: Object, request: ReadOnlyObject) -> Object:
     """Returns the terms of a decision to grant: those that it leaves out are as requested."""
     terms = {name: _term(decision, request["spec"], name) for name in _TERMS}
     return {name: value for name, value in terms.items() if value}

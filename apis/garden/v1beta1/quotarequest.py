@@ -42,7 +42,7 @@ from apis.meta.schema.structural import Format, Integer, SchemaNode, String, Str
 from apis.meta.storage.record import Header
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import at, dict_at, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 
 
 def _amounts(verb: str) -> dict[str, SchemaNode]:
@@ -177,7 +177,7 @@ def unlimited_errors(terms: Object, quota: Object) -> Iterator[FieldError]:
         yield field_errors.forbidden("spec.additionalLifetimeDays", detail)
 
 
-def terms_text(obj: Object, *path: str, currency: str = "") -> str:
+def terms_text(obj: ReadOnlyObject, *path: str, currency: str = "") -> str:
     """Formats what is requested or granted: `gpu: 2, gpu budget: 100 hours, +14d`."""
     days = at(obj, *path, "additionalLifetimeDays")
     budget = sorted(budget_metrics(obj, *path).items())
@@ -197,7 +197,7 @@ def _granted(obj: Object, _header: Header) -> object:
     return terms_text(obj, "status", "granted", currency=currency_of(obj))
 
 
-def is_granted(request: Object) -> bool:
+def is_granted(request: ReadOnlyObject) -> bool:
     """Reports whether the request raises limits. A deleted request does not, even if finalizers keep it."""
     is_terminating = "deletionTimestamp" in request["metadata"]
     return text_at(request, "status", "phase") == GRANTED and not is_terminating

@@ -6,7 +6,7 @@ from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
 from apis.garden.v1beta1.budget import budget_metrics
 from apis.garden.v1beta1.common import quota_of
 from apis.meta.unstructured import dict_at, own_namespace
-from apis.meta.values import Object
+from apis.meta.values import ReadOnlyObject
 from quotaapi.console.bills import BillQuery, read_bill
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.names import full_name, metric_word
@@ -46,7 +46,7 @@ async def _bill_groupings(session: Session) -> list[str]:
     return [BY_NAMESPACE, BY_QUOTA, *(LABEL_PREFIX + key for key in labels)]
 
 
-def _spellings(objects: Sequence[Object], here: str) -> list[str]:
+def _spellings(objects: Sequence[ReadOnlyObject], here: str) -> list[str]:
     return [
         obj["metadata"]["name"] if own_namespace(obj) == here else full_name(obj) for obj in objects
     ]

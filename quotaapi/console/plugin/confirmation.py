@@ -8,6 +8,7 @@ from rich.console import Console
 
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.quotadecision import granted_terms
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.values import Object
 from quotaapi.console import reader
 from quotaapi.console.calls import ConsoleError
@@ -19,7 +20,12 @@ from quotaapi.console.plugin.view import View
 
 
 async def confirm(
-    session: Session, request: Object, decision: Object, warnings: Sequence[str], *, ask: bool
+    session: Session,
+    request: RawQuotaRequest,
+    decision: Object,
+    warnings: Sequence[str],
+    *,
+    ask: bool,
 ) -> None:
     """Shows the request, the effects of the decision and the server's `warnings` on standard error.
 

@@ -10,6 +10,7 @@ from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.register import QUOTA_CLAIM, SHOOT
 from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
@@ -70,7 +71,7 @@ async def read_endings(session: Session, only: Choice, before: datetime) -> list
 
 
 def endings(
-    objects: Iterable[ChargedObject], requests: Iterable[Object], before: datetime
+    objects: Iterable[ChargedObject], requests: Iterable[RawQuotaRequest], before: datetime
 ) -> list[Ending]:
     """Returns the objects and grants that expire before a time, in order of their expiration."""
     found = [
@@ -83,10 +84,10 @@ def endings(
             parse_rfc3339(until),
             full_name(request),
             GRANT,
-            text_at(request, "status", "requestedBy"),
+            request["status"].get("requestedBy", ""),
         )
         for request in requests
-        if is_granted(request) and (until := text_at(request, "status", "granted", "until"))
+        if is_granted(request) and (until := request["status"].get("granted", {}).get("until", ""))
     ]
     return sorted(ending for ending in found if ending.time < before)
 

@@ -8,6 +8,7 @@ from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.common import quota_of, some_names
 from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console import reader
@@ -114,7 +115,7 @@ async def read_summaries(session: Session, quotas: Sequence[Object]) -> list[Quo
     currency = currency_of(*(found[0] for found in applied.values() if found))
     if not currency and any(COST in limited_metrics(quota["spec"]) for quota in quotas):
         currency = await reader.currency(session, quotas=quotas)
-    by_quota = defaultdict[reader.QuotaKey, list[Object]](list)
+    by_quota = defaultdict[reader.QuotaKey, list[RawQuotaRequest]](list)
     for request in requests:
         by_quota[quota_of(request)].append(request)
     return [
@@ -131,11 +132,13 @@ async def read_summaries(session: Session, quotas: Sequence[Object]) -> list[Quo
 async def _print_namespaces(
     session: Session, view: View, applied: Sequence[Object], bindings: Sequence[Object]
 ) -> None:
-    requests = await if_allowed(session.list("quotarequests")) or ()
+    requests = await reader.listed_requests(session, session.namespace) or ()
     for number, namespace in enumerate(sorted(set(map(own_namespace, applied)))):
         if not session.namespace:
             view.line(("\n" if number else "") + f"In {namespace}:")
-        parts = (applied, bindings, requests)
         print_remaining(
-            view, *([obj for obj in part if own_namespace(obj) == namespace] for part in parts)
+            view,
+            [quota for quota in applied if own_namespace(quota) == namespace],
+            [binding for binding in bindings if own_namespace(binding) == namespace],
+            [request for request in requests if own_namespace(request) == namespace],
         )

@@ -65,7 +65,7 @@ async def describe(session: Session, view: View, quota: Object) -> None:
     if "quotaRef" in quota["spec"]:
         key = quota_of(quota)
         currency = currency_of(quota)
-        listed = await if_allowed(session.list("quotarequests"))
+        listed = await reader.listed_requests(session, session.namespace)
         requests = [request for request in listed or () if quota_of(request) == key]
         _print_facts(view, key, quota, "")
         print_each_limit(view, applied_limits([quota]), [quota])

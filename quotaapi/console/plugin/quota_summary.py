@@ -8,6 +8,7 @@ from apis.garden.v1beta1.amounts import amount_phrase
 from apis.garden.v1beta1.common import some_names
 from apis.garden.v1beta1.metric_names import COST
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.values import Object
 from quotaapi.console.display import day_text, terms_words
 from quotaapi.console.fullness import Fullness, of_quota
@@ -24,7 +25,7 @@ class QuotaSummary:
 
     quota: Object
     applied: Sequence[Object] | None
-    requests: Sequence[Object] = ()
+    requests: Sequence[RawQuotaRequest] = ()
     currency: str = ""
 
     @cached_property

@@ -7,6 +7,7 @@ from typing import Final
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.quota import Scope
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.display import missing_quotas, terms_words
@@ -48,7 +49,7 @@ def print_remaining(
     view: View,
     applied: Sequence[Object],
     bindings: Sequence[Object] = (),
-    requests: Sequence[Object] = (),
+    requests: Sequence[RawQuotaRequest] = (),
 ) -> None:
     """Prints the remaining quota of one namespace, given its AppliedQuotas, bindings and QuotaRequests."""
     answers = headroom_by_binding(applied, bindings)
@@ -148,7 +149,7 @@ def _is_spent(answer: Headroom, limit: AppliedLimit) -> bool:
 
 
 def _sentences(
-    answer: Headroom, requests: Sequence[Object], *, name_bindings: bool = False
+    answer: Headroom, requests: Sequence[RawQuotaRequest], *, name_bindings: bool = False
 ) -> list[str]:
     found = []
     which = f" with the {_binding_words(answer)}" if name_bindings else ""

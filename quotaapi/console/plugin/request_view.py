@@ -5,8 +5,7 @@ from collections.abc import Sequence
 from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import limited_metrics
 from apis.garden.v1beta1.metric_names import COST
-from apis.meta.unstructured import text_at
-from apis.meta.values import Object
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from quotaapi.console import reader
 from quotaapi.console.display import terms_words
 from quotaapi.console.names import full_name, quota_name_of
@@ -14,7 +13,7 @@ from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import Row, View
 
 
-def request_row(request: Object, currency: str) -> Row:
+def request_row(request: RawQuotaRequest, currency: str) -> Row:
     """Returns the fields of a request by their headings."""
     return {
         "Request": full_name(request),
@@ -22,14 +21,14 @@ def request_row(request: Object, currency: str) -> Row:
         "Requested": terms_words(request["spec"], currency),
         "Phase": request["status"]["phase"],
         "Granted": terms_words(request["status"].get("granted", {}), currency),
-        "Decided by": text_at(request, "status", "decidedBy"),
-        "Requested by": text_at(request, "status", "requestedBy"),
+        "Decided by": request["status"].get("decidedBy", ""),
+        "Requested by": request["status"].get("requestedBy", ""),
         "Reason": request["spec"]["reason"],
-        "Message": text_at(request, "status", "message"),
+        "Message": request["status"].get("message", ""),
     }
 
 
-def print_requests(view: View, requests: Sequence[Object], currency: str) -> None:
+def print_requests(view: View, requests: Sequence[RawQuotaRequest], currency: str) -> None:
     """Prints one block per request on a terminal, and a table otherwise."""
     rows = [request_row(request, currency) for request in requests]
     if not view.is_terminal:
@@ -41,7 +40,7 @@ def print_requests(view: View, requests: Sequence[Object], currency: str) -> Non
         view.fields(list(row.items()))
 
 
-async def currency_for(session: Session, requests: Sequence[Object]) -> str:
+async def currency_for(session: Session, requests: Sequence[RawQuotaRequest]) -> str:
     """Returns the server's currency if any of the requests is about money, and otherwise an empty string."""
     for request in requests:
         if COST in limited_metrics(request["spec"]):
@@ -49,7 +48,7 @@ async def currency_for(session: Session, requests: Sequence[Object]) -> str:
     return ""
 
 
-def outcome(request: Object, currency: str) -> str:
+def outcome(request: RawQuotaRequest, currency: str) -> str:
     """Describes a decision, such as `denied` or `granted: gpu: 2, +14d, until 2027-03-31`."""
     granted = terms_words(request["status"].get("granted", {}), currency)
     return ": ".join(filter(None, (request["status"]["phase"].lower(), granted)))

@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from typing import cast
 
 from apis.garden.v1beta1.amounts import parsed_nanos
 from apis.garden.v1beta1.budget import budget_metrics
@@ -11,6 +12,7 @@ from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric, canonical_name
 from apis.garden.v1beta1.quotadecision import DENY, GRANT
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest, RawQuotaRequestSpec
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at
@@ -56,14 +58,14 @@ class Terms:
             and (not self.days or "clusterLifetimeDays" in spec)
         )
 
-    def granted(self, spec: Object) -> Object:
+    def granted(self, spec: RawQuotaRequestSpec) -> Object:
         """Returns the fields of a decision that grants these terms, and everything else as it was requested.
 
         An amount of 0 grants nothing of its metric. Raises KubeError for a metric that is not requested.
         """
         fields: Object = {}
         if self.metrics:
-            fields["metrics"] = _replaced(dict_at(spec, "metrics"), self.metrics, "more")
+            fields["metrics"] = _replaced(spec.get("metrics", {}), self.metrics, "more")
         if self.budget:
             fields["budget"] = {
                 "metrics": _replaced(budget_metrics(spec), self.budget, "a larger budget for")
@@ -177,19 +179,22 @@ async def ask(
 
 async def read_requests(
     session: Session, quotas: Sequence[Object] | None, *, here: bool
-) -> list[Object] | None:
+) -> list[RawQuotaRequest] | None:
     """Reads the requests for more of the quotas and, if `here` is set, those in the session's namespace.
 
     Pending ones come first. Returns None if the user may read neither.
     """
-    own = await if_allowed(session.list("quotarequests")) if here else None
+    own = await reader.listed_requests(session, session.namespace) if here else None
     if own is None and quotas is None:
         return None
     for_quotas = await reader.requests_for(session, quotas or ())
     if for_quotas is None:
         warn_of_unread(quotas or (), ())
     kind = new_object("QuotaRequest")
-    found = {full_name(request): kind | request for request in (*(for_quotas or ()), *(own or ()))}
+    found = {
+        full_name(request): cast("RawQuotaRequest", {**kind, **request})
+        for request in (*(for_quotas or ()), *(own or ()))
+    }
     return sorted(
         found.values(),
         key=lambda request: (request["status"]["phase"] != PENDING, full_name(request)),
@@ -205,13 +210,13 @@ async def approve(
     message: str,
     yes: bool,
     quota: QuotaKey | None = None,
-) -> Object:
+) -> RawQuotaRequest:
     """Shows a request and grants it. Raises KubeError, also if `uid` is given and is not the request's.
 
     A team can replace its request with a larger one of the same name at any time. A request's spec is
     immutable, so the decision carries the uid of the one that was shown.
     """
-    request = await _find(session, name, quota)
+    request = cast("RawQuotaRequest | None", await _find(session, name, quota))
     if request is None:
         raise _missing(session, name)
     found = request["metadata"]["uid"]
@@ -223,7 +228,7 @@ async def approve(
     return await session.decide(name, decision, shown=warnings)
 
 
-async def deny(session: Session, name: str, *, uid: str, message: str) -> Object:
+async def deny(session: Session, name: str, *, uid: str, message: str) -> RawQuotaRequest:
     """Denies a request, which also revokes its grant. Raises KubeError."""
     try:
         return await session.decide(name, _decision(DENY, uid, message))

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from apis.garden.v1beta1.register import BY_PLURAL
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.clock import Clock, utc_now
 from apis.meta.values import Object
 from quotaapi.console.calls import call, if_readable, path_of
@@ -75,13 +76,15 @@ class Session:
     async def create(self, plural: str, obj: Object) -> Object:
         return await self.request("POST", path_of(plural, self.namespace), obj)
 
-    async def decide(self, name: str, decision: Object, shown: Sequence[str] = ()) -> Object:
+    async def decide(
+        self, name: str, decision: Object, shown: Sequence[str] = ()
+    ) -> RawQuotaRequest:
         """Stores a decision, and prints the server's warnings unless they were `shown` already."""
         response = await self.call("PUT", self._approval(name), decision)
         for warning in response.warnings:
             if warning not in shown:
                 note(f"Warning: {warning}")
-        decided: Object = response.body
+        decided: RawQuotaRequest = response.body
         return decided
 
     async def try_decision(self, name: str, decision: Object) -> Sequence[str]:

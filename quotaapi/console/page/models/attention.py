@@ -18,8 +18,9 @@ from apis.garden.v1beta1.quota import Scope
 from apis.garden.v1beta1.quotarequest import is_granted
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.secretbindings import quotas_of, secret_of
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from apis.meta.unstructured import own_namespace, text_at
+from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.charged import ChargedObject
 from quotaapi.console.display import why_not_enforced
@@ -116,12 +117,14 @@ def shortages(applied: Iterable[Object], now: datetime, *, of_one: bool = False)
                 yield _budget_item(budget, of_one)
 
 
-def request_items(requests: Iterable[Object], now: datetime, currency: str) -> Iterator[Item]:
+def request_items(
+    requests: Iterable[RawQuotaRequest], now: datetime, currency: str
+) -> Iterator[Item]:
     """Yields the QuotaRequests that are waiting for a decision, and the grants that end within a week."""
     for request in requests:
         name = full_name(request)
         link = f"/requests/{name}"
-        until = text_at(request, "status", "granted", "until")
+        until = request["status"].get("granted", {}).get("until", "")
         if request["status"]["phase"] == PENDING:
             text = f"{more_text(request['spec'], currency)}, requested"
             created = request["metadata"]["creationTimestamp"]

@@ -1,12 +1,13 @@
 """The columns of the tables whose rows are API objects: requests and bindings."""
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Any, Final
 
 from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition
 from apis.garden.v1beta1.secretbindings import secret_of
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.display import with_end
 from quotaapi.console.grant_effects import more_text
 from quotaapi.console.names import full_name, quota_name_of
@@ -21,16 +22,16 @@ _ENFORCEMENT: Final = {
 }
 
 
-def _request_name(request: Object) -> Cell:
+def _request_name(request: RawQuotaRequest) -> Cell:
     name = full_name(request)
-    return Cell(name, link=f"/requests/{name}", note=text_at(request, "status", "requestedBy"))
+    return Cell(name, link=f"/requests/{name}", note=request["status"].get("requestedBy", ""))
 
 
-def _terms(terms: Object, currency: str) -> str:
+def _terms(terms: ReadOnlyObject, currency: str) -> str:
     return with_end(more_text(terms, currency), terms)
 
 
-def _decision(request: Object, currency: str) -> Cell:
+def _decision(request: RawQuotaRequest, currency: str) -> Cell:
     phase = request["status"]["phase"]
     granted = request["status"].get("granted", {})
     return Cell(phase, note=_terms(granted, currency), level=_PHASE_LEVELS.get(phase, ""))
@@ -41,7 +42,7 @@ def _binding_name(binding: Object) -> Cell:
     return Cell(binding["metadata"]["name"], note="Access ended" if ended else "")
 
 
-def _exported(title: str, *path: str) -> TableColumn[Object]:
+def _exported(title: str, *path: str) -> TableColumn[Any]:
     """Returns a column for the CSV with a text that the page shows only as the note of another cell."""
     return TableColumn(path[-1], title, lambda it: Cell(text_at(it, *path)), shown=False)
 
@@ -56,7 +57,7 @@ def enforcement(quota: Object) -> Cell:
     return _ENFORCEMENT[condition["status"]] if condition else Cell()
 
 
-def request_columns(currency: str) -> Sequence[TableColumn[Object]]:
+def request_columns(currency: str) -> Sequence[TableColumn[RawQuotaRequest]]:
     return (
         TableColumn("name", "Request", _request_name),
         _exported("Requested by", "status", "requestedBy"),

@@ -3,7 +3,7 @@
 from collections.abc import Container, Sequence
 
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
-from apis.meta.values import Object
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from quotaapi.console.object_reader import CLUSTERS, ObjectQuery, listing
 from quotaapi.console.page.models.object_columns import request_columns
 from quotaapi.console.page.models.tables import Table, table
@@ -27,10 +27,10 @@ async def users_of_bindings(
     return clusters, others
 
 
-def table_of_requests(visit: Visit, requests: Sequence[Object]) -> Table[Object]:
+def table_of_requests(visit: Visit, requests: Sequence[RawQuotaRequest]) -> Table[RawQuotaRequest]:
     """Returns a table of QuotaRequests. Unless the query sorts it, the pending ones come first, then the newest."""
 
-    def order(request: Object) -> tuple[bool, str]:
+    def order(request: RawQuotaRequest) -> tuple[bool, str]:
         return request["status"]["phase"] == PENDING, request["metadata"]["creationTimestamp"]
 
     rows = sorted(requests, key=order, reverse=True)

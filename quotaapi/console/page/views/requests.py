@@ -2,7 +2,7 @@
 
 import re
 from functools import partial
-from typing import Final
+from typing import Final, cast
 
 from aiohttp import web
 
@@ -11,6 +11,7 @@ from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import canonical_metric
 from apis.garden.v1beta1.quotadecision import GRANT
 from apis.garden.v1beta1.quotarequest import is_granted, terms_text
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
@@ -145,7 +146,9 @@ async def decide(visit: Visit) -> Screen:
     )
 
 
-async def _decide(visit: Visit, request: Object, decision: Object, version: str) -> list[str]:
+async def _decide(
+    visit: Visit, request: RawQuotaRequest, decision: Object, version: str
+) -> list[str]:
     """Stores the decision and redirects, or returns the effects that must be confirmed first."""
     if "decidedBy" in request["status"] and visit.form.get("version") != version:
         raise ConsoleError(
@@ -170,7 +173,7 @@ async def _decide(visit: Visit, request: Object, decision: Object, version: str)
     raise web.HTTPSeeOther(f"{visit.request.path}?done=decided")
 
 
-async def _warnings_as_requested(visit: Visit, request: Object) -> list[str]:
+async def _warnings_as_requested(visit: Visit, request: RawQuotaRequest) -> list[str]:
     """Returns the server's warnings about granting all that is requested, from a dry run."""
     if is_granted(request):
         return []
@@ -187,10 +190,10 @@ def _approval_path(visit: Visit) -> str:
     return f"{path_of('quotarequests', visit.namespace, visit.name)}/approval"
 
 
-async def _readable_request(visit: Visit) -> Object:
+async def _readable_request(visit: Visit) -> RawQuotaRequest:
     """Returns the request that the URL names. A sponsor who may not read it finds it in a UsageReport."""
     try:
-        return await visit.named("quotarequests")
+        return cast("RawQuotaRequest", await visit.named("quotarequests"))
     except Forbidden:
         for each in await reader.requests(visit, visit.namespace):
             if each["metadata"]["name"] == visit.name:
@@ -198,9 +201,9 @@ async def _readable_request(visit: Visit) -> Object:
         raise
 
 
-def _offered(request: Object) -> Object:
+def _offered(request: RawQuotaRequest) -> Object:
     """Returns the initial terms of a decision's form, with the metric names that the request uses."""
-    found: Object = request["status"]["granted"] if is_granted(request) else request["spec"]
+    found = request["status"]["granted"] if is_granted(request) else request["spec"]
 
     def renamed(*path: str) -> Object:
         names = {canonical_metric(name): name for name in dict_at(request, "spec", *path)}
@@ -208,10 +211,10 @@ def _offered(request: Object) -> Object:
         return {names.get(canonical_metric(name), name): amount for name, amount in amounts}
 
     budget = {"metrics": renamed("budget", "metrics")}
-    return found | {"metrics": renamed("metrics"), "budget": budget}
+    return {**found, "metrics": renamed("metrics"), "budget": budget}
 
 
-def _decision(form: Form, request: Object) -> Object:
+def _decision(form: Form, request: RawQuotaRequest) -> Object:
     """Builds the decision. Its uid ensures that it applies only to the request that the sponsor has read."""
     chosen = form.get("decision", form.get("chosen", ""))
     decision: Object = {

@@ -1,7 +1,9 @@
 """Builders of what the console reads."""
 
 from collections.abc import Sequence
+from typing import cast
 
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.values import Object
 
 
@@ -25,7 +27,7 @@ def applied(
     return {"spec": spec, "status": status}
 
 
-def decided(request: Object, granted: Object | None = None) -> Object:
+def decided(request: Object, granted: Object | None = None) -> RawQuotaRequest:
     """Returns the QuotaRequest with a status: granted, or else pending."""
     status = {"phase": "Granted", "granted": granted} if granted else {"phase": "Pending"}
-    return request | {"status": status}
+    return cast("RawQuotaRequest", request | {"status": status})
