@@ -70,13 +70,15 @@ class PolicyBinding(_Matching):
         try:
             self.param_ref = ParamRef(self.spec["paramRef"]) if self.spec.get("paramRef") else None
         except ValueError as error:
-            self.param_ref, self._problem = None, str(error)
+            self.param_ref = None
+            self._problem = str(error)
 
 
 class ParamRef:
     def __init__(self, fields: Object) -> None:
         """Reads a binding's `paramRef`. Raises ValueError for an invalid selector."""
-        self._name, self._namespace = fields.get("name"), fields.get("namespace")
+        self._name = fields.get("name")
+        self._namespace = fields.get("namespace")
         self._selector = LabelSelector.of_object(fields.get("selector") or {})
         self._required = fields.get("parameterNotFoundAction") != "Allow"
 

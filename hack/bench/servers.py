@@ -147,8 +147,10 @@ def verify_command(program: str, store: Etcd) -> Sequence[str]:
 def kube_apiserver(workloads: Sequence[Workload] = (CUSTOM_SHOOTS,)) -> Iterator[Server]:
     """Runs a kube-apiserver with its default admission plugins and no controllers."""
     with etcd() as store:
-        directory, port = store.directory, reserved_port()
-        url, proxies = f"https://127.0.0.1:{port}", Authority(directory, "proxies")
+        directory = store.directory
+        port = reserved_port()
+        url = f"https://127.0.0.1:{port}"
+        proxies = Authority(directory, "proxies")
         proxy = proxies.client("front-proxy-client")
         signer = proxies.client("service-accounts")
         command = [
@@ -270,7 +272,8 @@ def process(command: Sequence[str], log: Path, health_url: str) -> Iterator[int]
 
 def is_healthy(url: str) -> bool:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
     opener = urllib.request.build_opener(
         urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context)
     )

@@ -81,7 +81,9 @@ async def etcd_client(
     async with AsyncExitStack() as at_exit:
         if options.etcd_servers:
             endpoints = options.etcd_servers.split(",")
-            ca, cert, key = options.etcd_cafile, options.etcd_certfile, options.etcd_keyfile
+            ca = options.etcd_cafile
+            cert = options.etcd_certfile
+            key = options.etcd_keyfile
             if ca or cert:
                 tls = tls_context(ca_file=ca, cert_file=cert, key_file=key)
         elif running := running_endpoint(directory):

@@ -192,7 +192,8 @@ class _Selections:
             if namespace is not None and wanted.excess:
                 self._left_out[name] = [q.key for q in selectors.matching(namespace)[MAX_QUOTAS:]]
             if wanted == stored or (stored is None and not wanted.quotas):
-                self._right[name], waiting = seen, set()
+                self._right[name] = seen
+                waiting = set()
                 return
             waiting = {q.key for q in {*wanted.quotas} ^ {*(stored.quotas if stored else ())}}
             change = NamespaceChange(await self._resolver.resolve(name))

@@ -79,7 +79,8 @@ class KubeClient:
         self._client = client
         self._monotonic = monotonic
         self._loaded = monotonic()
-        self._loading, self._reading_large = asyncio.Lock(), asyncio.Lock()
+        self._loading = asyncio.Lock()
+        self._reading_large = asyncio.Lock()
         self._bearer: Mapping[str, str] = {}
 
     @classmethod
@@ -105,7 +106,8 @@ class KubeClient:
         Raises OSError if `ca_file` cannot be used.
         """
         configuration = new_configuration(connections=0)
-        configuration.host, configuration.ssl_ca_cert = server, str(ca_file)
+        configuration.host = server
+        configuration.ssl_ca_cert = str(ca_file)
         client = ApiClient(configuration)
         client.user_agent = "quotaapi"
         return cls(None, NO_OVERRIDES, client, monotonic)
@@ -225,7 +227,8 @@ class KubeClient:
             else:
                 data = await self._read(response, request.max_bytes)
             request.unanswered -= 1
-            repeated, date = request.unanswered > 0, response.headers.get("Date", "")
+            repeated = request.unanswered > 0
+            date = response.headers.get("Date", "")
             return KubeResponse(response.status, _body(data), warnings, repeated, date, len(data))
         finally:
             response.release()

@@ -35,11 +35,13 @@ async def load_client(kubeconfig: Kubeconfig | None, overrides: Overrides) -> tu
     """
     with _reading(kubeconfig or "the pod's service account"):
         if kubeconfig is None:
-            configuration, namespace = new_configuration(CONNECTIONS), _pod_namespace()
+            configuration = new_configuration(CONNECTIONS)
+            namespace = _pod_namespace()
             load_incluster_config(client_configuration=configuration)  # type: ignore[no-untyped-call]
         else:
             context = load_context(kubeconfig, overrides)
-            configuration, namespace = await _configuration(context), context.namespace
+            configuration = await _configuration(context)
+            namespace = context.namespace
         client = ApiClient(configuration)
     client.user_agent = "quotaapi"
     return client, namespace

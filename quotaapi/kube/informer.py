@@ -117,7 +117,8 @@ class Informer(Generic[T]):
         self._watch_query = {**self._selection, **(watch_query or {})}
         self._retry = RetryPauses(path, expected)
         self.values: dict[Key, T] = {}
-        self.synced, self.tried = asyncio.Event(), asyncio.Event()
+        self.synced = asyncio.Event()
+        self.tried = asyncio.Event()
         self.error: Exception | None = None
         self.is_watching = False
         self.has_expired = False
@@ -206,7 +207,8 @@ class Informer(Generic[T]):
             async for event in events:
                 # A list is no success yet, since the client may have the right to list but not to watch.
                 self._retry.succeeded()
-                kind, obj = event.get("type"), event["object"]
+                kind = event.get("type")
+                obj = event["object"]
                 if kind == "ERROR":
                     self.has_expired = obj.get("code") == HTTPStatus.GONE
                     return ""

@@ -36,7 +36,8 @@ async def list_all(
     query = dict(selection)
     limit = FIRST_PAGE_OBJECTS
     while True:
-        query["limit"], max_bytes = str(limit), MAX_PAGE_BYTES if limit > 1 else None
+        query["limit"] = str(limit)
+        max_bytes = MAX_PAGE_BYTES if limit > 1 else None
         try:
             response = await client.request("GET", path, query=query, max_bytes=max_bytes)
         except KubeUnavailable as error:

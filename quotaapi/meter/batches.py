@@ -49,7 +49,8 @@ class Batcher:
     """
 
     def __init__(self, client: KubeClient, collection: str, limit: int = MAX_BATCH_ITEMS) -> None:
-        self._client, self._path = client, f"{collection}/-/{BATCH}"
+        self._client = client
+        self._path = f"{collection}/-/{BATCH}"
         self._room = asyncio.Semaphore(limit)
         self._queue: deque[_Item] = deque()
         self._has_items = asyncio.Event()

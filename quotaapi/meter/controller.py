@@ -123,7 +123,8 @@ class ClaimController:
         except Outdated:
             result = "conflict"
         except ClaimRefused as error:
-            result, self.refused[key] = "refused", str(error)
+            result = "refused"
+            self.refused[key] = str(error)
             raise
         finally:
             _SYNCS.labels(self._inventory.name, result).inc()

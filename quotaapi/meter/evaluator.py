@@ -100,7 +100,8 @@ class Evaluator:
         labels: Sequence[str],
         changed: Callable[[ObjectKey], None],
     ) -> None:
-        self._context, self._cluster = context, context.cluster
+        self._context = context
+        self._cluster = context.cluster
         self._pricer = pricer
         self._labels = labels
         self._changed = changed
@@ -169,15 +170,14 @@ class Evaluator:
                 price = self._pricer.least_price(
                     obj, now_seconds, self._context.limited, node_is_lost=node_is_lost
                 )
-                problem, used = str(error), error.read
+                problem = str(error)
+                used = error.read
         # Tenants write these objects. One that trips the pricer must not stop the meter for all.
         except Exception:  # noqa: BLE001
             _log.exception("cannot price %s", key_of(obj))
-            price, problem, used = (
-                Price({}),
-                "internal error in the meter; see its log for details",
-                frozenset(),
-            )
+            price = Price({})
+            problem = "internal error in the meter; see its log for details"
+            used = frozenset()
         references = tuple((key, _version(lookup(key))) for key in sorted(used))
         attribution = attribution_of(obj, self._labels)
         is_final = not problem and self._pricer.is_final(obj)

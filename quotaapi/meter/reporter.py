@@ -127,7 +127,8 @@ class Reporter:
         try:
             while True:
                 await asyncio.sleep(ROUND_SECONDS)
-                readiness, instant = self._readiness(), time.monotonic()
+                readiness = self._readiness()
+                instant = time.monotonic()
                 if readiness != _CHARGING:
                     self._uncharged = None
                 if readiness.ready:
@@ -137,7 +138,8 @@ class Reporter:
                 elif self._is_stored_as_ready() and instant < self._good_until:
                     continue
                 if readiness != last or instant >= quiet_until:
-                    last, quiet_until = readiness, instant + QUIET_SECONDS
+                    last = readiness
+                    quiet_until = instant + QUIET_SECONDS
                     await self._write(await self._entry(readiness))
         finally:
             for gauge in (_READY, _OBJECTS, _PENDING):

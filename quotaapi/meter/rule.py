@@ -269,10 +269,8 @@ class Reservations:
             if reservation.answered:
                 reservation.passed = True
             else:
-                reservation.answered, reservation.due = (
-                    True,
-                    received + self._seconds * (1 - _DEADLINE_SHARE),
-                )
+                reservation.answered = True
+                reservation.due = received + self._seconds * (1 - _DEADLINE_SHARE)
 
     def unanswered(self) -> None:
         """Records a failed read. Each running hold then needs two answers again."""

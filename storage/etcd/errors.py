@@ -85,10 +85,8 @@ def response_error(status: int, data: bytes | bytearray) -> Exception:
     """Returns the exception for a response whose status is not 200."""
     try:
         error = wire.decode(data)
-        message, code = (
-            str(error.get("error") or error.get("message")),
-            int(error.get("code") or error.get("grpc_code") or GRPCCode.Unknown),
-        )
+        message = str(error.get("error") or error.get("message"))
+        code = int(error.get("code") or error.get("grpc_code") or GRPCCode.Unknown)
     except (ValueError, AttributeError, TypeError):
         text = _beginning(data)
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR:

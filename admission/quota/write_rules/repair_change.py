@@ -75,11 +75,15 @@ class LedgerRepair:
             return
         if finding.kind in (LedgerKind.BINDING, LedgerKind.REFERENCES):
             counted = balances.count_ledger(self.key)
-            counted.count, counted.used, counted.touched = finding.count, dict(finding.used), True
+            counted.count = finding.count
+            counted.used = dict(finding.used)
+            counted.touched = True
         elif finding.kind is LedgerKind.NAMESPACE:
             namespace = namespace_of_ledger(self.key)
             own = balances.namespace_ledger(namespace)
-            own.count, own.used, own.touched = finding.count, dict(finding.used), True
+            own.count = finding.count
+            own.used = dict(finding.used)
+            own.touched = True
             own.selection = own.selection or Selection(namespace)
         elif finding.kind is LedgerKind.QUOTA:
             quota_ledger = balances.quota_ledger(self.key)

@@ -132,7 +132,8 @@ class DynamicEtcdCertificate:
 
     def __init__(self, config: Config) -> None:
         """Raises OSError if a file cannot be used."""
-        self._ca, self._cert = config.etcd_cafile, config.etcd_certfile
+        self._ca = config.etcd_cafile
+        self._cert = config.etcd_certfile
         self._key = config.etcd_keyfile
         self.context = self._new_context()
         paths = [path for path in (self._ca, self._cert, self._key) if path]

@@ -51,7 +51,8 @@ def with_audit(inner: Handler, audit: Audit) -> Handler:
             return await inner(exchange)
         exchange.audit = context
         if (noted := trace.current()) is not None:
-            noted.annotations, noted.records_body = context.annotations, context.keeps_request
+            noted.annotations = context.annotations
+            noted.records_body = context.keeps_request
             noted.reference = context.reference
         context.received()
         try:

@@ -38,7 +38,8 @@ def with_http_logging(
             response = await inner(exchange)
             status = response.status
         finally:
-            info, instant = exchange.info, monotonic()
+            info = exchange.info
+            instant = monotonic()
             is_slow = instant - steps.started > SLOW_SECONDS and not info.long_running
             if (is_slow and instant >= next_slow_line) or every or (writes and info.mutating):
                 if is_slow:

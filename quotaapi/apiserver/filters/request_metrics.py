@@ -156,7 +156,8 @@ class RequestMetrics:
         self._paths = frozenset(paths)
         self._series = cache(_Series)
         self.monotonic = monotonic
-        self.reads, self.writes = _InFlight(monotonic()), _InFlight(monotonic())
+        self.reads = _InFlight(monotonic())
+        self.writes = _InFlight(monotonic())
 
     def series_of(self, exchange: Exchange) -> _Series:
         info = exchange.info

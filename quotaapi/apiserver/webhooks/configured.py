@@ -119,10 +119,8 @@ class ConfiguredWebhooks:
             criteria = MatchCriteria.of_webhook(fields)
             selector_error = ""
         except ValueError as error:
-            criteria, selector_error = (
-                MatchCriteria.of_webhook({"rules": fields["rules"]}),
-                str(error),
-            )
+            criteria = MatchCriteria.of_webhook({"rules": fields["rules"]})
+            selector_error = str(error)
         conditions = fields.get("matchConditions")
         labels = fields["name"], "webhook", "admit" if self._mutating else "validating"
         return ConfiguredWebhook(

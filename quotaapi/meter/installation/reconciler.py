@@ -223,7 +223,8 @@ class WebhookReconciler:
             await self._client.request("PUT", path, desired, query=_MANAGER)
         fingerprint = configuration.fingerprint(*content)
         if desired != stored or fingerprint != self._fingerprint:
-            self._fingerprint, self._settled_at = fingerprint, time.monotonic() + _SETTLE_SECONDS
+            self._fingerprint = fingerprint
+            self._settled_at = time.monotonic() + _SETTLE_SECONDS
 
     def _forget_damaged(self, found: Sequence[Object], token: str) -> None:
         """Stops reporting the webhooks that somebody has changed or removed."""

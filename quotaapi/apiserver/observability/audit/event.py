@@ -197,7 +197,8 @@ class AuditContext:
         event["stage"] = stage
         if code is not None:
             event["responseStatus"] = {"metadata": {}, **self._status, "code": code}
-        event["requestReceivedTimestamp"], event["stageTimestamp"] = self._received, time
+        event["requestReceivedTimestamp"] = self._received
+        event["stageTimestamp"] = time
         if self.annotations:
             event["annotations"] = self.annotations
         try:

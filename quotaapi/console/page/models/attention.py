@@ -240,12 +240,15 @@ def _limit_item(limit: AppliedLimit, of_one: bool) -> Item:
 
 def _budget_item(budget: AppliedBudget, of_one: bool) -> Item:
     text = f"{metric_title(budget.name, before='budget')}: {budget.spent} of {budget.hard}{budget.unit}"
-    rank, badge = Rank.NEAR_LIMIT, "Budget low"
+    rank = Rank.NEAR_LIMIT
+    badge = "Budget low"
     time = ""
     if budget.use.is_exhausted:
-        rank, badge = Rank.BUDGET_SPENT, "Budget spent"
+        rank = Rank.BUDGET_SPENT
+        badge = "Budget spent"
     elif budget.use.runs_out:
-        rank, badge = Rank.BUDGET_RUNS_OUT, "Running out"
+        rank = Rank.BUDGET_RUNS_OUT
+        badge = "Running out"
         text = f"{text}, runs out"
         time = format_rfc3339(budget.use.runs_out)
     return Item(Topic.BUDGETS, rank, badge, *_subject(budget, text, of_one), time, budget.percent)

@@ -75,7 +75,8 @@ async def _create(visit: Visit, *, selects: bool) -> Screen:
         form |= {"spec.contact": await visit.user(), "total": "on"}
         return await _screen(visit, {}, None, selects=selects)
     with visit.attempt():
-        namespace, name = name_in(form, "metadata.namespace"), name_in(form, "metadata.name")
+        namespace = name_in(form, "metadata.namespace")
+        name = name_in(form, "metadata.name")
         quota = new_object("Quota", name=name, spec=quota_spec(form, {}))
         write = partial(visit.call, "POST", path_of("quotas", namespace), quota)
         trial = await write(query=confirming.DRY_RUN)
