@@ -13,13 +13,13 @@ The server applies the same rule, so that a quota whose limit is ignored doesn't
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Final, TypeVar
+from typing import Final, TypeVar, cast
 
 from apis.garden.v1beta1.budget import WhenSpent, limited_metrics, when_spent_of
 from apis.garden.v1beta1.metric_names import is_fixed_name
 from apis.garden.v1beta1.quota import MAX_DEPTH, parent_of
+from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.selectors import LabelSelector
-from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object, valueclass
 
 MAX_ADDED_NAMES: Final = 64
@@ -42,15 +42,18 @@ class Quota:
     evicts: bool
 
 
-def parse_quota(quota: Object) -> Quota:
-    selector = at(quota, "spec", "namespaceSelector")
-    is_shared = selector is not None and text_at(quota, "spec", "scope") == "shared"
+def parse_quota(obj: Object) -> Quota:
+    """Reduces a Quota, or an AppliedQuota, which has neither a selector nor a parent."""
+    quota = cast("RawQuota", obj)
+    spec = quota["spec"]
+    selector = spec.get("namespaceSelector")
+    is_shared = spec.get("scope") == "shared"
     return Quota(
-        metrics=frozenset(limited_metrics(at(quota, "spec"))),
+        metrics=frozenset(limited_metrics(spec)),
         selects=selector is not None,
-        shared_by=LabelSelector.of_object(selector) if is_shared else None,
+        shared_by=LabelSelector.of_object(selector) if is_shared and selector is not None else None,
         parent=parent_of(quota),
-        created=text_at(quota, "metadata", "creationTimestamp"),
+        created=quota["metadata"].get("creationTimestamp", ""),
         evicts=selector is not None and when_spent_of(quota) is WhenSpent.EVICT,
     )
 

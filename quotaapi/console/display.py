@@ -80,7 +80,7 @@ def amounts_words(amounts: Mapping[str, str], currency: str = "") -> str:
 
 def terms_words(terms: ReadOnlyObject, currency: str = "") -> str:
     """Formats what is requested or granted: `gpu: 2, +14d, until 2027-03-31`."""
-    named = terms | {"metrics": worded(dict_at(terms, "metrics"))}
+    named = dict(terms) | {"metrics": worded(dict_at(terms, "metrics"))}
     return with_end(terms_text(named, currency=currency), terms)
 
 
