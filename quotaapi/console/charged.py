@@ -42,7 +42,7 @@ class ChargedObject:
     """
 
     item: RawChargedObject
-    project: str
+    namespace: str
     name: str
     type: str
     amounts: Mapping[str, int]
@@ -58,7 +58,7 @@ class ChargedObject:
     def link(self) -> str:
         """The page of the cluster, or of the cluster that the object is in. It is empty if there is none."""
         cluster = self.name if self.type == CLUSTER else self.shoot
-        return f"/clusters/{self.project}/{cluster}" if cluster else ""
+        return f"/clusters/{self.namespace}/{cluster}" if cluster else ""
 
     @property
     def kind(self) -> str:
@@ -114,7 +114,7 @@ def of_report_item(obj: Object) -> ChargedObject:
     namespace = ref.get("namespace") if ref.get("namespace") != metadata["namespace"] else ""
     return ChargedObject(
         item=item,
-        project=metadata["namespace"],
+        namespace=metadata["namespace"],
         name=ref.get("name") or metadata["name"],
         type=CLUSTER if item["kind"] == "Shoot" else _type_of(ref),
         amounts=nanos_by_metric(item["charged"]),

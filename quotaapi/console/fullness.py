@@ -53,16 +53,16 @@ class Fullness:
 
 def of_quota(
     quota: Object,
-    projects: Sequence[Object] | None,
+    in_namespaces: Sequence[Object] | None,
     now: datetime | None = None,
     currency: str = "",
 ) -> Fullness:
     """Returns how full a Quota is, given its AppliedQuotas, or None if those may not be read.
 
-    With scope `project`, each metric shows the project that is nearest to its limit, or the first to run out.
+    With scope `namespace`, each metric shows the project that is nearest to its limit, or the first to run out.
     """
-    currency = currency or currency_of(*projects or ())
-    ledgers = [with_currency(quota, currency), *(projects or ())]
+    currency = currency or currency_of(*in_namespaces or ())
+    ledgers = [with_currency(quota, currency), *(in_namespaces or ())]
     if is_shared(quota):
         # All have the same numbers, but were read at different times.
         limits = applied_limits(ledgers[:1])
@@ -70,7 +70,7 @@ def of_quota(
     else:
         limits = list({it.metric: it for it in sorted(applied_limits(ledgers), key=_rank)}.values())
     budgets = first_to_run_out(applied_budgets(ledgers, now))
-    measured = is_shared(quota) or projects is not None
+    measured = is_shared(quota) or in_namespaces is not None
     return Fullness(full_name(quota), with_currency(quota, currency), limits, budgets, measured)
 
 
@@ -83,9 +83,9 @@ def of_namespace(applied: Object, now: datetime) -> Fullness:
     return Fullness(own_namespace(applied), applied, applied_limits([applied]), budgets)
 
 
-def in_use(projects: Sequence[Object]) -> list[Object]:
+def in_use(in_namespaces: Sequence[Object]) -> list[Object]:
     """Returns those AppliedQuotas on which their project is charged for anything."""
-    return [it for it in projects if any(it["status"].get(plural) for plural in CHARGED_KINDS)]
+    return [it for it in in_namespaces if any(it["status"].get(plural) for plural in CHARGED_KINDS)]
 
 
 def _rank(it: AppliedLimit) -> tuple[str, bool, int, int, int]:

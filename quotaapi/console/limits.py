@@ -61,7 +61,7 @@ class _Restriction:
         return is_requestable(self.quota)
 
     @property
-    def project(self) -> str:
+    def namespace(self) -> str:
         """The project whose usage this is, or "" if it is that of all projects."""
         is_own = _is_applied(self.quota) and not self.shared
         return text_at(self.quota, "metadata", "namespace") if is_own else ""
@@ -256,7 +256,7 @@ def applied_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
 
 
 def _hard(quota: Object) -> Mapping[str, str]:
-    """Returns the limits including grants. A Quota with scope `project` has limits only in its spec."""
+    """Returns the limits including grants. A Quota with scope `namespace` has limits only in its spec."""
     return dict_at(quota, "status", "hard") or dict_at(quota, "spec", "metrics")
 
 

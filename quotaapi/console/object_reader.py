@@ -81,7 +81,7 @@ async def charged(
     asker: Asker,
     queries: Sequence[ObjectQuery] = EVERYTHING,
     *,
-    project: str = "",
+    namespace: str = "",
     quotas: Sequence[Object] | None = None,
     until: date | None = None,
     amounts: bool = True,
@@ -96,15 +96,15 @@ async def charged(
     items = list[Object]()
     cut = []
     unlisted = []
-    parameters = {"include": "objects", "project": project}
+    parameters = {"include": "objects", "project": namespace}
     if until is not None:
         parameters["expiresBefore"] = f"{until}T23:59:59.999999Z"
     for query in queries:
-        listed = await listing(asker, query, project) if quotas is None else None
+        listed = await listing(asker, query, namespace) if quotas is None else None
         found = [listed] if listed else []
         if listed is None:
             unlisted.append(query.noun)
-            if asker.home and not project and quotas is None:
+            if asker.home and not namespace and quotas is None:
                 found += filter(None, [await listing(asker, query, asker.home)])
         if listed is None or (listed.items and amounts and query.plural == SHOOT.plural):
             after = found[0].version if found else ""
@@ -124,25 +124,25 @@ async def findable(
     name: str,
     queries: Sequence[ObjectQuery] = EVERYTHING,
     *,
-    project: str = "",
+    namespace: str = "",
     quotas: Sequence[Object] | None = None,
     largest_by: str = "",
 ) -> ChargedObjects:
     """Returns the charged objects. Even if some are cut off, it includes all that have the name."""
-    found = await charged(asker, queries, project=project, quotas=quotas, largest_by=largest_by)
+    found = await charged(asker, queries, namespace=namespace, quotas=quotas, largest_by=largest_by)
     name = name.strip()
     if not found.cut or dns1123_subdomain(name):
         return found
     named = [each.having("metadata.name", name) for each in queries]
     named += [each.having("objectRef.name", name) for each in queries if each != CLUSTERS]
-    more = await charged(asker, named, project=project, quotas=quotas)
+    more = await charged(asker, named, namespace=namespace, quotas=quotas)
     return replace(found, objects=once_each([*found.objects, *more.objects]))
 
 
-async def listing(asker: Asker, query: ObjectQuery, project: str) -> Listing | None:
+async def listing(asker: Asker, query: ObjectQuery, namespace: str) -> Listing | None:
     """Lists objects as the items of a report, or returns None if that is forbidden. Shoots have no amounts."""
     fields = ",".join(it if it.startswith("metadata.") else f"spec.{it}" for it in query.terms)
-    read = ListRead(asker.visitor, query.plural, project, fields, query.limit, query.watched)
+    read = ListRead(asker.visitor, query.plural, namespace, fields, query.limit, query.watched)
     if (found := await if_allowed(asker.fetch(read))) is None:
         return None
     kind = BY_PLURAL[query.plural].kind

@@ -2,7 +2,7 @@
 
 Usage comes from two things only: AppliedQuotas, and UsageReports. Members and operators list what is in a project. A
 sponsor without rights there gets the same from the reports of their quotas.
-An empty `project` stands for all projects. All functions raise KubeError.
+An empty `namespace` stands for all namespaces. All functions raise KubeError.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -112,21 +112,21 @@ def _applied_quotas(usage_reports: Iterable[Object]) -> list[Object]:
     return [applied for report in usage_reports for applied in report[APPLIED_QUOTAS]]
 
 
-async def _paths_by_quota(asker: Asker, project: str) -> dict[QuotaKey, str] | None:
+async def _paths_by_quota(asker: Asker, namespace: str) -> dict[QuotaKey, str] | None:
     """Returns the path of the report on a project for each of its quotas, or None if those may not be listed."""
-    applied = await if_allowed(asker.items("appliedquotas", project)) if project else None
+    applied = await if_allowed(asker.items("appliedquotas", namespace)) if namespace else None
     if applied is None:
         return None
-    return {quota_of(it): usage_path(*quota_of(it), member_of=project) for it in applied}
+    return {quota_of(it): usage_path(*quota_of(it), member_of=namespace) for it in applied}
 
 
-async def report_paths(asker: Asker, project: str = "") -> tuple[str, ...]:
+async def report_paths(asker: Asker, namespace: str = "") -> tuple[str, ...]:
     """Returns the path of one report for each quota that applies to a project.
 
     Without a project, that is the person's own, and their own quotas are added.
     """
-    paths = await _paths_by_quota(asker, project or asker.home)
-    if paths is None or not project:
+    paths = await _paths_by_quota(asker, namespace or asker.home)
+    if paths is None or not namespace:
         own = {
             namespace_and_name(it): usage_path(*namespace_and_name(it))
             for it in await own_quotas(asker)
@@ -135,25 +135,27 @@ async def report_paths(asker: Asker, project: str = "") -> tuple[str, ...]:
     return tuple(paths.values())
 
 
-async def currency(asker: Asker, project: str = "", quotas: Sequence[Object] | None = None) -> str:
+async def currency(
+    asker: Asker, namespace: str = "", quotas: Sequence[Object] | None = None
+) -> str:
     """Returns the installation's currency, or an empty string. Any report tells it: of `quotas`, or of the project."""
     paths = (
         (usage_path(*namespace_and_name(quotas[0])),)
         if quotas
-        else await report_paths(asker, project)
+        else await report_paths(asker, namespace)
     )
     asked = (("include", "descendants"),)  # the shortest list
     found = await asker.fetch(ReportsRead(asker.visitor, paths[:1], asked, past=True))
     return currency_of(*found.items)
 
 
-async def quotas_of_namespace(asker: Asker, project: str) -> NamespaceQuotas:
+async def quotas_of_namespace(asker: Asker, namespace: str) -> NamespaceQuotas:
     """Returns a project's AppliedQuotas. Raises Forbidden if the person may see none."""
     try:
-        return NamespaceQuotas(await asker.items("appliedquotas", project), complete=True)
+        return NamespaceQuotas(await asker.items("appliedquotas", namespace), complete=True)
     except Forbidden:
         own = map(namespace_and_name, await own_quotas(asker))
-        found = await reports(asker, own, include=APPLIED_QUOTAS, project=project)
+        found = await reports(asker, own, include=APPLIED_QUOTAS, project=namespace)
         if not any(report[APPLIED_QUOTAS] for report in found):
             raise
     return NamespaceQuotas(_applied_quotas(found), complete=False)
@@ -161,13 +163,15 @@ async def quotas_of_namespace(asker: Asker, project: str) -> NamespaceQuotas:
 
 async def quotas_for_decision(asker: Asker, request: RawQuotaRequest) -> NamespaceQuotas:
     """Returns the AppliedQuotas of a request's project, or at least those that share a binding with its quota."""
-    project = own_namespace(request)
+    namespace = own_namespace(request)
     asked = quota_of(request)
-    if (listed := await if_allowed(asker.items("appliedquotas", project))) is not None:
+    if (listed := await if_allowed(asker.items("appliedquotas", namespace))) is not None:
         return NamespaceQuotas(listed, complete=True)
-    named = await reports(asker, [asked], include="bindings", project=project)
+    named = await reports(asker, [asked], include="bindings", project=namespace)
     others = {key for report in named for it in report["bindings"] for key in quotas_of(it)}
-    found = await reports(asker, sorted({asked, *others}), include=APPLIED_QUOTAS, project=project)
+    found = await reports(
+        asker, sorted({asked, *others}), include=APPLIED_QUOTAS, project=namespace
+    )
     return NamespaceQuotas(_applied_quotas(found), complete=False)
 
 
@@ -213,30 +217,30 @@ async def requests_for(asker: Asker, quotas: Sequence[Object]) -> list[RawQuotaR
     return [each for each in listed if quota_of(each) in keys]
 
 
-async def requests(asker: Asker, project: str = "") -> list[RawQuotaRequest]:
+async def requests(asker: Asker, namespace: str = "") -> list[RawQuotaRequest]:
     """Returns the QuotaRequests that the person may see."""
-    if (listed := await listed_requests(asker, project)) is not None:
+    if (listed := await listed_requests(asker, namespace)) is not None:
         return listed
-    found = await _reported_requests(asker, await own_quotas(asker), project) or []
-    if asker.home and not project:
+    found = await _reported_requests(asker, await own_quotas(asker), namespace) or []
+    if asker.home and not namespace:
         found += await listed_requests(asker, asker.home) or ()
     return _unique(found)
 
 
-async def listed_bindings(asker: Asker, project: str = "") -> list[Object]:
+async def listed_bindings(asker: Asker, namespace: str = "") -> list[Object]:
     """Lists the bindings of all three kinds. Raises Forbidden."""
     return [
         binding | {"kind": kind}
         for kind, plural in BINDING_PLURALS.items()
-        for binding in await asker.items(plural, project)
+        for binding in await asker.items(plural, namespace)
     ]
 
 
-async def bindings(asker: Asker, project: str = "") -> list[Object]:
+async def bindings(asker: Asker, namespace: str = "") -> list[Object]:
     """Returns the bindings that the person may see. Reports lack those that name none of their quotas."""
-    if (listed := await if_allowed(listed_bindings(asker, project))) is not None:
+    if (listed := await if_allowed(listed_bindings(asker, namespace))) is not None:
         return listed
-    return await _reported(asker, await own_quotas(asker), "bindings", project) or []
+    return await _reported(asker, await own_quotas(asker), "bindings", namespace) or []
 
 
 async def bindings_for(asker: Asker, quota: Object) -> list[Object] | None:
@@ -249,10 +253,10 @@ async def bindings_for(asker: Asker, quota: Object) -> list[Object] | None:
 
 
 async def _reported(
-    asker: Asker, quotas: Sequence[Object], part: str, project: str = ""
+    asker: Asker, quotas: Sequence[Object], part: str, namespace: str = ""
 ) -> list[Object] | None:
     """Returns the `requests` or `bindings` of the quotas' reports, each once, or None if none may be read."""
-    found = await reports(asker, map(namespace_and_name, quotas), include=part, project=project)
+    found = await reports(asker, map(namespace_and_name, quotas), include=part, project=namespace)
     return _unique([item for report in found for item in report[part]]) if found else None
 
 

@@ -168,7 +168,7 @@ def _subtitle(summary: QuotaSummary) -> str:
 def _attention(quotas: Sequence[QuotaSummary]) -> list[str]:
     """Returns a line for the namespaces that exceed a limit of their own, and one for the pending requests."""
     limits = applied_limits(applied for summary in quotas for applied in summary.applied or ())
-    over = {limit.project for limit in limits if limit.project and limit.level == "over"}
+    over = {limit.namespace for limit in limits if limit.namespace and limit.level == "over"}
     requests = (request for summary in quotas for request in summary.requests)
     pending = {full_name(request) for request in requests if request["status"]["phase"] == PENDING}
     lists = {"Namespaces over a limit": over, "Pending requests": pending}
@@ -178,4 +178,4 @@ def _attention(quotas: Sequence[QuotaSummary]) -> list[str]:
 def _namespace(limit: AppliedLimit | AppliedBudget) -> str:
     """Returns the namespace whose usage is shown. It is empty for a shared quota, and if nothing is used."""
     used = limit.used_nanos if isinstance(limit, AppliedLimit) else limit.use.spent
-    return limit.project if used else ""
+    return limit.namespace if used else ""

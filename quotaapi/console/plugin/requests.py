@@ -12,11 +12,11 @@ from apis.garden.v1beta1.common import quota_of
 from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric, canonical_name
 from apis.garden.v1beta1.quotadecision import DENY, GRANT
 from apis.garden.v1beta1.quotarequest_conditions import PENDING
-from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest, RawQuotaRequestSpec
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console import reader
 from quotaapi.console.calls import NAME_RULE, ConsoleError, if_allowed, new_object
 from quotaapi.console.limits import applied_budgets, applied_limits, is_requestable
@@ -58,14 +58,14 @@ class Terms:
             and (not self.days or "clusterLifetimeDays" in spec)
         )
 
-    def granted(self, spec: RawQuotaRequestSpec) -> Object:
+    def granted(self, spec: ReadOnlyObject) -> Object:
         """Returns the fields of a decision that grants these terms, and everything else as it was requested.
 
         An amount of 0 grants nothing of its metric. Raises KubeError for a metric that is not requested.
         """
         fields: Object = {}
         if self.metrics:
-            fields["metrics"] = _replaced(spec.get("metrics", {}), self.metrics, "more")
+            fields["metrics"] = _replaced(dict_at(spec, "metrics"), self.metrics, "more")
         if self.budget:
             fields["budget"] = {
                 "metrics": _replaced(budget_metrics(spec), self.budget, "a larger budget for")

@@ -92,7 +92,7 @@ def warn_of_unread(quotas: Iterable[Object], read: Container[QuotaKey]) -> None:
 
 async def charged_here(session: Session) -> Sequence[ChargedObject] | None:
     """Returns the clusters and claims in the session's namespace, or None if the user may see neither."""
-    found = await charged(session, ALL_OBJECTS, project=session.namespace)
+    found = await charged(session, ALL_OBJECTS, namespace=session.namespace)
     if len(found.unlisted) == len(ALL_OBJECTS) and not found.objects:
         return None
     for noun in found.unlisted:

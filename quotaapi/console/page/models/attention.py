@@ -138,9 +138,9 @@ def expiring_items(objects: Iterable[ChargedObject], now: datetime) -> Iterator[
     """Yields the clusters and claims that expire within a week."""
     for found in objects:
         if found.expires_before(now + WEEK):
-            link = found.link or f"/namespaces/{found.project}"
+            link = found.link or f"/namespaces/{found.namespace}"
             owner = f" by {found.owner}" if found.owner else ""
-            text = f"{found.type} in {found.project}{owner}, expires"
+            text = f"{found.type} in {found.namespace}{owner}, expires"
             yield Item(
                 Topic.EXPIRING, Rank.EXPIRES, "Expires", found.name, link, text, found.expires
             )
@@ -222,9 +222,9 @@ def _subject(
     restriction: AppliedLimit | AppliedBudget, text: str, of_one: bool
 ) -> tuple[str, str, str]:
     """Returns the subject, the link and the text of an item about a limit or a budget."""
-    if of_one or not restriction.project:
+    if of_one or not restriction.namespace:
         return restriction.quota_name, f"/quotas/{restriction.quota_name}", text
-    namespace = restriction.project
+    namespace = restriction.namespace
     return namespace, f"/namespaces/{namespace}", f"{restriction.quota_name} · {text}"
 
 

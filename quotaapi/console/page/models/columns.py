@@ -50,7 +50,7 @@ _BINDING: Final = TableColumn[ChargedObject](
 
 
 def charged_columns(
-    rows: Sequence[ChargedObject], currency: str = "", *, project: bool = True
+    rows: Sequence[ChargedObject], currency: str = "", *, show_namespace: bool = True
 ) -> list[TableColumn[ChargedObject]]:
     """Returns the columns for these objects. A metered object's cluster is named only if there are several."""
     running = amount_columns(rows, lambda row: row.running, currency)
@@ -73,7 +73,9 @@ def charged_columns(
     return [
         TableColumn("name", "Name", name),
         TableColumn("type", "Type", lambda row: Cell(row.type), shown=False),
-        TableColumn("project", "Namespace", lambda row: namespace_cell(row.project), shown=project),
+        TableColumn(
+            "project", "Namespace", lambda row: namespace_cell(row.namespace), shown=show_namespace
+        ),
         TableColumn("owner", "Owner", lambda row: Cell(row.owner)),
         TableColumn("place", "In", lambda row: Cell(row.place), shown=False),
         *([_BINDING] if not rows or any(row.binding for row in rows) else ()),

@@ -74,10 +74,10 @@ class History:
             days[index] = amounts.get(metric, 0) / nanos
         return days
 
-    def combined(self, metric: str, projects: Iterable[str], *, shared: bool) -> list[float]:
+    def combined(self, metric: str, namespaces: Iterable[str], *, shared: bool) -> list[float]:
         """Returns for each day the sum of the projects if they share a limit, and otherwise the highest."""
         days = zip(
-            [0.0] * len(self.hours), *(self.spent(metric, it) for it in projects), strict=True
+            [0.0] * len(self.hours), *(self.spent(metric, it) for it in namespaces), strict=True
         )
         return [sum(day) if shared else max(day) for day in days]
 

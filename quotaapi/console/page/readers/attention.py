@@ -44,11 +44,11 @@ async def for_administrator(
 ) -> Attention:
     """Returns what needs attention under the Quotas, which are all that exist if `everything` is set."""
     now = visit.clock()
-    projects = await reader.namespaces_of(
+    in_namespaces = await reader.namespaces_of(
         visit, [quota for quota in quotas if not is_shared(quota)]
     )
     ledgers = [as_whole(quota, visit.currency) for quota in quotas if is_shared(quota)]
-    ledgers += (applied for of_quota in projects.values() for applied in of_quota)
+    ledgers += (applied for of_quota in in_namespaces.values() for applied in of_quota)
     requests = await reader.requests_for(visit, quotas) or []
     expiring = await _expiring(visit, None if everything else quotas)
     may_bind = await visit.may("create", "secretbindings")
@@ -83,7 +83,7 @@ async def _expiring(
     end = (visit.clock() + WEEK).date()
     selections = (object_reader.CLUSTERS, object_reader.PLAIN_CLAIMS)
     return await object_reader.charged(
-        visit, selections, project=namespace, quotas=quotas, until=end, amounts=False
+        visit, selections, namespace=namespace, quotas=quotas, until=end, amounts=False
     )
 
 

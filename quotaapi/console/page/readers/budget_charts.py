@@ -30,7 +30,7 @@ async def _chart(visit: Visit, budget: AppliedBudget, namespace: str) -> BudgetC
     query = BillQuery(
         DayRange(period[0] if period else today - timedelta(KEPT_DAYS), today),
         quota=quota_of(budget.quota) if is_applied else namespace_and_name(budget.quota),
-        namespace=budget.project,
+        namespace=budget.namespace,
         metrics=(budget.metric,),
     )
     bill = await if_readable(read_bill(visit, query, past=True))

@@ -67,8 +67,8 @@ class HistoryPanel:
     def presets(self) -> dict[str, DayRange]:
         return presets(self.bill.today)
 
-    def trend(self, project: str = "", *, shared: bool = True) -> Trend:
-        return _trend(self.recent, project, shared=shared)
+    def trend(self, namespace: str = "", *, shared: bool = True) -> Trend:
+        return _trend(self.recent, namespace, shared=shared)
 
 
 async def of_quota(visit: Visit, quota: Object) -> HistoryPanel | None:
@@ -92,13 +92,13 @@ async def of_quota(visit: Visit, quota: Object) -> HistoryPanel | None:
 
 
 async def of_namespace(
-    visit: Visit, project: str, applied: Sequence[Object]
+    visit: Visit, namespace: str, applied: Sequence[Object]
 ) -> HistoryPanel | None:
     """Returns the history of a namespace, or None if the visitor may not read it, or it has neither quota nor history.
 
     A quota's owner without rights in the namespace sees what it has spent under one of their quotas.
     """
-    bills = await consumers.this_month(visit, project)
+    bills = await consumers.this_month(visit, namespace)
     bills = [bill for bill in bills if not bill.quota or bill.rows or bill.in_use] or bills[:1]
     if not bills:
         return None

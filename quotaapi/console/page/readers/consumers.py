@@ -37,9 +37,9 @@ class Summary:
     workloads: Mapping[str, int]
 
 
-async def this_month(visit: Visit, project: str = "") -> list[Bill]:
+async def this_month(visit: Visit, namespace: str = "") -> list[Bill]:
     """Returns this month's bills for everything that the visitor may see, or for one namespace."""
-    query = BillQuery(namespace=project, outlook=True)
+    query = BillQuery(namespace=namespace, outlook=True)
     return await if_allowed(read_bills(visit, query, past=True)) or []
 
 

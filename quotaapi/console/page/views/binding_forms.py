@@ -21,7 +21,7 @@ from quotaapi.kube.api_client import MERGE_PATCH
 
 
 @dataclass(frozen=True, slots=True)
-class SponsorAccounts:
+class OwnedAccounts:
     """The accounts in a sponsor's namespace.
 
     `secrets` is empty if they cannot be listed. `bindings` are those of all projects to one of the accounts, and
@@ -53,7 +53,7 @@ class SponsorAccounts:
         return [key[1] for key in quotas_of(binding) if key in own]
 
 
-async def accounts(visit: Visit, namespace: str) -> SponsorAccounts:
+async def accounts(visit: Visit, namespace: str) -> OwnedAccounts:
     bindings = await if_allowed(reader.listed_bindings(visit)) or ()
     bindings = [each for each in bindings if secret_of(each)[0] == namespace]
     quotas: list[Object] = []
@@ -62,7 +62,7 @@ async def accounts(visit: Visit, namespace: str) -> SponsorAccounts:
             await if_allowed(visit.items("quotas", namespace, f"spec.scope={Scope.SECRET}")) or []
         )
     totals = {it["metadata"]["name"]: it for it in quotas if not _is_terminating(it)}
-    return SponsorAccounts(await pickers.secrets(visit, namespace), bindings, totals)
+    return OwnedAccounts(await pickers.secrets(visit, namespace), bindings, totals)
 
 
 async def bind(visit: Visit, created: Object | None = None) -> Screen:
@@ -95,13 +95,13 @@ async def bind(visit: Visit, created: Object | None = None) -> Screen:
     )
 
 
-async def _bind(visit: Visit, quota: Object, known: SponsorAccounts) -> list[str]:
+async def _bind(visit: Visit, quota: Object, known: OwnedAccounts) -> list[str]:
     """Binds the quota and redirects, or returns the effects that must be confirmed first.
 
     The quota is added to the project's existing bindings for the account, because an additional binding would
     limit nothing.
     """
-    project = name_in(visit.form, "project")
+    target_namespace = name_in(visit.form, "project")
     secret = name_in(visit.form, "secretRef.name")
     namespace, name = namespace_and_name(quota)
     wants_total = visit.form.get("total") and quota["spec"]["scope"] != Scope.SECRET
@@ -113,7 +113,7 @@ async def _bind(visit: Visit, quota: Object, known: SponsorAccounts) -> list[str
         wanted = [quota, total] if total and not known.totals_in(binding) else [quota]
         return [each for each in wanted if namespace_and_name(each) not in quotas_of(binding)]
 
-    found = await reader.listed_bindings(visit, project)
+    found = await reader.listed_bindings(visit, target_namespace)
     existing = [
         it for it in found if secret_of(it) == (namespace, secret) and not _is_terminating(it)
     ]
@@ -133,7 +133,7 @@ async def _bind(visit: Visit, quota: Object, known: SponsorAccounts) -> list[str
                 for each in lacking({})
             ],
         )
-        await visit.call("POST", path_of("secretbindings", project), binding)
+        await visit.call("POST", path_of("secretbindings", target_namespace), binding)
     raise web.HTTPSeeOther(f"/quotas/{namespace}/{name}?done=bound")
 
 
@@ -156,15 +156,17 @@ def _is_terminating(obj: Object) -> bool:
 
 async def end_access(visit: Visit) -> Screen:
     """Deletes all of a project's bindings to an account. Those in use stay until their last user is gone."""
-    project = visit.namespace
+    namespace = visit.namespace
     account = visit.query.get("account", "")
     found = [
         it
-        for it in await reader.listed_bindings(visit, project)
+        for it in await reader.listed_bindings(visit, namespace)
         if "/".join(secret_of(it)) == account
     ]
     if not (bindings := [each for each in found if not _is_terminating(each)]):
-        raise ConsoleError(f"The namespace {project} has no access to the account {account}.", 404)
+        raise ConsoleError(
+            f"The namespace {namespace} has no access to the account {account}.", 404
+        )
     for each in bindings:
         await visit.require("delete", BINDING_PLURALS[each["kind"]], *namespace_and_name(each))
     confirmation = fingerprint([each["metadata"]["uid"] for each in bindings])
@@ -177,7 +179,7 @@ async def end_access(visit: Visit) -> Screen:
                     path_of(BINDING_PLURALS[each["kind"]], *namespace_and_name(each)),
                     options,
                 )
-            raise web.HTTPSeeOther(f"/namespaces/{project}?done=ended")
+            raise web.HTTPSeeOther(f"/namespaces/{namespace}?done=ended")
     elif visit.posted:
         visit.error = ConsoleError(
             "The namespace's bindings have changed in the meantime. Review them and try again.", 409
@@ -187,21 +189,23 @@ async def end_access(visit: Visit) -> Screen:
         "end_access",
         account=account,
         names=sorted(names),
-        users=await listings.users_of_bindings(visit, project, names),
+        users=await listings.users_of_bindings(visit, namespace, names),
         confirmation=confirmation,
     )
 
 
 async def unbind(visit: Visit) -> Screen:
-    project, kind, name = (visit.query.get(each, "") for each in ("project", "kind", "binding"))
+    namespace, kind, name = (visit.query.get(each, "") for each in ("project", "kind", "binding"))
     quota = visit.namespace, visit.name
-    found = [it for it in await reader.listed_bindings(visit, project) if quota in quotas_of(it)]
+    found = [it for it in await reader.listed_bindings(visit, namespace) if quota in quotas_of(it)]
     by_name = {
         (own_namespace(each), each["kind"], each["metadata"]["name"]): each for each in found
     }
-    if (binding := by_name.get((project, kind, name))) is None:
-        raise ConsoleError(f"There is no binding {project}/{name} that refers to this quota.", 404)
-    await visit.require("patch", BINDING_PLURALS[kind], project, name)
+    if (binding := by_name.get((namespace, kind, name))) is None:
+        raise ConsoleError(
+            f"There is no binding {namespace}/{name} that refers to this quota.", 404
+        )
+    await visit.require("patch", BINDING_PLURALS[kind], namespace, name)
     rest = [each for each in quotas_of(binding) if each != quota]
     if visit.form.get("confirm") == fingerprint(rest):
         with visit.attempt():
@@ -211,7 +215,7 @@ async def unbind(visit: Visit) -> Screen:
         "unbind",
         binding=binding,
         rest=rest,
-        users=await listings.users_of_bindings(visit, project, {name}),
+        users=await listings.users_of_bindings(visit, namespace, {name}),
         confirmation=fingerprint(rest),
     )
 

@@ -53,23 +53,25 @@ class Comparison:
 
 
 async def detail(visit: Visit) -> Screen:
-    project = visit.namespace
+    namespace = visit.namespace
     name = visit.name
-    applied = (await reader.quotas_of_namespace(visit, project)).applied
+    applied = (await reader.quotas_of_namespace(visit, namespace)).applied
     selections = (
         object_reader.CLUSTERS.having("metadata.name", name),
         *(each.having("shootRef.name", name) for each in object_reader.CLAIMS),
     )
     found = await object_reader.charged(
-        visit, selections, project=project, largest_by=largest_by(visit.query, "objects")
+        visit, selections, namespace=namespace, largest_by=largest_by(visit.query, "objects")
     )
     if (cluster := next((each for each in found.objects if not each.shoot), None)) is None:
-        raise ConsoleError(f"There is no cluster {project}/{name}.", 404)
+        raise ConsoleError(f"There is no cluster {namespace}/{name}.", 404)
     inside = [each for each in found.objects if each.shoot]
     shoot = await if_allowed(visit.named("shoots"))
     rows = list(map(_seen_from_inside, inside))
     columns = [
-        it for it in charged_columns(rows, visit.currency, project=False) if it.key != "expires"
+        it
+        for it in charged_columns(rows, visit.currency, show_namespace=False)
+        if it.key != "expires"
     ]
     quotas = headroom_of(applied, cluster.binding).quotas
     return Screen(
@@ -82,7 +84,7 @@ async def detail(visit: Visit) -> Screen:
         objects=table("objects", columns, rows, visit.query, order="type", cut_off=found.cut_off),
         quotas=quotas,
         readable=[it for it in map(quota_of, quotas) if await visit.may("list", "quotas", it[0])],
-        may_extend=await visit.may("patch", "shoots", project, name),
+        may_extend=await visit.may("patch", "shoots", namespace, name),
     )
 
 

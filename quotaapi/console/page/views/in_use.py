@@ -215,7 +215,7 @@ async def _objects(visit: Visit, found: Breakdown) -> dict[str, Any]:
     rows = [row for row in rows if visit.query.get("type", "") in ("", row.type)]
     advice = "Sort by a running amount to see the largest, or search for a whole name."
     cut_off = read.cut_off and f"{read.cut_off} {advice}"
-    columns = charged_columns(rows, visit.currency, project=not found.bill.namespace)
+    columns = charged_columns(rows, visit.currency, show_namespace=not found.bill.namespace)
     order = first_order(replace(read, objects=rows))
     return {
         "table": table("objects", columns, rows, visit.query, order=order, cut_off=cut_off),
@@ -234,7 +234,7 @@ async def _read_objects(visit: Visit, found: Breakdown) -> ChargedObjects:
             visit,
             visit.query.get("objects", ""),
             queries,
-            project=found.bill.namespace,
+            namespace=found.bill.namespace,
             quotas=[{"metadata": {"namespace": owner, "name": name}}] if name else None,
             largest_by=largest_by(visit.query, "objects"),
         )
@@ -264,6 +264,6 @@ async def _object_labels(visit: Visit, found: Breakdown) -> list[str]:
         keys = {key for meter in meters for key in list_at(meter, "spec", "labels")}
     else:
         namespace = found.bill.namespace
-        sample = await object_reader.charged(visit, [_SAMPLE], project=namespace, amounts=False)
+        sample = await object_reader.charged(visit, [_SAMPLE], namespace=namespace, amounts=False)
         keys = {key for pod in sample.objects for key in dict_at(pod.item, "objectRef", "labels")}
     return sorted(keys)[:_MAX_LABELS]

@@ -113,8 +113,8 @@ async def _change(visit: Visit, quota: Object) -> list[str]:
     spec = quota_spec(visit.form, quota["spec"])
     write = confirming.spec_writer(visit, "quotas", quota["spec"], spec)
     trial = await write(query=confirming.DRY_RUN)
-    projects = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
-    usages = projects and in_use(projects)
+    in_namespaces = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
+    usages = in_namespaces and in_use(in_namespaces)
     effects = [
         *await _selection(visit, quota, trial.body),
         *consequences(quota, trial.body, usages),

@@ -36,12 +36,12 @@ async def index(visit: Visit) -> Screen:
 
 async def quota_table(visit: Visit, quotas: Sequence[Object]) -> Table[Fullness]:
     """Returns the table of Quotas with their limits and usage."""
-    projects = await reader.namespaces_of(
+    in_namespaces = await reader.namespaces_of(
         visit, [quota for quota in quotas if not is_shared(quota)]
     )
     now = visit.clock()
     rows = [
-        of_quota(quota, projects.get(namespace_and_name(quota)), now, visit.currency)
+        of_quota(quota, in_namespaces.get(namespace_and_name(quota)), now, visit.currency)
         for quota in in_tree_order(quotas)
     ]
     return table("quotas", quota_columns(visit.currency), rows, visit.query, page_size=LONG_PAGE)

@@ -75,9 +75,9 @@ async def _may_price(visit: Visit) -> bool:
 
 async def _for_user(visit: Visit, applied: Sequence[Object]) -> Screen:
     found = await attention.for_user(visit, applied)
-    project = await usage.namespace_detail(visit, visit.home)
+    detail = await usage.namespace_detail(visit, visit.home)
     summary = await consumers.summary(visit, await consumers.this_month(visit, visit.home))
-    return Screen("namespace_start", attention=found, summary=summary, **project.variables)
+    return Screen("namespace_start", attention=found, summary=summary, **detail.variables)
 
 
 async def choose(visit: Visit) -> Screen:

@@ -72,7 +72,7 @@ async def quota_detail(visit: Visit) -> Screen:
         evictions=await enforcement.evictions(visit, [quota], namespace=True),
         history=await charts.of_quota(visit, quota),
         namespaces=None if usages is None else _namespaces(visit, fullness, usages, present),
-        objects=_table(visit, "objects", charged, project=True) if reportable else None,
+        objects=_table(visit, "objects", charged, show_namespace=True) if reportable else None,
         bindings=None
         if bindings is None
         else table("bindings", BINDING_COLUMNS, bindings, visit.query, order="project"),
@@ -103,7 +103,7 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
     clusters = await object_reader.charged(
         visit,
         [object_reader.CLUSTERS],
-        project=namespace,
+        namespace=namespace,
         largest_by=largest_by(visit.query, "clusters"),
     )
     words = visit.query.get("claims", "")
@@ -111,7 +111,7 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
         visit,
         words,
         object_reader.CLAIMS,
-        project=namespace,
+        namespace=namespace,
         largest_by=largest_by(visit.query, "claims"),
     )
     sponsors = {quota_of(quota)[0] for quota in applied}
@@ -147,12 +147,12 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
 
 
 async def _observed(
-    visit: Visit, project: str, applied: Sequence[Object]
+    visit: Visit, namespace: str, applied: Sequence[Object]
 ) -> consumers.Summary | None:
     """Returns the usage of a namespace that nothing limits, which takes the place of the remaining quota."""
     if any(limited_metrics(quota["spec"]) for quota in applied):
         return None
-    bills = await consumers.this_month(visit, project)
+    bills = await consumers.this_month(visit, namespace)
     if not applied and not any(bill.rows or bill.in_use for bill in bills):
         return None
     return await consumers.summary(visit, bills)
@@ -171,9 +171,9 @@ def _selected(
 
 
 def _table(
-    visit: Visit, key: str, found: ChargedObjects, *, project: bool = False
+    visit: Visit, key: str, found: ChargedObjects, *, show_namespace: bool = False
 ) -> Table[ChargedObject]:
-    columns = charged_columns(found.objects, visit.currency, project=project)
+    columns = charged_columns(found.objects, visit.currency, show_namespace=show_namespace)
     return table(
         key, columns, found.objects, visit.query, order=first_order(found), cut_off=found.cut_off
     )

@@ -14,7 +14,7 @@ from quotaapi.console.fullness import Fullness, of_quota
 from quotaapi.console.page.models.consequences import consequences
 from quotaapi.console.page.models.form_fields import metric_hints, quota_form, quota_spec
 from quotaapi.console.page.models.paging import excerpt
-from quotaapi.console.page.views.binding_forms import SponsorAccounts
+from quotaapi.console.page.views.binding_forms import OwnedAccounts
 from tests.builders import a_binding, a_quota
 
 SHARE = a_quota(scope="project", metrics={"cpu": "20"}, days=14)
@@ -156,5 +156,5 @@ def test_a_quota_of_another_namespace_is_not_taken_for_the_total_of_that_name() 
         for namespace in ("finance", "sponsor")
     )
 
-    assert SponsorAccounts((), [foreign], {"total": total}).total_of("account") is None
-    assert SponsorAccounts((), [own], {"total": total}).total_of("account") == total
+    assert OwnedAccounts((), [foreign], {"total": total}).total_of("account") is None
+    assert OwnedAccounts((), [own], {"total": total}).total_of("account") == total
