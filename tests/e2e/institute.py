@@ -19,6 +19,7 @@ from tests.builders import a_claim, a_core, a_meter, a_profile, a_quota, an_obje
 from tests.e2e import gardener_objects
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import served
+from tests.e2e.departments import Departments
 from tests.e2e.people import RBAC, person, wait_allowed
 from tests.harness.etcd import running_etcd
 from tests.harness.set_clock import SetClock
@@ -43,6 +44,7 @@ class Institute:
 
     cluster: RealCluster
     now: datetime
+    departments: Departments
     sponsor: Path
     member: str
     local_sponsor: str
@@ -51,15 +53,17 @@ class Institute:
 
 
 @contextmanager
-def running_institute(kube_bin: Path, directory: Path) -> Iterator[Institute]:
+def running_institute(kube_bin: Path, directory: Path, pods_per_team: int) -> Iterator[Institute]:
     now = datetime.now(UTC).replace(microsecond=0)
-    history = sorted(_history(now), key=lambda write: write.at)
+    departments = Departments(now, pods_per_team)
+    history = sorted((*_history(now), *departments.history()), key=lambda write: write.at)
     clock = SetClock(directory / "clock", history[0].at)
     with (
         running_etcd(directory / "etcd") as etcd,
         RealCluster(kube_bin, directory / "cluster", etcd.endpoint) as cluster,
     ):
         cluster.apply(*_namespaces(), a_core("Secret", "aws-account", "research"), *_rights())
+        cluster.apply(*departments.namespaces())
         with served(cluster, directory, etcd.endpoint, clock.program()):
             asyncio.run(_play(cluster, history, clock))
             clock.release()
@@ -73,7 +77,7 @@ def running_institute(kube_bin: Path, directory: Path) -> Iterator[Institute]:
                 _token(cluster, "ml-training", "tim"),
                 _token(cluster, "ml-leads", "hanna", "quotas.garden.sapcloud.io"),
             )
-            yield Institute(cluster, now, sponsor, *tokens)
+            yield Institute(cluster, now, departments, sponsor, *tokens)
 
 
 def _add_team(cluster: RealCluster) -> None:
@@ -163,7 +167,7 @@ def _quota(name: str, scope: str, days: int | None = None, **metrics: str) -> Ob
 async def _play(cluster: RealCluster, history: list[StoryRequest], clock: SetClock) -> None:
     client = await KubeClient.connect(cluster.admin, time.monotonic)
     try:
-        await play(history, {"admin": client}, clock.set)
+        await play(history, dict.fromkeys((write.user for write in history), client), clock.set)
     finally:
         await client.close()
 

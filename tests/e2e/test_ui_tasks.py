@@ -5,8 +5,11 @@ counted. No task changes what another one checks.
 """
 
 import csv
+import re
+from calendar import monthrange
 from collections.abc import Callable, Iterator
 from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
 from operator import itemgetter
 
 import pytest
@@ -17,6 +20,7 @@ from apis.meta.encoding.codec import encode_yaml
 from tests.builders import a_claim
 from tests.e2e import gardener_objects
 from tests.e2e.cluster import RealCluster
+from tests.e2e.departments import QUOTA_NAMESPACE, TEAMS, WARNED_TEAM
 from tests.e2e.institute import GPU, Institute, running_institute
 from tests.e2e.people import refusal
 from tests.harness.ports import reserved_port
@@ -40,6 +44,7 @@ class Task:
     def __init__(self, browser: Browser) -> None:
         self._browser = browser
         self._clicks: list[str] = []
+        self.max_clicks = MAX_CLICKS
         self.fill, self.sees, self.text = browser.fill, browser.sees, browser.text
         self.offers = browser.offers
 
@@ -65,18 +70,30 @@ class Task:
         """Opens the numbers below a chart, so that the test can read them. A person reads the chart, so this is no click."""
         self._browser.run("document.querySelector(arguments[0]).open = true", selector)
 
+    def attribute(self, selector: str, name: str) -> str:
+        script = "return document.querySelector(arguments[0]).getAttribute(arguments[1])"
+        return str(self._browser.run(script, selector, name))
+
     def table(self, selector: str = "main table") -> list[dict[str, str]]:
         """Returns the rows of a table, with the first line of each cell by its heading."""
         return list(self._browser.run(READ_TABLE, selector))
 
     def _count(self, name: str) -> None:
         self._clicks.append(name)
-        assert len(self._clicks) <= MAX_CLICKS, self._clicks
+        assert len(self._clicks) <= self.max_clicks, self._clicks
 
 
-@pytest.fixture(scope="module")
-def institute(kube_bin, tmp_path_factory) -> Iterator[Institute]:
-    with running_institute(kube_bin, tmp_path_factory.mktemp("institute")) as running:
+@pytest.fixture(
+    scope="module",
+    params=[
+        pytest.param(3, id="90 pods"),
+        pytest.param(50, id="1500 pods", marks=pytest.mark.slow),
+    ],
+)
+def institute(request, kube_bin, tmp_path_factory) -> Iterator[Institute]:
+    with running_institute(
+        kube_bin, tmp_path_factory.mktemp("institute"), request.param
+    ) as running:
         yield running
 
 
@@ -364,6 +381,89 @@ def test_a_team_gets_from_a_refusal_to_a_sent_request(start, institute, cluster)
     (sent,) = cluster.get("quotarequests", "-n", "ml-training")["items"]
     assert sent["spec"]["quotaRef"] == {"namespace": "platform", "name": "ml"}
     assert sent["spec"]["metrics"] == {GPU: "3"}
+
+
+@pytest.fixture
+def administrator(sponsor: Task) -> Task:
+    """The administrator of thirty teams, who gets only three clicks for each task."""
+    sponsor.max_clicks = 3
+    return sponsor
+
+
+def test_an_administrator_finds_the_team_that_will_overrun_its_budget_first(
+    administrator, institute
+) -> None:
+    teams = [row["Team"] for row in administrator.table("#teams table")]
+    assert teams[:2] == [f"{QUOTA_NAMESPACE}/team-11", f"{QUOTA_NAMESPACE}/team-28"]
+
+    administrator.click(teams[0])
+
+    end = institute.now + timedelta(days=3)
+    administrator.sees(f"{end.day} {end:%b}", ".budget .forecast")
+
+
+def test_an_administrator_sees_the_cost_of_last_month_by_department(
+    administrator, institute
+) -> None:
+    administrator.click("Bill")
+    administrator.click("Last month")
+    administrator.click("By department")
+
+    month = datetime.strptime(administrator.text("h1").split(" for ")[1], "%B %Y")  # noqa: DTZ007
+    hours = 24 * monthrange(month.year, month.month)[1]
+    expected = dict.fromkeys(TEAMS.values(), Decimal(0))
+    for team, department in TEAMS.items():
+        expected[department] += hours * institute.departments.hourly_cost(team)
+    costs = {row["Department"]: row["Cost"] for row in administrator.table()}
+    assert {name: Decimal(costs[name].replace(",", "")) for name in expected} == expected
+
+
+def test_an_administrator_sees_what_exceeded_the_quota_of_a_team_yesterday(
+    administrator, institute
+) -> None:
+    administrator.click(f"{QUOTA_NAMESPACE}/{WARNED_TEAM}")
+
+    administrator.sees("Job/migrate", "#refusals")
+    rows = administrator.table("#refusals table")
+    assert [(row["Workload"], row["Exceeded"]) for row in rows] == [
+        ("Job/backfill", "CPU limit"),
+        ("Job/migrate", "CPU limit"),
+    ]
+    yesterday = institute.now - timedelta(days=1)
+    assert administrator.attribute("#refusals time", "datetime").startswith(f"{yesterday:%F}")
+
+
+def test_an_administrator_switches_one_team_to_deny(administrator, cluster) -> None:
+    def specs() -> dict[str, dict[str, object]]:
+        quotas = cluster.get("quotas.garden.sapcloud.io", "-n", QUOTA_NAMESPACE)["items"]
+        return {quota["metadata"]["name"]: quota["spec"] for quota in quotas}
+
+    before = specs()
+    assert before[WARNED_TEAM]["action"] == "Warn"
+
+    administrator.click(f"{QUOTA_NAMESPACE}/{WARNED_TEAM}")
+    administrator.click("Switch to Deny")
+    administrator.click("Switch to Deny")
+
+    assert specs() == before | {WARNED_TEAM: before[WARNED_TEAM] | {"action": "Deny"}}
+
+
+def test_an_administrator_credits_a_team(administrator, institute, cluster) -> None:
+    # This day is before last month, whose cost another task checks.
+    day = f"{institute.now - timedelta(days=65):%F}"
+
+    administrator.click("Bill")
+    administrator.fill({"Namespace to correct": "team-30", "Day to correct": day})
+    administrator.fill({"Amount": "12.50", "Reason": "The nodes were down."})
+    administrator.click("Review the correction")
+    administrator.click("Add the correction")
+
+    (correction,) = cluster.get("corrections")["items"]
+    spec = correction["spec"]
+    assert (spec["namespace"], spec["date"]) == ("team-30", day)
+    assert Decimal(spec["metrics"]["cost"]) == Decimal("-12.50")
+    assert correction["status"]["createdBy"] == "sam"
+    administrator.sees("The nodes were down.")
 
 
 def test_an_open_page_follows_the_api(member, cluster) -> None:

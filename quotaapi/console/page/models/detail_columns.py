@@ -5,7 +5,7 @@ from datetime import date, timedelta
 from decimal import Decimal
 from functools import partial
 
-from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
+from apis.garden.v1beta1.amounts import PlainUnit, metric_title
 from apis.garden.v1beta1.common import Action
 from apis.meta.types.times import format_rfc3339
 from quotaapi.console.bill_values import InUse
@@ -101,12 +101,14 @@ def _time_cell(today: date, row: Refusal) -> Cell:
 
 def _exceeded_cell(row: Refusal) -> Cell:
     nouns = (
-        metric_noun(cause.metric, before="budget" if cause.is_budget else "limit")
+        metric_title(cause.metric, before="budget" if cause.is_budget else "limit")
         for cause in row.exceeded
         if cause.metric
     )
     quotas = (cause.quota for cause in row.exceeded)
-    return Cell(", ".join(dict.fromkeys(nouns)) or "various", note=", ".join(dict.fromkeys(quotas)))
+    return Cell(
+        ", ".join(dict.fromkeys(nouns)) or "Various limits", note=", ".join(dict.fromkeys(quotas))
+    )
 
 
 def _outcome_cell(row: Refusal) -> Cell:
@@ -124,8 +126,10 @@ def eviction_columns(*, namespace: bool) -> Sequence[TableColumn[Eviction]]:
         ),
         TableColumn(
             "budget",
-            "Spent budget",
-            lambda row: Cell(metric_title(row.metric, before="budget"), note=row.quota),
+            "Reason",
+            lambda row: Cell(
+                f"{metric_title(row.metric, before='budget')} is spent", note=row.quota
+            ),
         ),
         TableColumn("time", "Eviction", _eviction_cell, "expiry"),
     )

@@ -123,7 +123,7 @@ class Chart:
     def caption(self) -> str:
         period = "day" if self.step == 1 else "week"
         if self.metric == COST:
-            last = self.remark and f", the last one {self.remark}"
+            last = self.remark and f" (the last {period} is incomplete)"
             return f"Cost per {period}{last} · {self.text(self.total)}{self.currency} in total"
         unit, hours = (" in GiB", "GiB hours") if self.is_size else ("", "hours")
         total = self.text(round(self.total) if self.total >= 10 else self.total)

@@ -63,6 +63,7 @@ async def prices(visit: Visit) -> Screen:
         may_create=await visit.may("create", "quotas"),
         effects=effects,
         cost=cost,
+        has_prices=bool(meter["spec"].get("prices")),
         confirmation=confirming.confirmation(visit),
     )
 
@@ -88,7 +89,8 @@ async def _save(
     effects = [increase_text(price, visit.currency) for price in steep]
     effects += confirming.warnings(trial)
     cost = await price_changes.estimate(visit, visit.name, listed)
-    if cost and cost.after != cost.before:
+    # A Meter's first prices have nothing to be compared with, so they need no confirmation.
+    if cost and cost.after != cost.before and meter["spec"].get("prices"):
         effects.insert(0, cost_change_text(cost.before, cost.after, visit.currency))
     if confirming.goes_ahead(visit, effects):
         await write()
