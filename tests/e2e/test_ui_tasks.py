@@ -5,7 +5,6 @@ counted. No task changes what another one checks.
 """
 
 import csv
-import re
 from calendar import monthrange
 from collections.abc import Callable, Iterator
 from datetime import UTC, date, datetime, timedelta
