@@ -51,7 +51,7 @@ class Batcher:
     def __init__(self, client: KubeClient, collection: str, limit: int = MAX_BATCH_ITEMS) -> None:
         self._client = client
         self._path = f"{collection}/-/{BATCH}"
-        self._room = asyncio.Semaphore(limit)
+        self._slots = asyncio.Semaphore(limit)
         self._queue: deque[_Item] = deque()
         self._has_items = asyncio.Event()
 
@@ -73,7 +73,7 @@ class Batcher:
         }
         item = _Item(request, asyncio.get_running_loop().create_future())
         try:
-            async with asyncio.timeout(TIMEOUT_SECONDS), self._room:
+            async with asyncio.timeout(TIMEOUT_SECONDS), self._slots:
                 self._queue.append(item)
                 self._has_items.set()
                 outcome = await item.outcome

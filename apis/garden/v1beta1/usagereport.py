@@ -164,7 +164,7 @@ def _amounts(doc: str) -> MapOf:
     return MapOf(doc=doc, values=QuantityText(doc="The amount of the metric.", canonical=False))
 
 
-_PROJECT = Struct(
+_NAMESPACE_USAGE = Struct(
     doc="A namespace to which the quota applies.",
     fields={
         "name": namespace_name("The name of the namespace."),
@@ -243,7 +243,7 @@ USAGE_REPORT: Final = Struct(
         "projects": ListOf(
             doc="The namespaces that the quota applies to, sorted by name. `applied` is the "
             "status of the namespace's AppliedQuota, including its limits, grants and budget.",
-            items=_PROJECT,
+            items=_NAMESPACE_USAGE,
         ),
         APPLIED_QUOTAS: ListOf(
             doc="The AppliedQuota of each namespace to which the quota applies.",

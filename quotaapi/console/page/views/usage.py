@@ -114,7 +114,7 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
         namespace=namespace,
         largest_by=largest_by(visit.query, "claims"),
     )
-    sponsors = {quota_of(quota)[0] for quota in applied}
+    quota_namespaces = {quota_of(quota)[0] for quota in applied}
     budgets = first_to_run_out(applied_budgets(applied, visit.clock()))
     present = await present_usage.of_namespace(visit, namespace) if applied else None
     return Screen(
@@ -135,7 +135,7 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
         bindings=bindings,
         complete=complete,
         missing=missing_quotas(bindings, applied) if complete else [],
-        readable=[each for each in sponsors if await visit.may("list", "quotas", each)],
+        readable=[each for each in quota_namespaces if await visit.may("list", "quotas", each)],
         endable=await _endable_accounts(visit, bindings),
         clusters=_table(visit, "clusters", clusters),
         claims=_table(visit, "claims", claims),
