@@ -9,7 +9,8 @@ def times_longer(step: Callable[[], object], yardstick: Callable[[], object]) ->
 
     Takes the minimum of three alternating rounds, which excludes the influence of other load on the machine.
     """
-    steps, yardsticks = [], []
+    steps = []
+    yardsticks = []
     for _ in range(3):
         steps.append(_seconds(step))
         yardsticks.append(_seconds(yardstick))

@@ -8,7 +8,8 @@ from apis.meta.values import Object
 
 def settle(obj: Object) -> Object:
     """A copy of `obj` with defaults. Fails if it has unknown fields."""
-    resource, settled = BY_KIND[obj["kind"]], deepcopy(obj)
+    resource = BY_KIND[obj["kind"]]
+    settled = deepcopy(obj)
     assert resource.schema.prune(settled) == []
     resource.schema.default(settled)
     resource.defaults(settled)
@@ -17,7 +18,8 @@ def settle(obj: Object) -> Object:
 
 def faults(obj: Object, old: Object | None = None) -> list[str]:
     """All validation errors of a new object, or of an update from `old` to `obj`."""
-    resource, new = BY_KIND[obj["kind"]], settle(obj)
+    resource = BY_KIND[obj["kind"]]
+    new = settle(obj)
     before = None if old is None else settle(old)
     found = resource.schema.validate(new)
     if before is not None:

@@ -106,7 +106,8 @@ def test_an_update_takes_over_the_fields_that_it_changes(kubectl, team) -> None:
 
 def test_items_of_a_list_can_have_different_managers(kubectl, namespace) -> None:
     name = f"sky-{namespace}"
-    one, two = a_profile(name=name, volumes={}), a_profile(name=name, volumes={})
+    one = a_profile(name=name, volumes={})
+    two = a_profile(name=name, volumes={})
     constraints = one["spec"]["aws"]["constraints"]
     constraints["machineTypes"] = [
         machine for machine in constraints["machineTypes"] if machine["name"] == "small"

@@ -275,7 +275,8 @@ def test_approve_shows_the_terms_and_asks(
 
 
 def test_budget_is_requested_and_granted_in_part(examples: ServerProcess, capsys) -> None:
-    quota, here = "namespaces/garden-trial/quotas/trial-project", ("-n", "garden-blue")
+    quota = "namespaces/garden-trial/quotas/trial-project"
+    here = ("-n", "garden-blue")
     merge = {"Content-Type": "application/merge-patch+json"}
     options = f"--kubeconfig={examples.data_dir}/admin.kubeconfig", *here
     budget = {"metrics": {"cpu": "1M"}, "period": "Once"}

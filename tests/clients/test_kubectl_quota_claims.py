@@ -17,7 +17,8 @@ from tests.harness.server import ServerProcess
 pytestmark = pytest.mark.integration
 
 Run = Callable[..., tuple[int, str]]
-LICENSES, DISK = "example.com/licenses", "example.com/disk"
+LICENSES = "example.com/licenses"
+DISK = "example.com/disk"
 HERE = {"kubernetes.io/metadata.name": "garden-dev"}
 
 

@@ -25,7 +25,8 @@ def quota(
     name: str, gpus: int, selects: Mapping[str, str], parent: str | None, *, hours: int = 0
 ) -> Object:
     namespace, name = name.split("/")
-    scope, metrics = "project" if name == "students" else "shared", {"gpu": str(gpus)}
+    scope = "project" if name == "students" else "shared"
+    metrics = {"gpu": str(gpus)}
     made = a_quota(
         name=name, namespace=namespace, scope=scope, metrics=metrics, selects=selects, parent=parent
     )

@@ -25,7 +25,8 @@ def errors_of(cluster: RealCluster, objects: Sequence[Object], *command: str) ->
 def outcomes_in(cluster: RealCluster, expressions: Sequence[str]) -> dict[str, str]:
     """Each expression gets a policy for one ConfigMap. The last policy shows when all are in effect."""
     named = {f"cel-{n}": text for n, text in enumerate([*expressions, "false"])}
-    policies, probes = [], [a_config_map(name, "default") for name in named]
+    policies = []
+    probes = [a_config_map(name, "default") for name in named]
     for name, text in named.items():
         rule = a_rule(apiGroups=[""], resources=["configmaps"], resourceNames=[name])
         policies += [

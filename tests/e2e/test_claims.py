@@ -92,7 +92,8 @@ def test_an_observer_counts_what_exists_until_a_deleted_namespace_is_gone(
 
 def test_a_meter_with_a_role_binding_keeps_the_claims_of_one_project(cluster, namespace) -> None:
     cluster.apply(a_meter("podtemplates", action="Observe"))
-    meter, claimant = holder(cluster, namespace, "meter"), holder(cluster, namespace, "claimant")
+    meter = holder(cluster, namespace, "meter")
+    claimant = holder(cluster, namespace, "claimant")
     claim = a_metered_claim(resource="podtemplates")
     claim["metadata"]["namespace"] = namespace
     release = ("patch", "qc/claim", "--type=merge", "-p", '{"metadata":{"finalizers":null}}')

@@ -150,7 +150,8 @@ def test_kubectl_deletes_the_file_that_it_applied(cluster: RealCluster, sponsor:
 def test_kubectl_prunes_an_applyset(cluster: RealCluster, sponsor: Workplace) -> None:
     if minor_version() < APPLYSET_MINOR:
         pytest.skip(f"kubectl has --applyset from 1.{APPLYSET_MINOR} on")
-    namespace, apply = sponsor.namespace, sponsor.commands("prune")[0]
+    namespace = sponsor.namespace
+    apply = sponsor.commands("prune")[0]
     secret, *others = sponsors_set(namespace, annotated=False)
     sponsor.write("trial.yaml", secret, *others, a_shoot(namespace=namespace))
     sponsor.run(apply)

@@ -19,7 +19,9 @@ from tests.e2e.people import person, refusal, wait_allowed
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
-GPU, QUOTAS, API = "requests.nvidia.com/gpu", f"quotas.{GROUP}", f"/apis/{GROUP}/v1beta1/namespaces"
+GPU = "requests.nvidia.com/gpu"
+QUOTAS = f"quotas.{GROUP}"
+API = f"/apis/{GROUP}/v1beta1/namespaces"
 TEAMS = {"vision": "research", "speech": "research", "students": "research", "shop": "sales"}
 
 

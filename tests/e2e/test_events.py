@@ -34,7 +34,8 @@ def test_each_event_is_created_once_across_a_change_of_leader(
     environment: Environment, namespace: str
 ) -> None:
     """The quota allows 20 cpus, of which the largest cluster has 10, and each of the others 2."""
-    cluster, server = environment.cluster, environment.server
+    cluster = environment.cluster
+    server = environment.server
     expected = {
         ("three-days", "ExpiresIn72Hours"),
         ("one-day", "ExpiresIn24Hours"),
@@ -57,7 +58,8 @@ def test_each_event_is_created_once_across_a_change_of_leader(
             cluster.wait(lambda: expected <= events(cluster, namespace).keys())
         finally:
             server.start()
-        quotas, relieved = f"quotas.{GROUP}", ("quota", "BelowThreshold")
+        quotas = f"quotas.{GROUP}"
+        relieved = ("quota", "BelowThreshold")
         cluster.wait(lambda: not cluster.kubectl("get", quotas, check=False).returncode)
         cluster.kubectl("delete", f"shoots.{GROUP}", "largest", "-n", namespace)
         cluster.wait(lambda: relieved in events(cluster, namespace))

@@ -17,7 +17,8 @@ from tests.waiting import until
 pytestmark = pytest.mark.e2e
 
 RESOURCES = ("pods", "persistentvolumeclaims", "services")
-GPU, PAGES = "example.com/gpu", "hugepages-2Mi"
+GPU = "example.com/gpu"
+PAGES = "hugepages-2Mi"
 CLASSES = ("gold", "iron")
 METRICS = (
     *RESOURCES,
@@ -43,7 +44,8 @@ class RandomObjects:
 
     async def add(self, number: int) -> None:
         """Adds one object. Its number decides its kind and fate, so that a small run has them all."""
-        name, (turn, kind) = f"object-{number}", divmod(number, 5)
+        name = f"object-{number}"
+        (turn, kind) = divmod(number, 5)
         if kind == 0:
             await self._volume_claim(name, turn)
         elif kind == 1:

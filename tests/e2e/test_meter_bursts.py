@@ -28,7 +28,8 @@ from tests.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(1800)]
 
-ROOM, WRITES = 5, 40
+ROOM = 5
+WRITES = 40
 MERGE = {"Content-Type": "application/merge-patch+json"}
 APPLY = {"Content-Type": "application/apply-patch+yaml"}
 SEATS = "example.com/seats"

@@ -70,7 +70,8 @@ def a_consumer(name: str, namespace: str, claim: str) -> Object:
 
 @pytest.mark.usefixtures("hardware")
 def test_used_equals_that_of_a_resource_quota(cluster: RealCluster, metering: Metering) -> None:
-    team, pick = metering.team(LIMITS), random.Random(1)
+    team = metering.team(LIMITS)
+    pick = random.Random(1)
     (namespace,) = team.namespaces
     metering.start()
     metering.enforce(team.meter(RESOURCE_CLAIMS))

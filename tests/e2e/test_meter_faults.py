@@ -26,7 +26,8 @@ from tests.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.slow, pytest.mark.timeout(1800)]
 
-LIMIT, WRITERS = 12, 4
+LIMIT = 12
+WRITERS = 4
 RECOVERY_SECONDS = 300
 
 
@@ -119,7 +120,8 @@ class Load:
     """
 
     def __init__(self, api: Api, team: Team, deadline_seconds: int) -> None:
-        self._api, self._team = api, team
+        self._api = api
+        self._team = team
         self._query = {"timeout": f"{deadline_seconds}s"}
         self._random = random.Random(0)
         self.is_stopped = False
@@ -134,7 +136,8 @@ class Load:
 
     async def until_recovered(self) -> None:
         """Waits until pods are both created and refused again."""
-        created, refused = self.created + WRITERS, self.refused
+        created = self.created + WRITERS
+        refused = self.refused
         await until(
             lambda: self.created > created and self.refused > refused, seconds=RECOVERY_SECONDS
         )

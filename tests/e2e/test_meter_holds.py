@@ -61,7 +61,9 @@ class Bench:
     """Starts services, and reads the cluster without blocking them."""
 
     def __init__(self, cluster: RealCluster, client: KubeClient, stack: AsyncExitStack) -> None:
-        self._cluster, self._client, self._stack = cluster, client, stack
+        self._cluster = cluster
+        self._client = client
+        self._stack = stack
 
     async def start(self, **settings: Any) -> tuple[MeterService, Link]:
         """Returns a service that has listed all that exists, and its link to the cluster."""
@@ -246,10 +248,8 @@ async def test_only_an_update_that_costs_more_is_recorded(team, bench) -> None:
     await bench.apply(a_pod("web", namespace, {"cpu": "2"}))
     service, _ = await bench.start(reservation_seconds=3600)
     await bench.until_charged(namespace, "requests.cpu", ["2"])
-    old, before = (
-        await bench.get(f"/api/v1/namespaces/{namespace}/pods/web"),
-        await bench.claims(namespace),
-    )
+    old = await bench.get(f"/api/v1/namespaces/{namespace}/pods/web")
+    before = await bench.claims(namespace)
 
     async def resize(cpu: str) -> str:
         new = old | {"spec": a_pod("web", namespace, {"cpu": cpu})["spec"]}
@@ -266,7 +266,8 @@ async def test_only_an_update_that_costs_more_is_recorded(team, bench) -> None:
 
 
 async def test_a_dynamic_name_is_charged_only_while_a_quota_names_it(team, bench) -> None:
-    namespace, metric = team.namespaces[0], f"requests.{WIDGETS}-{team.name}"
+    namespace = team.namespaces[0]
+    metric = f"requests.{WIDGETS}-{team.name}"
     pod = a_pod("web", namespace)
     pod["spec"]["containers"][0]["resources"] = {"limits": {f"{WIDGETS}-{team.name}": "3"}}
     await bench.apply(pod)

@@ -88,7 +88,8 @@ def test_the_shipped_rights_suffice_and_removal_leaves_nothing(cluster, turn_off
 def test_observing_needs_only_list_and_watch(cluster, metering) -> None:
     team = metering.team({"pods": "1"})
     cluster.apply(a_reader(team.name, ["pods", "namespaces"]))
-    role, user = f"--clusterrole={team.name}", f"--user={team.name}"
+    role = f"--clusterrole={team.name}"
+    user = f"--user={team.name}"
     cluster.kubectl("create", "clusterrolebinding", team.name, role, user)
     observer = person(cluster, team.name)
     wait_allowed(cluster, observer, "watch", "pods", "-A")

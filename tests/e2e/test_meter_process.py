@@ -69,7 +69,8 @@ def test_a_webhook_that_is_edited_or_deleted_is_repaired(cluster, metering) -> N
     team = metering.team({"pods": "0"})
     metering.start()
     metering.enforce(team.meter())
-    installed, secret = meter_webhooks(cluster), ("secret", NAME, "-n", "kube-system")
+    installed = meter_webhooks(cluster)
+    secret = ("secret", NAME, "-n", "kube-system")
     credentials = cluster.get(*secret)["data"]
     never = [{"op": "add", "path": "/webhooks/0/objectSelector/matchLabels", "value": {"a": "b"}}]
 
@@ -103,7 +104,8 @@ def test_without_a_meter_only_writes_that_may_cost_more_are_refused(
         team.meter("secrets", action="Warn"),
     )
     size = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    pod, config = a_pod("old", here), a_core("ConfigMap", "old", here)
+    pod = a_pod("old", here)
+    config = a_core("ConfigMap", "old", here)
     for obj in (pod, config):
         obj["metadata"]["finalizers"] = ["example.com/hold"]
     cluster.apply(pod, config, a_core("PersistentVolumeClaim", "old", here, spec=size))
@@ -147,7 +149,8 @@ def test_a_rolling_restart_fails_no_create(cluster, metering) -> None:
     team = metering.team({"pods": "100000"})
     replicas = metering.start(replicas=2)
     metering.enforce(team.meter())
-    done, numbers = threading.Event(), count()
+    done = threading.Event()
+    numbers = count()
 
     def failures() -> list[bytes]:
         found = []

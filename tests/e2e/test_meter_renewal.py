@@ -24,8 +24,10 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 async def test_certificate_and_token_are_renewed_without_a_failed_write(cluster, metering) -> None:
     team = metering.team({"pods": "1"})
-    age, port = LEAF.lifetime - timedelta(days=1), reserved_port(cluster)
-    url, exempt = f"https://127.0.0.1:{port}", frozenset({"kube-system"})
+    age = LEAF.lifetime - timedelta(days=1)
+    port = reserved_port(cluster)
+    url = f"https://127.0.0.1:{port}"
+    exempt = frozenset({"kube-system"})
     installation = Installation(NAME, "kube-system", "east", url, exempt=exempt)
     client = await KubeClient.connect(cluster.admin, time.monotonic)
     service = MeterService(client, client, MeterSettings("east"), lambda: reconciler.enqueue())

@@ -129,7 +129,8 @@ async def test_pods_that_passed_no_webhook_or_have_lost_their_claims_are_charged
         return (await create_pod(api, a_pod(name, here))).status == 201
 
     async def is_refused() -> bool:
-        pod, dry_run = a_pod("more", here), {"dryRun": "All"}
+        pod = a_pod("more", here)
+        dry_run = {"dryRun": "All"}
         answer = await api.request("POST", pods_in(here), pod, params=dry_run)
         return "used: pods=3, limited: pods=2" in answer.message
 

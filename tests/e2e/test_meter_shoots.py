@@ -67,7 +67,8 @@ def meter_as_shoot(
         a_binding(namespace=project, quotas=["quota"], quota_namespace=account),
         a_shoot(namespace=project),
     )
-    user, role = f"meter-{project}", "--clusterrole=quotaapi:meter-reporter"
+    user = f"meter-{project}"
+    role = "--clusterrole=quotaapi:meter-reporter"
     config = member(garden, project, "quotaapi:meter", user)
     garden.kubectl("create", "clusterrolebinding", user, role, f"--user={user}")
     wait_allowed(garden, config, "patch", "meters", "--subresource=status")

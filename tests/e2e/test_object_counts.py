@@ -84,7 +84,8 @@ async def project(cluster, namespace) -> AsyncIterator[Project]:
 
 @pytest.mark.slow
 async def test_bursts_at_two_replicas_fill_the_quota_exactly(environment, project) -> None:
-    urls, recounts = (environment.cluster.url, environment.replica.url), 0
+    urls = (environment.cluster.url, environment.replica.url)
+    recounts = 0
     with environment.replica:
         for _ in range(30):
             burst = asyncio.gather(*(project.create(urls[n % 2], f"s{n}") for n in range(100)))

@@ -64,9 +64,11 @@ def a_replica(workload: str, number: int, namespace: str, requests: dict[str, st
 
 def contents(namespace: str, sums: Counter[str]) -> Iterator[tuple[str, Object, Object | None]]:
     """Yields the collection, the object and the status of all that is in a namespace, and adds it to `sums`."""
-    pick, core = random.Random(namespace), f"/api/v1/namespaces/{namespace}"
+    pick = random.Random(namespace)
+    core = f"/api/v1/namespaces/{namespace}"
     for workload in ("api", "worker", "cache", "report"):
-        cpus, memory = pick.randint(1, 4), pick.choice((1, 2, 8))
+        cpus = pick.randint(1, 4)
+        memory = pick.choice((1, 2, 8))
         gpus = {GPUS[namespace]: "2"} if namespace in GPUS and workload == "worker" else {}
         phase = "Succeeded" if workload == "report" else "Running"
         for number in range(pick.randint(2, 8)):
@@ -145,7 +147,8 @@ def numbers(text: str) -> list[Decimal]:
 
 def check_page(address: str, sums: Sums, total: Counter[str]) -> None:
     page = Reader(address.partition("/?")[0], "", address)
-    start, rate = page.text(), running(total)
+    start = page.text()
+    rate = running(total)
     assert "The prices are examples" in text_of(page.page)
     assert numbers(page.text("hourly")) == [rounded(rate)]
     assert abs(numbers(page.text("monthly"))[0] - rate * 730) < Decimal("0.01")
@@ -177,7 +180,8 @@ def check_page(address: str, sums: Sums, total: Counter[str]) -> None:
 def test_one_command_shows_what_a_cluster_requests(
     own_cluster: RealCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    cluster, sums = own_cluster, asyncio.run(fill(own_cluster))
+    cluster = own_cluster
+    sums = asyncio.run(fill(own_cluster))
     total = sum(sums.values(), Counter[str]())
     ranked = sorted(sums, key=lambda name: (-running(sums[name]), name))
     monkeypatch.setenv("KUBECONFIG", str(a_viewer(cluster)))

@@ -22,7 +22,9 @@ class Hands:
     """Runs kubectl as a user in a namespace. Methods return the error message, or an empty string on success."""
 
     def __init__(self, cluster: RealCluster, who: Path, namespace: str) -> None:
-        self._cluster, self._who, self._namespace = cluster, who, namespace
+        self._cluster = cluster
+        self._who = who
+        self._namespace = namespace
 
     def __call__(self, *arguments: str, stdin: bytes = b"") -> str:
         done = self._cluster.kubectl(

@@ -23,10 +23,8 @@ def test_prometheus_may_read_the_metrics_and_nothing_else(
     objects = rendered({"monitoring": {"enabled": True}}, only="monitoring.yaml")
     cluster.apply(*(obj for (_, name), obj in objects.items() if name.endswith("metrics")))
     scraping = objects["ServiceMonitor", "quotaapi"]["spec"]["endpoints"][0]
-    ca, credentials = (
-        scraping["tlsConfig"]["ca"]["secret"],
-        scraping["authorization"]["credentials"],
-    )
+    ca = scraping["tlsConfig"]["ca"]["secret"]
+    credentials = scraping["authorization"]["credentials"]
     authority = tmp_path / "ca.crt"
     authority.write_bytes(secret(cluster, ca["name"])[ca["key"]])
     cluster.wait(lambda: credentials["key"] in secret(cluster, credentials["name"]))

@@ -31,7 +31,9 @@ class Team:
     """Creates namespaces with the label of a team. The team's quota is in the namespace `home`."""
 
     def __init__(self, api: Api, home: str) -> None:
-        self.api, self.home, self.labels = api, home, {"team": home}
+        self.api = api
+        self.home = home
+        self.labels = {"team": home}
         self.projects: list[str] = []
 
     def a_quota(self, scope: str, room: int) -> Object:
@@ -65,7 +67,8 @@ async def team(cluster: RealCluster, namespace: str) -> AsyncIterator[Team]:
     tls = ssl.create_default_context(cafile=cluster.kube.path)
     admin = cluster.users.client("team-admin", "system:masters")
     tls.load_cert_chain(admin.cert, admin.key)
-    url, connector = f"https://127.0.0.1:{cluster.port}", aiohttp.TCPConnector(ssl=tls)
+    url = f"https://127.0.0.1:{cluster.port}"
+    connector = aiohttp.TCPConnector(ssl=tls)
     async with aiohttp.ClientSession(url, connector=connector) as session:
         made = Team(Api(session), namespace)
         yield made
@@ -88,7 +91,8 @@ async def test_a_namespace_that_joins_a_full_quota_is_counted_and_nothing_is_evi
     cluster: RealCluster, team: Team
 ) -> None:
     await team.api.have(team.a_quota("shared", 2))
-    inside, outside = await team.new_project(), await team.new_project(labelled=False)
+    inside = await team.new_project()
+    outside = await team.new_project(labelled=False)
     assert await team.fill(inside, 3) == [201, 201, 403]
     assert await team.fill(outside, 3) == [201, 201, 201]
 
@@ -117,7 +121,8 @@ async def test_a_selector_needs_rights_in_all_namespaces_and_members_see_only_su
     assert why in refusal(cluster.kubectl(*patch, everywhere, config=sponsor, check=False))
     cluster.kubectl(*patch, '{"spec": {"metrics": {"shoots": "3"}}}', config=sponsor)
 
-    own, other = await team.new_project(), await team.new_project()
+    own = await team.new_project()
+    other = await team.new_project()
     await team.fill(other, 2)
     await team.fill(own, 1)
     viewer = member(cluster, own, "view", "member-of-one")
@@ -131,7 +136,9 @@ async def test_a_selector_needs_rights_in_all_namespaces_and_members_see_only_su
 async def test_every_revision_is_exact_while_labels_and_selectors_change_and_the_server_is_killed(
     environment: Environment, team: Team
 ) -> None:
-    api, chance, statuses = team.api, random.Random(26), Counter[int]()
+    api = team.api
+    chance = random.Random(26)
+    statuses = Counter[int]()
     teams = (team.home, f"{team.home}-other")
     await api.have(team.a_quota("shared", 5))
     team_of = {await team.new_project(): team.home for _ in range(6)}
@@ -193,7 +200,8 @@ async def test_the_command_in_the_condition_enforced_mends_it(
     async def is_mended() -> bool:
         return bool((await condition())["reason"] == "MeterStarting")
 
-    project, quota = await team.new_project(), team.a_quota("shared", 1)
+    project = await team.new_project()
+    quota = team.a_quota("shared", 1)
     quota["spec"]["metrics"] = {"count/podtemplates": "1"}
     meter = a_meter("podtemplates", namespaceSelector={"matchLabels": {"metered": team.home}})
     await team.api.have(meter, quota)

@@ -26,7 +26,8 @@ def refused(cluster: RealCluster, who: Path, path: str) -> str:
 
 
 def test_a_sponsor_reads_all_projects_and_a_member_only_the_own(cluster, namespace) -> None:
-    blue, red = f"{namespace}-blue", f"{namespace}-red"
+    blue = f"{namespace}-blue"
+    red = f"{namespace}-red"
     cluster.apply(a_quota(name="trial", namespace=namespace, scope="project"))
     for project in (blue, red):
         request = a_request(namespace=project, metrics={"cpu": "1"})
@@ -45,7 +46,8 @@ def test_a_sponsor_reads_all_projects_and_a_member_only_the_own(cluster, namespa
     own, others = (f"{each}/appliedquotas/{namespace}.trial/usage" for each in (blue, red))
     since = "from=2000-01-01"
 
-    report, part = read(cluster, viewer, whole), read(cluster, admin, own)
+    report = read(cluster, viewer, whole)
+    part = read(cluster, admin, own)
 
     assert [each["name"] for each in report["projects"]] == [blue, red]
     assert [len(report[name]) for name in ("requests", "bindings", "objects")] == [2, 2, 4]
@@ -68,7 +70,8 @@ def test_a_sponsor_reads_all_projects_and_a_member_only_the_own(cluster, namespa
 
 
 def test_the_right_to_bind_a_quota_does_not_reveal_its_users(cluster, namespace) -> None:
-    name, quotas = f"binder-{namespace}", "quotas.garden.sapcloud.io"
+    name = f"binder-{namespace}"
+    quotas = "quotas.garden.sapcloud.io"
     cluster.kubectl("create", "role", name, "-n", namespace, "--verb=get", f"--resource={quotas}")
     cluster.kubectl(
         "create", "rolebinding", name, "-n", namespace, f"--role={name}", f"--user={name}"

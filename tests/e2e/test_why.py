@@ -29,7 +29,8 @@ def team(metering: Metering) -> Team:
 def why(cluster: RealCluster, team: Team, tmp_path: Path, capsys) -> Why:
     """Runs the command as a member of the team, and returns its exit code and output."""
     (namespace,) = team.namespaces
-    who, file = member(cluster, namespace, "edit", team.name), tmp_path / "objects.yaml"
+    who = member(cluster, namespace, "edit", team.name)
+    file = tmp_path / "objects.yaml"
 
     def run(*objects: Object) -> tuple[int, str]:
         file.write_bytes(b"---\n".join(map(encode_yaml, objects)))

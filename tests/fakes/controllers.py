@@ -29,7 +29,8 @@ def context_of(
 ) -> ControllerContext:
     """Returns a context for controllers that write only through the registry."""
     stores = {plural: rest for plural, rest in served.items() if isinstance(rest, Store)}
-    options, absent = next(iter(stores.values())).options, NonCallableMock(spec=[])
+    options = next(iter(stores.values())).options
+    absent = NonCallableMock(spec=[])
     return ControllerContext(
         backend=absent,
         reader=options.reader,

@@ -85,10 +85,8 @@ async def http_server(
     unauthenticated: UnauthenticatedConnections | None = None,
 ) -> AsyncIterator[HttpServer]:
     material = ensure_certificates(directory, "127.0.0.1", lambda: datetime.now(UTC))
-    authorities, peers = (
-        Authorities(material.ca_cert.read_bytes()),
-        PeerVerifier(lambda: datetime.now(UTC)),
-    )
+    authorities = Authorities(material.ca_cert.read_bytes())
+    peers = PeerVerifier(lambda: datetime.now(UTC))
     peers.trust(client=authorities, proxy=Authorities())
     context = server_context(material.server_cert, material.server_key, authorities.der)
     rigs = {resource.plural: Rig(resource) for resource in (QUOTA, CLOUD_PROFILE, QUOTA_USAGE)}
@@ -96,7 +94,9 @@ async def http_server(
         rig.now = NOW - timedelta(minutes=1)
         await rig.storage.caught_up()
     watches = OpenWatches(Random(1), bookmark_seconds=bookmark_seconds)
-    reads, ids, faults = InFlightLimit(max_reads), count(1), list[str]()
+    reads = InFlightLimit(max_reads)
+    ids = count(1)
+    faults = list[str]()
     async with asyncio.TaskGroup() as tasks:
         mutations = Mutations(tasks, max_writes)
         api = Api(

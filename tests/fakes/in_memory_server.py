@@ -69,8 +69,10 @@ class InMemoryServer:
         return self._loop.run_until_complete(all_of_them())
 
     async def _put(self, obj: Object) -> None:
-        resource, metadata = BY_KIND[obj["kind"]], obj["metadata"]
-        namespace, name = metadata.get("namespace", ""), metadata["name"]
+        resource = BY_KIND[obj["kind"]]
+        metadata = obj["metadata"]
+        namespace = metadata.get("namespace", "")
+        name = metadata["name"]
         rest = self._served[resource.plural]
         key = object_key(resource.plural, namespace, name)
         stored = (await self._backend.read([key]))[1][key].record
@@ -86,7 +88,8 @@ class InMemoryServer:
 
     async def _decide(self, request: Object, *, exists: bool) -> None:
         """Give a QuotaRequest the status that `request` has. A new one is removed if that is refused."""
-        rest, metadata = self._served[QUOTA_REQUEST.plural], request["metadata"]
+        rest = self._served[QUOTA_REQUEST.plural]
+        metadata = request["metadata"]
         place = metadata["namespace"], metadata["name"]
         if not exists:
             await rest.create(USER, place[0], Decoded(dict(request)), WRITE)

@@ -89,7 +89,8 @@ class FakeKubeApiserver:
     @asynccontextmanager
     async def serving(self) -> AsyncIterator[aiohttp.ClientSession]:
         """Yields a client's session."""
-        pair, tls = self._authority.server("kube"), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        pair = self._authority.server("kube")
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(pair.cert, pair.key)
         server = web.Server(self._handle, handler_cancellation=True)
         runner = web.ServerRunner(server, shutdown_timeout=1)
@@ -160,7 +161,8 @@ class FakeKubeApiserver:
         elif key in self._objects or "apply-patch" not in request.content_type:
             old = self._get(key)
             new = merge(old, new) if request.method == "PATCH" else new
-        new, dry_run = _completed(key, new, old), "dryRun" in request.query
+        new = _completed(key, new, old)
+        dry_run = "dryRun" in request.query
         warnings = await self._admit(key, subresource, new, old, dry_run=dry_run)
         if old is None and key in self._objects:
             raise Failure(409, "AlreadyExists", f'{key.plural} "{key.name}" already exists')
@@ -179,7 +181,8 @@ class FakeKubeApiserver:
         if event == "DELETED":
             del self._objects[key]
         self._events.append((key, event, obj))
-        changed, self._changed = self._changed, asyncio.Event()
+        changed = self._changed
+        self._changed = asyncio.Event()
         changed.set()
         return obj
 
@@ -230,7 +233,8 @@ class FakeKubeApiserver:
 
 async def _call(webhook: Object, request: Object) -> list[str]:
     """Returns a webhook's warnings, or raises Failure."""
-    client, name = webhook["clientConfig"], webhook["name"]
+    client = webhook["clientConfig"]
+    name = webhook["name"]
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     if "caBundle" in client:
         tls.load_verify_locations(cadata=b64decode(client["caBundle"]).decode())

@@ -92,7 +92,8 @@ class LeaderReplica:
 
 @asynccontextmanager
 async def leader_replica() -> AsyncIterator[LeaderReplica]:
-    backend, namespaces = MemoryBackend(), FakeNamespaces()
+    backend = MemoryBackend()
+    namespaces = FakeNamespaces()
     async with replica(backend, namespaces=namespaces) as one:
         await one.put(builders.a_profile())
         await one.put(builders.a_quota(metrics={"cpu": "1000"}))

@@ -88,7 +88,8 @@ class QuotaSimulator:
         return self.resolution(namespace)
 
     def resolution(self, name: str) -> Resolution:
-        ledger, marker = self.records.get(namespace_ledger_key(name)), self.records.get(SELECTORS)
+        ledger = self.records.get(namespace_ledger_key(name))
+        marker = self.records.get(SELECTORS)
         stored = Selection.of_record(ledger) if ledger is not None else None
         quotas = [r for key, r in self.records.items() if key.startswith(resource_prefix("quotas"))]
         selection = Selectors(marker, quotas, ("team",)).select(

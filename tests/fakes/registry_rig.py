@@ -51,7 +51,9 @@ class AdmitAll:
     admitted: list[Attributes] = field(default_factory=list)
 
     async def admit(self, write: ObjectWrite) -> Committed | None:
-        attributes, key, stored = write.attributes, write.key, write.stored
+        attributes = write.attributes
+        key = write.key
+        stored = write.stored
         assert self.transactor.try_lock([key], []) is None, "the caller holds the object's lock"
         self.check(attributes)
         if attributes.dry_run:
@@ -76,7 +78,8 @@ class Rig:
     backend: MemoryBackend = field(default_factory=MemoryBackend)
 
     def __post_init__(self) -> None:
-        uids, suffixes = count(1), count(1)
+        uids = count(1)
+        suffixes = count(1)
         self.storage = MemoryStorage(self.backend, more_extracts=extracts([self.resource]))
         self.final_admission = AdmitAll(self.storage.transactor)
         self.now = NOW

@@ -37,7 +37,8 @@ def owners(count: int, **more: Any) -> list[Object]:
     ]
 
 
-JSON, YAML = "application/json", "application/yaml"
+JSON = "application/json"
+YAML = "application/yaml"
 LONG = "x" * (3 * 1024 * 1024 - 4096)
 BODIES: dict[str, tuple[str, Callable[[], bytes], set[int]]] = {
     "a label of 3 MiB": (JSON, lambda: codec.encode(quota_with(labels={"a": LONG})), {422}),

@@ -82,7 +82,8 @@ class Informer:
 
     def _take(self, event: Object) -> bool:
         """Returns whether the watch continues."""
-        kind, obj = event["type"], event["object"]
+        kind = event["type"]
+        obj = event["object"]
         if kind == "ERROR":
             if obj.get("code") == 410:
                 self.version = 0

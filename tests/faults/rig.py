@@ -129,18 +129,14 @@ class Rig:
         """Assert that the watch cache of each replica is equal to etcd's content."""
         for path in ("shoots", "quotas", "quotausages", "crosssecretbindings"):
             for number, api in enumerate(self.apis):
-                newest, cached = (
-                    await _versions(api, path),
-                    await _versions(api, f"{path}?resourceVersion=0"),
-                )
+                newest = await _versions(api, path)
+                cached = await _versions(api, f"{path}?resourceVersion=0")
                 for _ in range(50):
                     if newest == cached:
                         break
                     await asyncio.sleep(0.1)  # polls another process
-                    newest, cached = (
-                        await _versions(api, path),
-                        await _versions(api, f"{path}?resourceVersion=0"),
-                    )
+                    newest = await _versions(api, path)
+                    cached = await _versions(api, f"{path}?resourceVersion=0")
                 assert newest == cached, f"the cache of replica {number} differs in {path}"
 
     async def empty(self) -> None:

@@ -176,7 +176,8 @@ async def test_a_shoot_above_lowered_limits_can_still_be_labelled_updated_in_sta
             spec={"limits": [{"type": "Worker", "max": {"cpu": "1"}}]},
         )
     )
-    api, where = account.api, ("Shoot", account.namespace, "shoot")
+    api = account.api
+    where = ("Shoot", account.namespace, "shoot")
 
     labelled = await api.patch(*where, {"metadata": {"labels": {"a": "b"}}})
     assert labelled.status == 200, labelled
@@ -312,7 +313,8 @@ async def test_a_retry_after_a_conflict_does_not_admit_a_request_that_exceeds_a_
 
 async def test_a_request_that_timed_out_in_the_queue_is_not_charged_later() -> None:
     backend = MemoryBackend()
-    gate, under_way = asyncio.Event(), asyncio.Event()
+    gate = asyncio.Event()
+    under_way = asyncio.Event()
     racing = Racing(backend)
     async with replica(backend, racing, timeout_seconds=0.2) as one:
         await prepare(one, a_quota(name="total", metrics={"cpu": "20"}))

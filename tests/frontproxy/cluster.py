@@ -160,7 +160,8 @@ class Cluster:
         ).start()
 
     async def _stop(self) -> None:
-        runner, self._runner = self._runner, None
+        runner = self._runner
+        self._runner = None
         if runner is not None:
             self._wake()
             runner._shutdown_timeout = 1.0
@@ -175,7 +176,8 @@ class Cluster:
         self._loop.call_soon_threadsafe(self._wake)
 
     def _wake(self) -> None:
-        change, self._change = self._change, asyncio.Event()
+        change = self._change
+        self._change = asyncio.Event()
         change.set()
 
     def _config_map(self) -> Object:

@@ -62,7 +62,9 @@ class Authority:
     ) -> Pair:
         """`below`: issue it by an intermediate CA, whose certificate is included."""
         key = ec.generate_private_key(ec.SECP256R1())
-        issuer, signer, chain = self._cert.subject, self._key, b""
+        issuer = self._cert.subject
+        signer = self._key
+        chain = b""
         if below:
             signer = ec.generate_private_key(ec.SECP256R1())
             issuer = _subject(f"below {self._name}", ())
@@ -82,7 +84,8 @@ class Authority:
     def plain_client(self, common: str) -> Pair:
         """A certificate of X.509 version 1, without extensions. The package cryptography cannot create one."""
         pair = Pair(self._directory / f"{common}-v1.crt", self._directory / f"{common}-v1.key")
-        signer, request = self._directory / "signer.key", self._directory / "request.csr"
+        signer = self._directory / "signer.key"
+        request = self._directory / "request.csr"
         signer.write_bytes(_pem(self._key))
         for arguments in (
             ("req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",

@@ -60,7 +60,8 @@ async def codes(post: Post, *items: object) -> list[int]:
 async def test_each_item_has_its_own_answer_and_its_own_line_in_the_log(
     server, post, namespace
 ) -> None:
-    path, long = claims(namespace), {"long": "x" * 200_000}
+    path = claims(namespace)
+    long = {"long": "x" * 200_000}
     assert await codes(post, create(namespace, "old", annotations=long)) == [201]
 
     found = await answers(

@@ -203,7 +203,8 @@ async def test_another_allowed_name_counts_without_a_restart(server, cluster, au
 async def test_the_front_proxy_gets_no_401_before_the_configuration_is_read(
     server, cluster, authorities
 ) -> None:
-    proxy, claim = authorities.proxies.client("front-proxy-client"), {"X-Remote-User": "alice"}
+    proxy = authorities.proxies.client("front-proxy-client")
+    claim = {"X-Remote-User": "alice"}
     await asyncio.to_thread(server.stop)
     cluster.config.clear()
     server.launch()

@@ -95,7 +95,8 @@ async def test_without_the_cluster_policies_stay_and_counted_creates_are_refused
     cluster, source
 ) -> None:
     cluster.put(a_policy("a"), a_resource_quota("dev", "5"))
-    seen, quotas = follow(source), ClusterResourceQuotas(source.require(RESOURCE_QUOTAS), str)
+    seen = follow(source)
+    quotas = ClusterResourceQuotas(source.require(RESOURCE_QUOTAS), str)
     with pytest.raises(StatusError, match="cannot be read"):
         quotas.limits("other", SHOOT)
     await until(lambda: not source.check())

@@ -125,7 +125,8 @@ async def test_a_claim_causes_events_for_the_sponsor_and_for_its_own_namespace(
     tmp_path, authorities, the_cluster, cluster_kubeconfig, etcd_url
 ) -> None:
     the_cluster.calm()
-    admin, seats = authorities.users.client("root", "system:masters"), "example.com/seats"
+    admin = authorities.users.client("root", "system:masters")
+    seats = "example.com/seats"
     for name in ("platform", "ci"):
         the_cluster.add_namespace(name)
     quotas = [

@@ -226,7 +226,8 @@ async def test_only_who_may_update_finalizers_removes_a_protected_one(
 
 
 async def test_a_sponsor_of_the_quota_sets_an_expiration_on_a_full_shoot(project: Project) -> None:
-    shoot, expiration = await project.filled("Shoot"), annotated(EXPIRATION, "2999-01-01T00:00:00Z")
+    shoot = await project.filled("Shoot")
+    expiration = annotated(EXPIRATION, "2999-01-01T00:00:00Z")
 
     assert (await project.patch("member", shoot, expiration))[0] == 413
     assert (await project.patch("sponsor", shoot, expiration))[0] == 200
@@ -235,7 +236,8 @@ async def test_a_sponsor_of_the_quota_sets_an_expiration_on_a_full_shoot(project
 async def test_a_member_cannot_keep_swapping_the_additions_of_others_for_padding(
     project: Project,
 ) -> None:
-    shoot, statuses = await project.filled("Shoot"), []
+    shoot = await project.filled("Shoot")
+    statuses = []
     for _ in range(3):
         _, stored = await project.patch("provisioner", shoot, annotated("note", "x" * 20_000))
         padding = stored["metadata"]["annotations"]["padding"] + "x" * 20_000

@@ -130,10 +130,12 @@ def corrupt(draw: st.DrawFn, obj: Any) -> Any:
 
 
 def _somewhere(draw: st.DrawFn, obj: Any) -> tuple[Any, Any]:
-    place, key = None, None
+    place = None
+    key = None
     while isinstance(obj, dict | list) and obj:
         keys = list(obj) if isinstance(obj, dict) else range(len(obj))
-        place, key = obj, draw(st.sampled_from(list(keys)))
+        place = obj
+        key = draw(st.sampled_from(list(keys)))
         if draw(st.integers(0, 3)) == 0:
             break
         obj = obj[key]
@@ -203,7 +205,9 @@ GARBAGE: Final[tuple[bytes, ...]] = (
 def _target(draw: st.DrawFn, obj: Object, method: str) -> str:
     """Mostly where the object belongs, else anywhere."""
     metadata = obj["metadata"]
-    plural, namespace, name = PLURALS[obj["kind"]], metadata.get("namespace", ""), metadata["name"]
+    plural = PLURALS[obj["kind"]]
+    namespace = metadata.get("namespace", "")
+    name = metadata["name"]
     below = ""
     match draw(st.integers(0, 15)):
         case 0:

@@ -55,7 +55,8 @@ class Target:
         """Create the objects that requests use, unless they exist."""
         self._finish_deletions()
         for obj in SEED:
-            path, body = f"{GROUP_PATH}/{path_of(obj)}", codec.encode(obj)
+            path = f"{GROUP_PATH}/{path_of(obj)}"
+            body = codec.encode(obj)
             answer = self.wire.send(request("POST", path, JSON, body), method="POST")
             assert answer is not None
             assert answer.status in (201, 409, 403, 422), answer
@@ -99,7 +100,8 @@ class Target:
     def assert_quiet(self) -> None:
         """Assert that the log has no errors."""
         log = self.server.log()
-        new, self._log_seen = log[self._log_seen :], len(log)
+        new = log[self._log_seen :]
+        self._log_seen = len(log)
         assert "Traceback" not in new, new
         assert not re.search(r"^\S+ \S+ [EC] ", new, re.MULTILINE), new
 

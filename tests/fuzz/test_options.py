@@ -48,7 +48,8 @@ class Asking:
     """Requests of one verb for one kind. Writes are dry runs or must be refused."""
 
     def __init__(self, target: Target, resource: Resource, verb: str) -> None:
-        self._target, self._verb = target, verb
+        self._target = target
+        self._verb = verb
         seed = SEEDS.get(resource.kind, {"metadata": {"namespace": "garden-dev"}})
         namespace = seed["metadata"].get("namespace")
         inside = f"/namespaces/{namespace}" if resource.namespaced else ""

@@ -51,7 +51,8 @@ class Answer:
 
 def path_of(obj: Object) -> str:
     """The path of an object's collection."""
-    plural, namespace = PLURALS[obj["kind"]], obj["metadata"].get("namespace")
+    plural = PLURALS[obj["kind"]]
+    namespace = obj["metadata"].get("namespace")
     return f"namespaces/{namespace}/{plural}" if namespace else plural
 
 

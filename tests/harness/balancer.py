@@ -26,7 +26,8 @@ class Balancer(socketserver.ThreadingTCPServer):
         self.server_close()
 
     def finish_request(self, request, client_address) -> None:
-        backends, turn = self.backends, next(self._turns)
+        backends = self.backends
+        turn = next(self._turns)
         for offset in range(len(backends)):
             port = backends[(turn + offset) % len(backends)]
             with socket.socket() as backend:

@@ -202,9 +202,11 @@ class FaultProxy:
                 link.client.write(await self._send_twice(chunk))
                 continue
             if self._lose_answers_to and self._lose_answers_to in chunk:
-                self._lose_answers_to, link.loses_answer = b"", True
+                self._lose_answers_to = b""
+                link.loses_answer = True
             if self._hold and self._hold in chunk:
-                self._hold, self._held = b"", []
+                self._hold = b""
+                self._held = []
                 link.held = self._held
                 self.holding.set()
             if link.held is not None:

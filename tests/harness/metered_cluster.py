@@ -28,8 +28,10 @@ class MeteredCluster:
     """
 
     def __init__(self, kube: Api, api: Api, directory: Path, *arguments: str) -> None:
-        self.kube, self.api = kube, api
-        self._directory, self._arguments = directory, arguments
+        self.kube = kube
+        self.api = api
+        self._directory = directory
+        self._arguments = arguments
         self._labels = {"metered": uuid4().hex[:8]}
         self._meters: list[MeterProcess] = []
         self._namespaces: list[str] = []
@@ -115,7 +117,8 @@ class MeteredCluster:
     async def create_pod(
         self, name: str, namespace: str, cpu: str = "1", *, dry_run: bool = False
     ) -> Answer:
-        pod, params = a_pod(name, namespace, {"cpu": cpu}), {"dryRun": "All"} if dry_run else {}
+        pod = a_pod(name, namespace, {"cpu": cpu})
+        params = {"dryRun": "All"} if dry_run else {}
         path = f"/api/v1/namespaces/{namespace}/pods"
         return await self.kube.request("POST", path, pod, params=params)
 

@@ -142,7 +142,8 @@ class ServerProcess:
 
     def kill9(self) -> None:
         """Simulate a crash with SIGKILL."""
-        process, self._process = self._process, None
+        process = self._process
+        self._process = None
         if process is not None:
             process.kill()
             process.wait(STOP_SECONDS)
@@ -153,7 +154,8 @@ class ServerProcess:
 
     def end(self, signum: signal.Signals) -> int:
         """Send the signal and return the exit code. A process that does not exit in time is killed, which is an error."""
-        process, self._process = self._process, None
+        process = self._process
+        self._process = None
         if process is None:
             return 0
         process.send_signal(signum)

@@ -230,7 +230,8 @@ def _name(reference: Object) -> str:
 
 
 def _quota(quota: Object) -> Quota:
-    metadata, spec = quota["metadata"], quota["spec"]
+    metadata = quota["metadata"]
+    spec = quota["spec"]
     parent = _name(spec["parentRef"]) if "parentRef" in spec else ""
     return Quota(_name(metadata), metadata["uid"], parent, spec["scope"] == "project")
 

@@ -9,7 +9,8 @@ from tests.harness.api import Api
 from tests.harness.burst import burst
 from tests.harness.server import GROUP_PATH
 
-TOTAL, EACH = "total", "each"
+TOTAL = "total"
+EACH = "each"
 ROOM = 60
 
 

@@ -64,7 +64,8 @@ def old_certificate(data_dir: Path) -> Sequence[str]:
     names = (x509.IPAddress(ipaddress.ip_address("127.0.0.1")),)
     usage = ExtendedKeyUsageOID.SERVER_AUTH
     pair = issue_leaf(authority, then, LeafTemplate(subject("quotaapi"), (usage,), names))
-    cert, private = data_dir.with_name("old.crt"), data_dir.with_name("old.key")
+    cert = data_dir.with_name("old.crt")
+    private = data_dir.with_name("old.key")
     cert.write_bytes(pair.cert_pem)
     private.write_bytes(pair.key_pem)
     return (

@@ -116,7 +116,8 @@ async def test_what_is_queried_for_kube_apiserver_exists_and_moves_here(promethe
     def moves(selected: str) -> bool:
         if selected in MOMENTARY:
             return bool(prometheus.query(selected))
-        largest, smallest = f"max_over_time({selected}[1m])", f"min_over_time({selected}[1m])"
+        largest = f"max_over_time({selected}[1m])"
+        smallest = f"min_over_time({selected}[1m])"
         return bool(prometheus.query(f"{largest} > {smallest}"))
 
     still = [selected for selected in QUERIED_FOR_KUBE_APISERVER if not moves(selected)]

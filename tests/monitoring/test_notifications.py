@@ -150,7 +150,8 @@ async def spend_80_percent(api: Api, team: str) -> None:
 
 
 async def test_each_contact_is_told_about_its_own_quota(tmp_path: Path) -> None:
-    inbox, budget = Inbox(), {"metrics": {GPU: "1000"}, "period": "Once"}
+    inbox = Inbox()
+    budget = {"metrics": {GPU: "1000"}, "period": "Once"}
     hostile = {f"hostile-{number}": contact for number, contact in enumerate(HOSTILE)}
     async with AsyncExitStack() as ending:
         server = ending.enter_context(ServerProcess(tmp_path / "data"))

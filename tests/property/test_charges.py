@@ -57,7 +57,8 @@ def of_machines(charges: dict[str, int]) -> dict[str, int]:
 def test_a_charge_is_the_sum_of_its_workers(
     profile: Object, a: list[Object], b: list[Object]
 ) -> None:
-    one, other = of_machines(charged(a, profile)), of_machines(charged(b, profile))
+    one = of_machines(charged(a, profile))
+    other = of_machines(charged(b, profile))
     total = {metric: one.get(metric, 0) + other.get(metric, 0) for metric in one | other}
     assert of_machines(charged(a + b, profile)) == total
 
@@ -74,7 +75,8 @@ def test_a_reduction_never_raises_a_charge(
     profile: Object, old: list[Object], new: list[Object], had: bool, has: bool
 ) -> None:
     if is_reduction(a_shoot(workers=new, nginx=has), a_shoot(workers=old, nginx=had)):
-        before, after = charged(old, profile, nginx=had), charged(new, profile, nginx=has)
+        before = charged(old, profile, nginx=had)
+        after = charged(new, profile, nginx=has)
         assert all(amount <= before.get(metric, 0) for metric, amount in after.items())
 
 
@@ -88,7 +90,8 @@ def test_shrinking_pools_and_dropping_some_is_a_reduction(
         for worker in kept
     ]
     assert is_reduction(a_shoot(workers=new), a_shoot(workers=old))
-    before, after = charged(old, profile), charged(new, profile)
+    before = charged(old, profile)
+    after = charged(new, profile)
     assert all(amount <= before.get(metric, 0) for metric, amount in after.items())
 
 

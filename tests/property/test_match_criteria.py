@@ -9,7 +9,8 @@ from apis.garden.v1beta1.register import CLOUD_PROFILE, SHOOT
 from apis.meta.values import Object
 from tests.admission_examples import creating, removing, updating
 
-GROUP, VERSION = SHOOT.group, SHOOT.version
+GROUP = SHOOT.group
+VERSION = SHOOT.version
 LABELS = st.dictionaries(st.sampled_from("ab"), st.sampled_from("xy"))
 
 

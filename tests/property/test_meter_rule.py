@@ -63,7 +63,8 @@ class World:
         self.ends: list[tuple[str, Usage]] = []
         """What a watch may show at any later time, each with a uid and a price."""
         self.finished: set[Version] = set()
-        self.claim, self.claim_version = NOTHING, 0
+        self.claim = NOTHING
+        self.claim_version = 0
 
     def store(self, claim: ClaimState) -> int:
         assert claim.running in (self.claim.running, *self.has_run)
@@ -73,7 +74,8 @@ class World:
 
     def admit(self) -> None:
         price = {metric: self.random.randint(1, 4) for metric in self.random.choice(["a", "ab"])}
-        base, before = Version(next(self.numbers), ""), Usage()
+        base = Version(next(self.numbers), "")
+        before = Usage()
         if self.past and self.random.random() < 0.6:
             base, before = self.random.choice(self.past[-2:])  # oldObject may be stale
         if base in self.finished:
@@ -107,7 +109,8 @@ class World:
 
     def finish(self) -> None:
         if self.version:
-            self.version, self.price = Version(self.version.uid, next(self.numbers)), FINISHED
+            self.version = Version(self.version.uid, next(self.numbers))
+            self.price = FINISHED
             self.past.append((self.version, self.price))
             self.finished.add(self.version)
             self.ends.append((self.version.uid, self.price))
@@ -116,7 +119,8 @@ class World:
     def delete(self) -> None:
         if self.version:
             self.ends.append((self.version.uid, {}))
-        self.version, self.price = None, {}
+        self.version = None
+        self.price = {}
         self.run({})
 
     def late_end(self) -> None:
@@ -138,15 +142,19 @@ class World:
 
     def controller(self) -> Iterator[None]:
         """Yields between any two requests. Its watch lags, and its clock has an offset."""
-        reservations, offset = Reservations(RESERVATION_SECONDS), self.random.uniform(-1e6, 1e6)
+        reservations = Reservations(RESERVATION_SECONDS)
+        offset = self.random.uniform(-1e6, 1e6)
         while True:
-            claim, claim_version = self.claim, self.claim_version
+            claim = self.claim
+            claim_version = self.claim_version
             yield
             seen = {version.uid for version, _ in self.past[: self.random.randint(0, 99)]}
             stored = {write.id for write in claim.writes if write.created(seen)}
             sent = self.now + offset
             reservations.follow((write.id for write in claim.writes), sent)
-            version, price, running = self.version, self.price, self.running
+            version = self.version
+            price = self.price
+            running = self.running
             yield
             reservations.answered(sent, self.now + offset)
             after = rule.settle(claim, version, price, running, stored | reservations.passed)
@@ -266,7 +274,8 @@ def test_a_lagging_watch_does_not_restart_what_was_seen_to_stop() -> None:
 
 
 def test_endless_retries_of_a_small_write_do_not_keep_an_earlier_large_one() -> None:
-    claim, reservations = NOTHING, Reservations(RESERVATION_SECONDS)
+    claim = NOTHING
+    reservations = Reservations(RESERVATION_SECONDS)
     for second in range(200):
         size = 100 if second == rule.MAX_WRITES else 1
         claim = rule.admit(claim, AdmittedWrite(str(second), Version(str(second), ""), {"a": size}))

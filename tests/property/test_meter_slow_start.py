@@ -14,7 +14,8 @@ WEB = Workload("shop", "ReplicaSet", "web")
 
 @given(st.integers(1, 300), st.integers(1, 3), st.randoms())
 def test_batches_that_double_never_wait_at_any_replica(wanted, replicas, random) -> None:
-    meters, created = [SlowStart(SECONDS) for _ in range(replicas)], 0
+    meters = [SlowStart(SECONDS) for _ in range(replicas)]
+    created = 0
     while created < wanted:
         batch = [f"pod-{n}" for n in range(created, min(2 * created + 1, wanted))]
         for name in batch:
@@ -39,7 +40,8 @@ steps = st.tuples(
 
 @given(st.lists(steps, max_size=60))
 def test_a_workload_has_one_create_pending_and_one_for_each_recent_landing(history) -> None:
-    slow_start, now = SlowStart(SECONDS), 0.0
+    slow_start = SlowStart(SECONDS)
+    now = 0.0
     admitted: dict[tuple[Workload, str], float] = {}
     stored: dict[tuple[Workload, str], float] = {}
 

@@ -10,7 +10,9 @@ from admission.meter_pricing.price_list import MeterPrices, cost_of
 from apis.garden.v1beta1.meter_prices import increase_errors
 from apis.meta.values import Object
 
-KEYS, VALUES, METRICS = "abc", ("x", "y"), ("requests.cpu", "pods")
+KEYS = "abc"
+VALUES = ("x", "y")
+METRICS = ("requests.cpu", "pods")
 NODES = [dict(zip(KEYS, each, strict=True)) for each in product((*VALUES, "z", None), repeat=3)]
 
 labels = st.dictionaries(st.sampled_from(KEYS), st.sampled_from(VALUES))
@@ -42,7 +44,8 @@ def test_the_admitted_rate_is_the_highest_on_any_node_that_matches(prices, selec
 
 @given(price_lists(), st.sampled_from(NODES), usages)
 def test_the_cost_is_the_sum_of_the_first_entries_that_match(prices, node, usage) -> None:
-    left, exact = dict(usage), Fraction()
+    left = dict(usage)
+    exact = Fraction()
     for each in prices:
         if all(node[key] == value for key, value in each["nodeLabels"].items()):
             exact += left.pop(each["metric"], 0) * Fraction(int(each["perHour"]), int(each["per"]))

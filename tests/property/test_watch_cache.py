@@ -89,7 +89,8 @@ revisions = st.lists(
 def test_a_watch_resumes_at_every_version_with_exactly_the_later_events(
     before: list[dict[str, str | None]], after: list[dict[str, str | None]], team: str | None
 ) -> None:
-    model, cache = Model(), WatchCache(EXTRACTS)
+    model = Model()
+    cache = WatchCache(EXTRACTS)
     for number, writes in enumerate(before, 2):
         model.revision(number, writes)
     start = len(before) + 1
@@ -109,7 +110,8 @@ def test_a_watch_resumes_at_every_version_with_exactly_the_later_events(
 def test_the_state_its_order_and_its_indexes_equal_the_models(
     before: list[dict[str, str | None]], after: list[dict[str, str | None]]
 ) -> None:
-    model, cache = Model(), WatchCache(EXTRACTS)
+    model = Model()
+    cache = WatchCache(EXTRACTS)
     for number, writes in enumerate(before, 2):
         model.revision(number, writes)
     start = len(before) + 1
@@ -136,7 +138,8 @@ def test_the_state_its_order_and_its_indexes_equal_the_models(
 def test_a_window_that_dropped_events_refuses_the_versions_before_them(
     after: list[dict[str, str | None]], size: int
 ) -> None:
-    model, cache = Model(), WatchCache(EXTRACTS, window=size)
+    model = Model()
+    cache = WatchCache(EXTRACTS, window=size)
     cache.load(1, ())
     for number, writes in enumerate(after, 2):
         cache.apply(number, model.revision(number, writes))
@@ -152,7 +155,8 @@ def test_a_window_that_dropped_events_refuses_the_versions_before_them(
 
 @given(after=revisions)
 def test_a_revision_delivered_again_changes_nothing(after: list[dict[str, str | None]]) -> None:
-    model, cache = Model(), WatchCache(EXTRACTS)
+    model = Model()
+    cache = WatchCache(EXTRACTS)
     cache.load(1, ())
     for number, writes in enumerate(after, 2):
         events = model.revision(number, writes)
@@ -213,7 +217,8 @@ def test_before_the_window_history_has_exactly_the_later_events_until_it_is_comp
 ) -> None:
     """A server that starts in the middle. Only compacted events are missing, whatever its window
     has."""
-    model, backend = Model(), MemoryBackend()
+    model = Model()
+    backend = MemoryBackend()
     for writes in before:
         if (transaction := _transaction(backend, model, writes)) is not None:
             backend.write(transaction)
@@ -269,7 +274,8 @@ def test_an_exact_list_is_the_state_at_its_version(
     size: int,
 ) -> None:
     """Also inside a transaction, and page by page."""
-    model, backend = Model(), MemoryBackend()
+    model = Model()
+    backend = MemoryBackend()
     for writes in before:
         if (transaction := _transaction(backend, model, writes)) is not None:
             backend.write(transaction)

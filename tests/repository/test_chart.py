@@ -14,7 +14,8 @@ from tests.documented import example
 from tests.harness.chart import EVERYTHING, TRIAL, Object, Objects, by_name, helm, rendered, run
 
 OWN_ETCD = {"etcd": {"servers": ["https://a:2379", "https://b:2380"], "tlsSecret": "client"}}
-SERVERS, ETCD = ("Deployment", "quotaapi"), ("StatefulSet", "quotaapi-etcd")
+SERVERS = ("Deployment", "quotaapi")
+ETCD = ("StatefulSet", "quotaapi-etcd")
 PRICE = {"metric": "requests.cpu", "perHour": "0.04"}
 REGISTERED = {(o["kind"], o["metadata"]["name"]): o for o in registration(ServiceLocation(), b"")}
 

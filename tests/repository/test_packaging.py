@@ -18,7 +18,8 @@ def test_packages_with_such_plain_names_are_those_of_this_repository(package: st
 
 
 def test_every_file_of_the_web_page_is_installed() -> None:
-    config, folder = configparser.ConfigParser(), ROOT / "quotaapi" / "console" / "page"
+    config = configparser.ConfigParser()
+    folder = ROOT / "quotaapi" / "console" / "page"
     config.read(ROOT / "setup.cfg")
     patterns = config["options.package_data"]["quotaapi.console.page"].split()
 

@@ -22,7 +22,9 @@ SNAPSHOT_BYTES = 4096 + 32
 def test_a_failure_says_what_to_do(
     tmp_path: Path, size: int, failing: str, told: str, stopped: bool
 ) -> None:
-    kubectl, snapshot, calls = tmp_path / "kubectl", tmp_path / "snapshot.db", tmp_path / "calls"
+    kubectl = tmp_path / "kubectl"
+    snapshot = tmp_path / "snapshot.db"
+    calls = tmp_path / "calls"
     kubectl.write_text(
         f'#!/bin/sh\necho "$*" >>{calls}\ncase "$*" in *" {failing}"*) exit 1;; esac\necho 3\n'
     )

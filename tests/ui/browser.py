@@ -65,7 +65,8 @@ def axe_source() -> str:
 
 @contextmanager
 def chromium() -> Iterator["Browser"]:
-    binary, driver = shutil.which("chromium"), shutil.which("chromedriver")
+    binary = shutil.which("chromium")
+    driver = shutil.which("chromedriver")
     if not (binary and driver):
         _missing("chromium or chromedriver is missing: apt-get install chromium chromium-driver")
     options = Options()

@@ -143,7 +143,8 @@ class Installation:
         """Calls the API as the sponsor. PATCH is a merge patch."""
         server = self.cluster.server
         headers = {"Content-Type": "application/merge-patch+json"} if method == "PATCH" else {}
-        url, ca = f"{server.url}{GROUP_PATH}/{path}", str(server.authorities.serving.path)
+        url = f"{server.url}{GROUP_PATH}/{path}"
+        ca = str(server.authorities.serving.path)
         return fetch(method, url, SPONSOR, json=body, headers=headers, verify=ca)
 
     def plugin(self, token: str, *arguments: str) -> int:

@@ -21,8 +21,10 @@ from tests.ui.installation import SPONSOR, Installation, fetch, installed
 from tests.ui.reader import Reader
 from tests.waiting import wait_until
 
-PROJECT, QUOTA = "shop", "platform/team"
-LARGEST_POD, LARGEST_WORKLOAD = "zeppelin", "Deployment/w0001"
+PROJECT = "shop"
+QUOTA = "platform/team"
+LARGEST_POD = "zeppelin"
+LARGEST_WORKLOAD = "Deployment/w0001"
 _PER_WORKLOAD = 100
 
 
@@ -36,7 +38,8 @@ def _claim(name: str, cpu: int, workload: str) -> Object:
 def fill(site: Installation, pods: int) -> None:
     """Stores the claims of the pods. Most are copied within etcd, so the quota's `used` lacks them."""
     site.cluster.add_namespace(PROJECT, labels={"team": PROJECT})
-    limits, labels = {"requests.cpu": "1M"}, {"team": PROJECT}
+    limits = {"requests.cpu": "1M"}
+    labels = {"team": PROJECT}
     site.have(
         a_quota(name="team", namespace="platform", scope="shared", metrics=limits, selects=labels)
     )
@@ -105,7 +108,8 @@ def _time(site: Installation, title: str, read: Callable[[], str]) -> None:
         everything = time.process_time() + sum(_cpu_seconds(int(pid)) for pid in children)
         return time.monotonic(), everything, _cpu_seconds(server)
 
-    before, row = clocks(), read()
+    before = clocks()
+    row = read()
     seconds = (f"{end - start:6.2f}" for start, end in zip(before, clocks(), strict=True))
     print(*seconds, f" {title}\n{'':24}{row[:70]}", flush=True)
 

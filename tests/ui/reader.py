@@ -48,7 +48,10 @@ class Reader:
     """Opens a page as `user`. `clicks` counts the links and buttons that were pressed since."""
 
     def __init__(self, origin: str, user: str, path: str = "/") -> None:
-        self._origin, self._user, self.url, self.clicks = origin, user, origin, 0
+        self._origin = origin
+        self._user = user
+        self.url = origin
+        self.clicks = 0
         self.cookies: dict[str, str] = {}
         self._load("GET", path)
 
@@ -117,7 +120,8 @@ class Reader:
 
     def _load(self, method: str, address: str, form: Mapping[str, str] | None = None) -> None:
         sent = {"data" if method == "POST" else "params": form}
-        url, headers = urljoin(self.url, address), {"Origin": self._origin}
+        url = urljoin(self.url, address)
+        headers = {"Origin": self._origin}
         answer = fetch(method, url, self._user, headers=headers, cookies=self.cookies, **sent)
         self.cookies |= {cookie.name: cookie.value or "" for cookie in answer.cookies}
         self.url, self.status = answer.url, answer.status_code

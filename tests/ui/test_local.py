@@ -60,7 +60,8 @@ def test_only_the_printed_token_opens_the_page(address) -> None:
 
 
 def test_another_site_cannot_write_even_with_the_cookie(server, address) -> None:
-    origin, cookies = address.partition("/?")[0], fetch("GET", address).cookies
+    origin = address.partition("/?")[0]
+    cookies = fetch("GET", address).cookies
     form = {"metadata.namespace": "forged", "metadata.name": "q", "spec.metrics[cpu]": "1"}
 
     def post(**headers: str) -> int:

@@ -23,7 +23,8 @@ Run = Callable[[str, str], tuple[int, str]]
 def team(site: Installation) -> str:
     """A project with the cluster `demo`, which expires tomorrow, and a request. Its quota is TEAM-lab/share."""
     name = f"t{uuid4().hex[:6]}"
-    home, limits = f"{name}-lab", {"cpu": "20", "gpu": "0"}
+    home = f"{name}-lab"
+    limits = {"cpu": "20", "gpu": "0"}
     binding = a_binding(namespace=name, quotas=["share"])
     shoot = a_shoot(namespace=name, name="demo")
     tomorrow = format_rfc3339(datetime.now(UTC) + timedelta(days=1))

@@ -13,7 +13,8 @@ from tests.ui.reader import Reader, crawl
 
 pytestmark = pytest.mark.integration
 
-MEMBER, GPU = "edit@vision", "requests.nvidia.com/gpu"
+MEMBER = "edit@vision"
+GPU = "requests.nvidia.com/gpu"
 LABELS = {
     "vision": {"department": "research", "gpus": "yes"},
     "speech": {"department": "research"},
@@ -60,7 +61,8 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
 
 
 def test_no_view_speaks_of_shoots_bindings_or_cloudprofiles(site) -> None:
-    pages, routes = list[str](), set[str]()
+    pages = list[str]()
+    routes = set[str]()
     for user, start in ((SPONSOR, "/"), (MEMBER, "/?namespace=vision")):
         found = crawl(site, user, start, "/namespace", "/search?q=train")
         pages += found.values()

@@ -94,7 +94,8 @@ def test_another_selector_must_be_confirmed(site, team) -> None:
 
 
 def test_a_child_is_not_said_to_select_namespaces_outside_its_parent(site, team) -> None:
-    parent, head = f"{team}/budget", f"{team}-head"
+    parent = f"{team}/budget"
+    head = f"{team}-head"
     child = a_quota(name=team, namespace=head, scope="shared", selects={}, parent=parent)
     site.cluster.add_namespace(head)
     site.cluster.add_namespace(f"{team}-outside")

@@ -40,7 +40,8 @@ def a_token(site: Installation, length: int = 900) -> str:
 
 
 def sign_in(page: str, token: str, wanted: str = "/", **headers: str) -> requests.Response:
-    query, form = {"next": wanted}, {"token": token}
+    query = {"next": wanted}
+    form = {"token": token}
     return fetch("POST", f"{page}/sign-in", params=query, data=form, headers=ORIGIN | headers)
 
 

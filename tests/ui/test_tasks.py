@@ -133,7 +133,8 @@ def test_an_edit_conflicts_with_another_edit_but_not_with_usage(site, home, proj
 
 
 def test_a_decision_is_about_the_request_that_was_read(site, home, project) -> None:
-    path, until = f"namespaces/{project}/quotarequests/more", "2099-03-31T08:00:00Z"
+    path = f"namespaces/{project}/quotarequests/more"
+    until = "2099-03-31T08:00:00Z"
     site.have(request_of(project, home, until=until))
     page = Reader(site.url, SPONSOR, f"/requests/{project}/more")
     assert "Requested by" in page.text()
@@ -217,7 +218,8 @@ def test_a_binding_that_waits_for_its_quota_is_pointed_out(site, home) -> None:
 
 
 def test_the_life_of_a_request_by_keyboard(site, browser, home, project) -> None:
-    member, browser.keyboard = site.user(f"edit@{project}"), True
+    member = site.user(f"edit@{project}")
+    browser.keyboard = True
     browser.open(site.url, member)
     browser.fill({"Namespace": project})
     browser.press("Open")
@@ -253,7 +255,8 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, project
             browser.run("return [...document.querySelectorAll('bdi')].map(e => e.innerText)")
         )
 
-    together, expected = " ".join(HOSTILE), " ".join(HOSTILE.values())
+    together = " ".join(HOSTILE)
+    expected = " ".join(HOSTILE.values())
     named = {f"n{number}": text for number, text in enumerate(HOSTILE)}
     browser.emulate(width=360)
     browser.open(f"{site.url}/quotas/{home}/share", SPONSOR)
@@ -322,9 +325,11 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, project
 
 def test_the_verdict_is_that_of_the_create_in_100_random_cases(site) -> None:
     site.have(*WORLD[1:])
-    cases, created = Cases(Random(14), list("abcdef")), []
+    cases = Cases(Random(14), list("abcdef"))
+    created = []
     verdicts: Counter[str] = Counter()
-    url, member = f"{site.url}/namespaces/{NAMESPACE}/fit", site.user(f"edit@{NAMESPACE}")
+    url = f"{site.url}/namespaces/{NAMESPACE}/fit"
+    member = site.user(f"edit@{NAMESPACE}")
     for number in range(100):
         shoot = cases.shoot()
         shoot["metadata"] = {"namespace": NAMESPACE, "name": f"case-{number}"}

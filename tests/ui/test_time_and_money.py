@@ -25,7 +25,8 @@ from tests.ui.reader import Reader, text_of
 pytestmark = pytest.mark.integration
 
 MEMBER = "view@blue"
-TOTAL, SHARE = "/quotas/garden-trial/total", "/quotas/garden-trial/share"
+TOTAL = "/quotas/garden-trial/total"
+SHARE = "/quotas/garden-trial/share"
 CROWD = MAX_NAMESPACE_DAYS // RANGES["year"] + 1
 LONG_METRIC = f"{'w' * 60}.example.com/{'W' * 60}"
 BILL_OF_TOTAL = "/bill?quota=garden-trial/total"
@@ -174,7 +175,8 @@ def test_an_overdrawn_budget_shows_on_the_project(site) -> None:
 
 
 def test_a_spent_budget_refuses_pods_and_leads_to_a_request_for_the_rest_of_the_month(site) -> None:
-    headers, url = {"Origin": site.url}, f"{site.url}/namespaces/red/fit-amounts"
+    headers = {"Origin": site.url}
+    url = f"{site.url}/namespaces/red/fit-amounts"
     verdict = fetch("POST", url, SPONSOR, data={"metrics[requests.cpu]": "1"}, headers=headers)
     page = Reader(site.url, SPONSOR, "/namespaces/red")
 

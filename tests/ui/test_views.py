@@ -28,10 +28,14 @@ from tests.waiting import until
 
 pytestmark = pytest.mark.integration
 
-MEMBER, VIEWER = "edit@garden-blue", "view@garden-blue"
-QUOTA, PROJECT = "/quotas/garden-trial/share", "/namespaces/garden-blue"
-REQUEST, GRANT = "/requests/garden-blue/gpus", "/requests/garden-blue/workshop"
-CLUSTER, LOCAL_SPONSOR = "/clusters/garden-blue/staging", "operator@garden-trial"
+MEMBER = "edit@garden-blue"
+VIEWER = "view@garden-blue"
+QUOTA = "/quotas/garden-trial/share"
+PROJECT = "/namespaces/garden-blue"
+REQUEST = "/requests/garden-blue/gpus"
+GRANT = "/requests/garden-blue/workshop"
+CLUSTER = "/clusters/garden-blue/staging"
+LOCAL_SPONSOR = "operator@garden-trial"
 UNBIND = f"{QUOTA}/unbind?project=garden-blue&kind=CrossSecretBinding&binding=trial"
 VIEWS = {
     "overview": (SPONSOR, "/"),
@@ -240,7 +244,8 @@ def test_a_member_with_a_kubeconfig_starts_in_its_namespace(site, tmp_path, caps
 
 def test_what_is_kept_for_one_person_is_not_shown_to_another(site) -> None:
     def first_update(user: str) -> bytes:
-        url, headers = f"{site.url}/namespaces/garden-red", {"Accept": "text/event-stream"}
+        url = f"{site.url}/namespaces/garden-red"
+        headers = {"Accept": "text/event-stream"}
         with fetch("GET", url, user, headers=headers, stream=True) as events:
             return bytes(next(line for line in events.iter_lines() if line.startswith(b"data:")))
 
@@ -262,7 +267,8 @@ def test_only_the_proxy_gets_in_and_only_with_a_valid_token(site) -> None:
 
 
 def test_one_person_cannot_take_all_live_updates(site) -> None:
-    greedy, headers = site.user("view@nowhere"), {"Accept": "text/event-stream"}
+    greedy = site.user("view@nowhere")
+    headers = {"Accept": "text/event-stream"}
     with ExitStack() as streams:
 
         def connect(user: str) -> int:
@@ -276,7 +282,8 @@ def test_one_person_cannot_take_all_live_updates(site) -> None:
 
 
 def test_a_form_with_too_many_fields_is_refused(site) -> None:
-    headers, form = {"Origin": site.url}, b"a&" * 20_000
+    headers = {"Origin": site.url}
+    form = b"a&" * 20_000
 
     answer = fetch(
         "POST", f"{site.url}/quotas/new-for-account", SPONSOR, data=form, headers=headers
@@ -288,7 +295,8 @@ def test_a_form_with_too_many_fields_is_refused(site) -> None:
 @pytest.mark.parametrize("charset", ["utf-8", "unknown", "unicode_escape"])
 def test_a_malformed_form_is_refused(site, charset) -> None:
     media_type = f"application/x-www-form-urlencoded; charset={charset}"
-    headers, form = {"Origin": site.url, "Content-Type": media_type}, b"metadata.name=\xff\\ud800"
+    headers = {"Origin": site.url, "Content-Type": media_type}
+    form = b"metadata.name=\xff\\ud800"
 
     answer = fetch(
         "POST", f"{site.url}/quotas/new-for-account", SPONSOR, data=form, headers=headers
@@ -329,11 +337,10 @@ def test_the_form_keeps_a_metric_that_was_granted_by_its_alias(site, pending) ->
 
 
 def test_a_request_for_budget_is_shown_and_granted_in_part(site) -> None:
-    quota, path = (
-        "namespaces/garden-trial/quotas/share",
-        "namespaces/garden-red/quotarequests/hours",
-    )
-    url, budget = f"{site.url}/requests/garden-red/hours", {"cpu": "1M", "gpu": "1M"}
+    quota = "namespaces/garden-trial/quotas/share"
+    path = "namespaces/garden-red/quotarequests/hours"
+    url = f"{site.url}/requests/garden-red/hours"
+    budget = {"cpu": "1M", "gpu": "1M"}
     with ExitStack() as undo:
         site.api("PATCH", quota, {"spec": {"budget": {"metrics": budget}}}).raise_for_status()
         undo.callback(site.api, "PATCH", quota, {"spec": {"budget": None}})

@@ -241,7 +241,8 @@ def test_a_member_finds_nothing_of_another_project(site) -> None:
 
 def test_a_member_extends_a_cluster_in_three_clicks_until_its_lifetime_ends(site, own) -> None:
     site.have(cluster("demo", own, hours=5))
-    before, page = expiration(site, own), start(site, f"edit@{own}", own)
+    before = expiration(site, own)
+    page = start(site, f"edit@{own}", own)
 
     for control in ("demo", "Extend", "Extend the cluster"):
         page.press(control)
@@ -281,7 +282,8 @@ def test_the_objects_of_another_namespace_are_refused_and_not_shown_as_empty(sit
 
 
 def test_a_pasted_deployment_is_sent_to_the_check_of_amounts(site, own) -> None:
-    form, origin = {"manifest": "kind: Deployment"}, {"Origin": site.url}
+    form = {"manifest": "kind: Deployment"}
+    origin = {"Origin": site.url}
 
     answer = fetch("POST", f"{site.url}/namespaces/{own}/fit", SPONSOR, data=form, headers=origin)
 
@@ -318,7 +320,8 @@ def test_a_spent_budget_stops_a_member_but_not_the_sponsor(site, own) -> None:
     regular = expiration(site, own)
     site.api("PATCH", f"namespaces/{own}/quotas/share", {"spec": {"budget": budget}})
     asyncio.run(until(lambda: expiration(site, own) < regular, in_thread=True))
-    deadline, path = expiration(site, own), f"/clusters/{own}/demo/extend"
+    deadline = expiration(site, own)
+    path = f"/clusters/{own}/demo/extend"
 
     assert "Budget spent" in start(site, f"edit@{own}", own).text("attention")
     assert f"The budget of {own}/share is spent" in Reader(site.url, f"edit@{own}", path).text()

@@ -124,7 +124,9 @@ class AdmissionExchange:
         *parts: ScriptedWebhook | PolicyWithBindings,
         unchecked: bool = False,
     ) -> None:
-        self.name, self.write, self.unchecked = name, write, unchecked
+        self.name = name
+        self.write = write
+        self.unchecked = unchecked
         self.webhooks = {
             f"{part.phase.lower()}-{i}.example.com": part
             for i, part in enumerate(parts)

@@ -60,7 +60,8 @@ def _masked(key: str, value: Any, namespace: str) -> Any:
 def differing(theirs: Any, ours: Any, path: str = "") -> Iterator[tuple[str, Any, Any]]:
     """Each path at which two values differ, with both values."""
     if isinstance(theirs, list) and isinstance(ours, list):
-        theirs, ours = dict(enumerate(theirs)), dict(enumerate(ours))
+        theirs = dict(enumerate(theirs))
+        ours = dict(enumerate(ours))
     if isinstance(theirs, dict) and isinstance(ours, dict):
         for key in theirs | ours:
             yield from differing(theirs.get(key, _ABSENT), ours.get(key, _ABSENT), f"{path}/{key}")

@@ -84,7 +84,8 @@ class Playback(requests.Session):
         super().__init__()
         self.trust_env, self.verify = False, str(authority)
         self.headers.update({"Authorization": f"Bearer {_TOKEN}", "User-Agent": "tester"})
-        self._url, self._webhooks = url, webhooks
+        self._url = url
+        self._webhooks = webhooks
         self._versions: dict[str, str] = {}
         self._conflicts_due = {each.name for each in EXCHANGES if each.write.conflicts}
 

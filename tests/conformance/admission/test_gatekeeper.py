@@ -112,7 +112,8 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
 
 
 def create_shoot(server: ServerProcess, namespace: str, **metadata: Object) -> requests.Response:
-    binding, shoot = a_binding(namespace=namespace, quotas=["quota"]), a_shoot(namespace=namespace)
+    binding = a_binding(namespace=namespace, quotas=["quota"])
+    shoot = a_shoot(namespace=namespace)
     shoot["metadata"] |= metadata
     server.request("POST", path_of(binding), binding).raise_for_status()
     return server.request("POST", path_of(shoot), shoot)

@@ -38,7 +38,9 @@ def test_a_server_follows_the_folder(tmp_path) -> None:
 
 
 def test_stored_objects_are_params(tmp_path) -> None:
-    folder, profile, quota = AdmissionFolder(tmp_path / "admission"), a_profile(), a_quota()
+    folder = AdmissionFolder(tmp_path / "admission")
+    profile = a_profile()
+    quota = a_quota()
     folder.write(
         a_policy(
             paramKind={"apiVersion": profile["apiVersion"], "kind": "CloudProfile"},

@@ -76,7 +76,8 @@ def test_a_deleted_param_holds_a_finalizer_until_the_binding_allows_that(
         a_policy_binding(paramRef={"name": "deleted", "parameterNotFoundAction": action})
         for action in ("Deny", "Allow")
     )
-    quota, path = a_quota(name="held"), "namespaces/garden-trial/quotas/held"
+    quota = a_quota(name="held")
+    path = "namespaces/garden-trial/quotas/held"
     quota["metadata"]["finalizers"] = ["example.com/hold"]
     folder.load(server, policy, denying)
     assert create(server, quota).status_code == 201

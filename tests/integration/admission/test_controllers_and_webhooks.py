@@ -22,7 +22,8 @@ GARBAGE = f"{QUOTAS}/quota"
 
 @contextmanager
 def a_server(directory: Path, on_delete: Script) -> Iterator[tuple[ServerProcess, WebhookServer]]:
-    folder, rules = AdmissionFolder(directory / "admission"), [rule("*", operations=("DELETE",))]
+    folder = AdmissionFolder(directory / "admission")
+    rules = [rule("*", operations=("DELETE",))]
     with WebhookServer(directory) as hooks:
         webhook = hooks.webhook("a.example.com", on_delete, rules=rules, timeoutSeconds=30)
         folder.write(configuration("Validating", "test", webhook))

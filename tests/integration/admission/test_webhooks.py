@@ -222,7 +222,8 @@ async def test_only_its_own_requests_wait_for_a_silent_webhook(
     member, server, etcd_url, hooks, configure
 ) -> None:
     """They are twice the in-flight limit, and write the very quota and binding that the others need."""
-    released, held = threading.Event(), {"labels": {"held": "yes"}}
+    released = threading.Event()
+    held = {"labels": {"held": "yes"}}
 
     def hold(request: Object) -> Object:
         return {"allowed": released.wait(WAIT_SECONDS) and not request["name"].endswith("0")}

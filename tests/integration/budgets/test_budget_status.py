@@ -18,7 +18,8 @@ from tests.integration.conftest import empty
 from tests.waiting import until
 
 HOUR = timedelta(hours=1)
-NAMESPACE, USAGE = "garden-dev", "garden-trial.quota"
+NAMESPACE = "garden-dev"
+USAGE = "garden-trial.quota"
 TABLE = {"Accept": "application/json;as=Table;g=meta.k8s.io;v=v1"}
 
 
@@ -92,7 +93,8 @@ async def test_computed_kinds_tables_and_metrics_are_as_of_now_without_a_write(
 
     clock.set(start + 10 * HOUR)
 
-    runs_out, status = format_rfc3339(start + 100 * HOUR), await applied(api)
+    runs_out = format_rfc3339(start + 100 * HOUR)
+    status = await applied(api)
     cost = {"state": "BelowThreshold", "hard": "25.00", "spent": "2.50", "rate": "0.25"}
     memory = {"state": "BelowThreshold", "hard": "102400Gi", "spent": "80Gi", "rate": "8Gi"}
     assert status["percent"] == 10

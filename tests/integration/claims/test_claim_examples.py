@@ -14,7 +14,8 @@ from tests.documented import example
 from tests.harness.api import have
 from tests.harness.server import ServerProcess
 
-PAGE, LICENSES = "docs/claims.md", "example.com/licenses"
+PAGE = "docs/claims.md"
+LICENSES = "example.com/licenses"
 QUOTA = "namespaces/platform/quotas/licenses"
 JOBS = {"curl": "sh", "python": sys.executable}
 BUILD = f"""#!/bin/sh

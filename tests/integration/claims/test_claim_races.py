@@ -12,7 +12,10 @@ from tests.harness.server import ServerProcess
 
 pytestmark = pytest.mark.usefixtures("verified")
 
-LICENSES, ROOM, CLIENTS, ROUNDS = "example.com/licenses", 5, 100, 6
+LICENSES = "example.com/licenses"
+ROOM = 5
+CLIENTS = 100
+ROUNDS = 6
 NAMESPACES = [f"team-{number}" for number in range(10)]
 
 

@@ -35,7 +35,8 @@ def a_damaged_copy(backup: Path) -> str:
 
 @pytest.mark.slow
 async def test_a_backup_under_load_is_exact_when_it_is_restored(tmp_path: Path) -> None:
-    backup, restored = str(tmp_path / "backup.db"), tmp_path / "restored"
+    backup = str(tmp_path / "backup.db")
+    restored = tmp_path / "restored"
     with ServerProcess(tmp_path / "data") as server:
         async with server.client() as session:
             api = Api(session)

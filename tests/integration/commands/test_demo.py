@@ -26,7 +26,8 @@ BUILDS = "namespaces/shop-ci/bills"
 
 async def read_demo(directory: Path, now: datetime) -> dict[str, Object]:
     """Returns the responses of a demo that starts at `now`, by path."""
-    stop, found = asyncio.Event(), {}
+    stop = asyncio.Event()
+    found = {}
 
     async def read(admin: AdminAccess) -> None:
         client = await KubeClient.connect(admin.kubeconfig, time.monotonic)

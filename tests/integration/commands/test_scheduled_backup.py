@@ -77,7 +77,8 @@ def test_the_job_saves_an_etcd_and_the_guide_restores_it(release, tmp_path) -> N
 
 
 def test_the_job_saves_an_external_etcd_and_only_then_deletes_old_backups(tmp_path) -> None:
-    backups, secret = tmp_path / "backups", tmp_path / "secret"
+    backups = tmp_path / "backups"
+    secret = tmp_path / "secret"
     backups.mkdir()
     names = ["notes.txt", "quotaapi-20000101T000000Z.db", "quotaapi-20000102T000000Z.db.1.partial"]
     names += ["quotaapi-20000103T000000Z.db"]

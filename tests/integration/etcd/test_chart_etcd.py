@@ -150,7 +150,8 @@ async def test_a_member_without_its_volume_rejoins_also_after_a_renewal(members:
 
 
 async def test_two_lost_volumes_make_no_empty_cluster_and_a_snapshot_restores_all(members) -> None:
-    env, snapshot = members.environment(NAMES[0]), members.directory / "snapshot.db"
+    env = members.environment(NAMES[0])
+    snapshot = members.directory / "snapshot.db"
     options = {"servers": "ENDPOINTS", "cafile": "CACERT", "certfile": "CERT", "keyfile": "KEY"}
     flags = [f"--etcd-{flag}={env[f'ETCDCTL_{name}']}" for flag, name in options.items()]
     assert await asyncio.to_thread(backup.run, "backup", [str(snapshot), *flags]) == 0
@@ -162,7 +163,8 @@ async def test_two_lost_volumes_make_no_empty_cluster_and_a_snapshot_restores_al
     assert [members.exit_code(name) for name in NAMES[1:]] == [1, 1]
 
     members.stop(NAMES[0])
-    restore, content = ("sh", str(CHART / "etcd/restore")), snapshot.read_bytes()
+    restore = ("sh", str(CHART / "etcd/restore"))
+    content = snapshot.read_bytes()
     assert members.run(*restore, stdin=content).returncode != 0
     assert members.run(*restore, stdin=content[:-5000], PAUSED="true").returncode != 0
     assert (members.directory / NAMES[0] / "data/member/wal").exists()

@@ -188,7 +188,8 @@ async def test_an_orphaned_etcd_on_the_same_data_is_ended(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     # A wrapper that forks frees etcd from its parent, as on systems other than Linux.
-    wrapper, data = tmp_path / "wrapper", tmp_path / "data"
+    wrapper = tmp_path / "wrapper"
+    data = tmp_path / "data"
     wrapper.write_text(f'#!/bin/sh\n"{ENVIRONMENT["QUOTAAPI_ETCD"]}" "$@"\nexit\n')
     wrapper.chmod(0o755)
     server, _ = a_server(data, environment=ENVIRONMENT | {"QUOTAAPI_ETCD": str(wrapper)})

@@ -37,7 +37,8 @@ async def etcd(etcd_process: EtcdProcess, prefix: str) -> AsyncIterator[Etcd]:
 
 async def test_the_first_replica_has_the_key_until_its_lease_is_revoked(etcd: Etcd) -> None:
     leases = etcd.leases
-    first, second = await leases.grant(60), await leases.grant(60)
+    first = await leases.grant(60)
+    second = await leases.grant(60)
 
     taken = await leases.take(KEY, first, b'{"holder":"first"}')
 

@@ -196,7 +196,8 @@ async def test_many_revisions_in_one_message_are_delivered_one_by_one(
 ) -> None:
     async with etcd_stack(etcd_process.endpoint, prefix=prefix) as stack:
         start = await stack.store.current_revision()
-        revision, expected = 0, []
+        revision = 0
+        expected = []
         for number in range(50):
             committed = await stack.commits.commit(update("a", revision, str(number)))
             revision = committed.revision

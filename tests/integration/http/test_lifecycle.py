@@ -85,7 +85,8 @@ def test_the_printed_lines_can_be_pasted_whatever_the_directory_is_called(tmp_pa
     "names", ["IP:127.0.0.1", "DNS:*.example.org,DNS:example.org,DNS:localhost"]
 )
 def test_the_printed_commands_fit_the_configured_certificate(tmp_path, names) -> None:
-    cert, key = str(tmp_path / "tls.crt"), str(tmp_path / "tls.key")
+    cert = str(tmp_path / "tls.crt")
+    key = str(tmp_path / "tls.key")
     subprocess.run(
         ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
          "-keyout", key, "-out", cert, "-subj", "/CN=own", "-addext", f"subjectAltName={names}"],

@@ -583,7 +583,8 @@ async def test_a_client_may_ask_for_less_time(server, wanted, status) -> None:
 
 
 async def test_a_write_whose_client_left_is_carried_out(server) -> None:
-    begun, go = asyncio.Event(), asyncio.get_running_loop().create_future()
+    begun = asyncio.Event()
+    go = asyncio.get_running_loop().create_future()
 
     def wait() -> asyncio.Future[None]:
         begun.set()

@@ -75,7 +75,8 @@ async def test_a_watch_can_ask_for_changes_of_the_spec_only(server, is_live) -> 
 
 
 async def test_a_watch_does_not_keep_its_initial_state(server, monkeypatch) -> None:
-    pages, read = [], server.quotas.store.list
+    pages = []
+    read = server.quotas.store.list
 
     async def remembering(*arguments) -> object:
         page = await read(*arguments)

@@ -29,7 +29,8 @@ async def test_groups_follow_owners_and_labels_whatever_tenants_write(
         assert answer.status == 201, answer
 
     async def counts(by: str) -> dict[str, int]:
-        path, asked = f"namespaces/{team}/quotas/quota/usage", {"groupBy": by}
+        path = f"namespaces/{team}/quotas/quota/usage"
+        asked = {"groupBy": by}
         report = (await metered.api.request("GET", path, params=asked)).body
         return {each["name"]: each["count"] for each in report["groups"]}
 

@@ -119,7 +119,8 @@ class TestBilling:
     async def test_removing_the_last_gate_is_the_charged_write(
         self, metered: MeteredCluster
     ) -> None:
-        team, names = await metered.namespace({"requests.cpu": "2"}), [f"p{n}" for n in range(12)]
+        team = await metered.namespace({"requests.cpu": "2"})
+        names = [f"p{n}" for n in range(12)]
         await metered.start_meter()
         await metered.enforce()
         for name in names:

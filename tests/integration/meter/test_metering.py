@@ -133,7 +133,8 @@ class TestMetering:
     async def test_the_webhook_is_repaired_and_goes_with_the_last_meter(
         self, metered: MeteredCluster
     ) -> None:
-        team, path = await metered.namespace({"pods": "0"}), f"{CONFIGURATIONS}/{NAME}"
+        team = await metered.namespace({"pods": "0"})
+        path = f"{CONFIGURATIONS}/{NAME}"
         await metered.start_meter()
         await metered.enforce(action="Warn")
 

@@ -201,7 +201,8 @@ async def test_doubtful_prices_get_a_warning(api: Api, prices, warning: str) -> 
     ],
 )
 async def test_requests_that_count_twice_get_a_warning(api: Api, spec: Object, warns: bool) -> None:
-    pods, jobs = a_meter(action="Warn"), a_meter("rayjobs.ray.io", action="Warn", **spec)
+    pods = a_meter(action="Warn")
+    jobs = a_meter("rayjobs.ray.io", action="Warn", **spec)
 
     for first, second in ((pods, jobs), (jobs, pods)):
         assert (await api.create(first)).warnings == ()

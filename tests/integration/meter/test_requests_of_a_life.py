@@ -41,7 +41,8 @@ async def requests(server: ServerProcess, fake: CountingCluster) -> Counter[str]
     for family in text_string_to_metric_families(response.text):
         for name, labels, value, *_ in family.samples:
             if name == "apiserver_request_total" and labels["subresource"] in ("", "status"):
-                verb, resource = labels["verb"], labels["resource"]
+                verb = labels["verb"]
+                resource = labels["resource"]
                 if resource == ("meters" if verb == "LIST" else "quotaclaims"):
                     counts[f"{verb} {resource}/{labels['subresource']}".rstrip("/")] += int(value)
     return counts

@@ -160,7 +160,8 @@ async def test_large_referenced_objects_set_prices_but_take_no_memory(
         references=[{"name": "plan", "resources": secrets, "objectName": "object.metadata.name"}],
         charges=[{"metrics": "{'example.com/size': references.plan.size}"}],
     )
-    path, before = f"/api/v1/namespaces/{team}/secrets", meter.resident_bytes
+    path = f"/api/v1/namespaces/{team}/secrets"
+    before = meter.resident_bytes
     for number in range(20):  # Each takes 18 MB when it is decoded.
         plan = a_core("Secret", f"web-{number}", team) | {"size": 3, "padding": [{}] * 250_000}
         assert (await metered.kube.request("POST", path, plan)).status == 201

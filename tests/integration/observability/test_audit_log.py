@@ -89,7 +89,8 @@ async def test_who_raised_a_limit_when_and_what_it_admitted(tmp_path) -> None:
 
     if shutil.which("jq") is None:
         pytest.skip("jq is not installed")
-    changes, charges = example(GUIDE, "changed-limits"), example(GUIDE, "charges-since")
+    changes = example(GUIDE, "changed-limits")
+    charges = example(GUIDE, "charges-since")
     assert jq(tmp_path, changes) == [
         ["admin", "garden-trial", "share", "cpu=none->2"],
         ["admin", "garden-trial", "total", "cpu=none->2"],
@@ -104,7 +105,8 @@ async def test_who_raised_a_limit_when_and_what_it_admitted(tmp_path) -> None:
 
 
 async def test_the_writes_of_a_claim_name_its_quotas_and_its_charge(tmp_path) -> None:
-    seats, claim = "example.com/seats", ("QuotaClaim", "garden-dev")
+    seats = "example.com/seats"
+    claim = ("QuotaClaim", "garden-dev")
     team = a_quota(name="team", scope="shared", metrics={seats: "3"}, selects={})
     with audited(tmp_path) as server:
         async with server.client() as session:

@@ -116,7 +116,8 @@ async def write(api: Api, shoot: Object, *, dry_run: bool) -> Answer:
 
 
 def with_machines(shoot: Object, group: int, machines: int) -> Object:
-    spec, cloud = shoot["spec"], shoot["spec"]["cloud"]
+    spec = shoot["spec"]
+    cloud = shoot["spec"]["cloud"]
     workers = [dict(worker) for worker in cloud["aws"]["workers"]]
     workers[group]["autoScalerMax"] = machines
     aws = {**cloud["aws"], "workers": workers}

@@ -3,7 +3,8 @@
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api
 
-ONE, TWO = "garden-one", "garden-two"
+ONE = "garden-one"
+TWO = "garden-two"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 
 

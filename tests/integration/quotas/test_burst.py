@@ -23,7 +23,8 @@ async def test_a_burst_is_admitted_exactly_in_few_transactions_and_no_compare_fa
         a_quota(name="burst", metrics={"shoots": str(ROOM), "cpu": "10k"}),
         a_binding(name="burst", quotas=["burst"]),
     )
-    before, failed = counters(etcd_url), failed_compares(server)
+    before = counters(etcd_url)
+    failed = failed_compares(server)
 
     answers = await burst(
         [api], (a_shoot(name=f"burst-{n}", binding="burst") for n in range(CREATES)), CLIENTS

@@ -66,7 +66,8 @@ class Department:
     async def claim_and_release(self) -> None:
         choice = self.random.choice
         while True:
-            api, claim = choice(self.apis), self._claim(f"c-{choice(range(6))}", choice(NAMESPACES))
+            api = choice(self.apis)
+            claim = self._claim(f"c-{choice(range(6))}", choice(NAMESPACES))
             with suppress(*Api.CLIENT_ERRORS):
                 write = api.create if self.random.random() < 0.6 else api.delete_object
                 self.statuses[(await write(claim)).status] += 1

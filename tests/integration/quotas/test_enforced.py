@@ -43,7 +43,8 @@ def clock(tmp_path_factory: pytest.TempPathFactory) -> SetClock:
 def server(
     clock: SetClock, module_etcd_url: str, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[ServerProcess]:
-    folder, namespaces = tmp_path_factory.mktemp("manifests"), []
+    folder = tmp_path_factory.mktemp("manifests")
+    namespaces = []
     for name, labels in NAMESPACES.items():
         namespaces.append(a_core("Namespace", name))
         namespaces[-1]["metadata"]["labels"] = labels
@@ -211,7 +212,8 @@ async def test_the_command_in_the_message_takes_out_kube_system_and_nothing_else
 async def test_a_child_is_told_no_namespace_outside_its_parent(api: Api, clock: SetClock) -> None:
     await api.have(a_meter(namespaceSelector=METERED))
     await report(api, clock, "True")
-    child, path = for_pods({}, namespace="head"), "namespaces/head/quotas/quota"
+    child = for_pods({}, namespace="head")
+    path = "namespaces/head/quotas/quota"
     child["spec"]["parentRef"] = {"namespace": "garden-trial", "name": "quota"}
 
     orphan = await api.create(child, dry_run=True)

@@ -53,7 +53,8 @@ async def walk(sessions: list[aiohttp.ClientSession], namespace: str, chance: ra
         if status == 200:
             own = [text for text in warnings if "/share:" in text]
             assert own == expected_warnings(before, machines * 2)
-            before, checked = machines * 2, checked + 1
+            before = machines * 2
+            checked = checked + 1
         elif status == 403:
             assert machines * 2 > LIMIT
             assert warnings == []

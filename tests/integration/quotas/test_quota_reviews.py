@@ -59,7 +59,8 @@ def assert_varied(outcomes: Counter[str]) -> None:
 
 @pytest.mark.slow
 async def test_review_dry_run_and_write_agree(world: Api, etcd_url: str) -> None:
-    cases, outcomes = Cases(Random(1), NAMES), Counter[str]()
+    cases = Cases(Random(1), NAMES)
+    outcomes = Counter[str]()
 
     for _ in range(EVERYDAY_CASES):
         await cases.disturb(world)
@@ -93,7 +94,8 @@ async def test_they_agree_at_every_revision_under_concurrent_writers(
 ) -> None:
     """Reviews run while others write. Before a comparison the writers pause. A review that is older than their last
     write is repeated."""
-    cases, outcomes = Cases(Random(2), NAMES), Counter[str]()
+    cases = Cases(Random(2), NAMES)
+    outcomes = Counter[str]()
 
     async with writing(world) as pauses:
         for _ in range(number):

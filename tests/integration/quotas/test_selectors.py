@@ -107,7 +107,8 @@ class Chaos:
     """Clients that create and delete Shoots, while labels and selectors change."""
 
     def __init__(self, folder: AdmissionFolder, apis: list[Api]) -> None:
-        self.folder, self.apis = folder, apis
+        self.folder = folder
+        self.apis = apis
         self.random = random.Random(26)
         self.statuses: Counter[int] = Counter()
         self.teams: dict[str, str] = {}
@@ -118,7 +119,8 @@ class Chaos:
 
     async def write_shoots(self) -> None:
         while True:
-            api, namespace = self.random.choice(self.apis), self.random.choice(NAMESPACES)
+            api = self.random.choice(self.apis)
+            namespace = self.random.choice(NAMESPACES)
             shoot = a_shoot(f"shoot-{self.random.randrange(3)}", namespace=namespace)
             with suppress(*Api.CLIENT_ERRORS):
                 write = api.create if self.random.random() < 0.6 else api.delete_object

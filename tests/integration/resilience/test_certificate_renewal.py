@@ -34,7 +34,8 @@ ROTATIONS = 14
 def identity(kubeconfig: Path, copy: Path) -> tuple[ssl.SSLContext, bytes]:
     """What a kubeconfig says: how to connect, and the CA."""
     config: Any = yaml.safe_load(kubeconfig.read_bytes())
-    user, cluster = config["users"][0]["user"], config["clusters"][0]["cluster"]
+    user = config["users"][0]["user"]
+    cluster = config["clusters"][0]["cluster"]
     authority = b64decode(cluster["certificate-authority-data"])
     copy.write_bytes(
         b64decode(user["client-certificate-data"]) + b64decode(user["client-key-data"])

@@ -82,12 +82,14 @@ class Informer:
                 self._take(codec.decode_json(line).value)
 
     def _take(self, event: Object) -> None:
-        kind, obj = event["type"], event["object"]
+        kind = event["type"]
+        obj = event["object"]
         if kind == "ERROR":
             self.faults.append(f"{obj.get('code')} {obj.get('message')} at {self.version}")
             self.version = 0
             raise TimeoutError
-        version, name = int(obj["metadata"]["resourceVersion"]), obj["metadata"].get("name", "")
+        version = int(obj["metadata"]["resourceVersion"])
+        name = obj["metadata"].get("name", "")
         if version < self.version or (kind != "BOOKMARK" and version == self.version):
             self.faults.append(f"{kind} of {version} after {self.version}")
         self.version = version

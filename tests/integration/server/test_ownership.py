@@ -55,7 +55,8 @@ async def test_an_apply_to_a_status_cannot_touch_the_account(charged: ServerProc
 async def test_an_apply_that_changes_nothing_keeps_the_version_beside_charges(
     charged: ServerProcess, api: Api
 ) -> None:
-    path, headers = f"{QUOTA}?fieldManager=me", {"Content-Type": "application/apply-patch+yaml"}
+    path = f"{QUOTA}?fieldManager=me"
+    headers = {"Content-Type": "application/apply-patch+yaml"}
     config = a_quota(metrics={"shoots": "5"})
     first = charged.request("PATCH", path, config, headers=headers).json()
     await api.have(a_shoot(name="second"))

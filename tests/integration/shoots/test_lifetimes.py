@@ -58,7 +58,8 @@ async def test_expired_shoots_are_deleted_by_whoever_leads_next_and_their_charge
     tmp_path: Path, own_etcd_url: str
 ) -> None:
     """A new leader deletes at once what has expired before its term. A shoot with a finalizer stays, and stays charged."""
-    folder, deletes = AdmissionFolder(tmp_path / "admission"), [a_rule(operations=["DELETE"])]
+    folder = AdmissionFolder(tmp_path / "admission")
+    deletes = [a_rule(operations=["DELETE"])]
     keeps = a_policy(expression="false", matchConstraints={"resourceRules": deletes})
     folder.write(keeps, a_policy_binding())  # for the first leader only
     with (
@@ -119,7 +120,8 @@ async def test_a_shorter_lifetime_reaches_every_cluster_although_the_leader_dies
     tmp_path: Path, own_etcd_url: str
 ) -> None:
     """A third of the clusters are so old that they get the grace period instead."""
-    grace, folder = ("--lifetime-grace", "48h"), AdmissionFolder(tmp_path / "admission")
+    grace = ("--lifetime-grace", "48h")
+    folder = AdmissionFolder(tmp_path / "admission")
     # However fast the first leader is, its policy keeps it from finishing.
     updates = {"resourceRules": [a_rule(operations=["UPDATE"])]}
     policy = a_policy(expression="request.name != 'shoot-1'", matchConstraints=updates)
@@ -227,7 +229,8 @@ async def expirations(api: Api) -> dict[int, datetime]:
 async def test_a_shoot_stays_writable_when_its_expiration_takes_its_annotations_over_the_limit(
     api: Api,
 ) -> None:
-    shoot, where = a_shoot(name="full"), ("Shoot", "garden-dev", "full")
+    shoot = a_shoot(name="full")
+    where = ("Shoot", "garden-dev", "full")
     await api.have(a_profile(), a_quota(), a_binding(quotas=["quota"]), shoot)
 
     async def annotations() -> Object:

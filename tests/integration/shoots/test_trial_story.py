@@ -10,7 +10,8 @@ from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
 from tests.harness.api import Api, Object
 
 TRIAL = "garden-trial"
-ONE, TWO = "garden-one", "garden-two"
+ONE = "garden-one"
+TWO = "garden-two"
 
 
 def shoot(name: str, namespace: str, machines: int = 1) -> Object:
@@ -167,10 +168,8 @@ async def test_the_shortest_lifetime_of_the_quotas_ends_a_shoot(trial: Api) -> N
 
     metadata = (await trial.get("Shoot", ONE, "1-0")).body["metadata"]
 
-    created, expires = (
-        metadata["creationTimestamp"],
-        metadata["annotations"]["shoot.garden.sapcloud.io/expirationTimestamp"],
-    )
+    created = metadata["creationTimestamp"]
+    expires = metadata["annotations"]["shoot.garden.sapcloud.io/expirationTimestamp"]
     assert days_between(created, expires) == 7
 
 

@@ -23,7 +23,8 @@ def named_after(command: str, marker: str) -> list[str]:
 
 def test_the_examples_are_made_and_deleted_by_the_printed_lines(tmp_path) -> None:
     def path(obj) -> str:
-        resource, metadata = KINDS[obj["kind"]], obj["metadata"]
+        resource = KINDS[obj["kind"]]
+        metadata = obj["metadata"]
         scope = f"namespaces/{metadata['namespace']}/" if resource.namespaced else ""
         return f"{scope}{resource.plural}"
 

@@ -77,7 +77,8 @@ def histories(draw: st.DrawFn) -> Object:
     """An object after some applies and updates of several managers."""
     live = apply(None, draw(shoots()), draw(MANAGERS))
     for _ in range(draw(st.integers(0, 3))):
-        manager, other = draw(MANAGERS), draw(shoots())
+        manager = draw(MANAGERS)
+        other = draw(shoots())
         if draw(st.booleans()):
             live = apply(live, other, manager)
         else:

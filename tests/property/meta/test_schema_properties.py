@@ -104,7 +104,8 @@ def test_defaults_add_nothing_unknown(resource: Resource, data: st.DataObject) -
 def test_validation_never_raises_and_changes_nothing(
     resource: Resource, data: st.DataObject
 ) -> None:
-    new, old = some(data, resource), settled(resource, some(data, resource))
+    new = some(data, resource)
+    old = settled(resource, some(data, resource))
     before = repr(new), repr(old)
 
     resource.schema.validate(new)

@@ -72,7 +72,8 @@ def test_a_full_order_is_the_order(old: list[Any], order: list[str]) -> None:
 
 @given(worker_lists, worker_lists)
 def test_neither_argument_is_changed_nor_shared(old: list[Any], patch: list[Any]) -> None:
-    obj, change = shoot(old), shoot(patch)
+    obj = shoot(old)
+    change = shoot(patch)
     before = codec.encode([obj, change])
     new = apply_strategic(obj, change, SCHEMA)
     new["spec"]["cloud"]["aws"]["workers"].append("changed")

@@ -217,7 +217,8 @@ class BalancesMachine(RuleBasedStateMachine):
         """Returns what a Shoot or a pod's claim adds to a ledger, with the adjustments of spending."""
         if obj["kind"] == "Shoot":
             return decode(charge_by(obj, self.profile).charge)
-        asked, runs = int(obj["spec"]["metrics"]["pods"]), int(obj["status"]["running"]["pods"])
+        asked = int(obj["spec"]["metrics"]["pods"])
+        runs = int(obj["status"]["running"]["pods"])
         entries = {"pods": asked, "-pods": asked - runs, "+pods": runs - asked}
         entries |= {CLAIM_COUNT: 1, f"-{CLAIM_COUNT}": int(not runs)}
         return decode({name: str(count) for name, count in entries.items() if count > 0})
@@ -229,7 +230,8 @@ class BalancesMachine(RuleBasedStateMachine):
         parts: dict[tuple[str, str], Usage] = defaultdict(dict)
         ledgers: dict[str, Usage] = defaultdict(dict)
         for shoot in self.charged().values():
-            binding, cost = self.binding_of(shoot), self.cost(shoot)
+            binding = self.binding_of(shoot)
+            cost = self.cost(shoot)
             add(ledgers[binding], cost)
             selected = self.selected_quotas(shoot["metadata"]["namespace"])
             for quota in (*self.quotas_of(bindings[binding]), *selected):
@@ -253,7 +255,8 @@ class BalancesMachine(RuleBasedStateMachine):
         if binding is None:
             return False
         whole, parts, _ = self.sums()
-        new, before = self.cost(shoot), self.cost(old) if old is not None else {}
+        new = self.cost(shoot)
+        before = self.cost(old) if old is not None else {}
         if all(new.get(m, 0) <= before.get(m, 0) for m in {*new, *before}):
             return old is not None or not new
         namespace = shoot["metadata"]["namespace"]

@@ -70,7 +70,8 @@ def groups(simulator: QuotaSimulator, shoot: Object) -> Iterator[WorkerGroup]:
         simulator.dependencies,
     )
     judgement = change.judge(balances)
-    allowed, old = judgement.refusal is None, write.attributes.old
+    allowed = judgement.refusal is None
+    old = write.attributes.old
     reviewed = ReviewedShoot(shoot, old, allowed, change, balances, judgement, None, ())
     for index in range(len(shoot["spec"]["cloud"]["aws"]["workers"])):
         yield WorkerGroup(reviewed, index)

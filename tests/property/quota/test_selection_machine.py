@@ -68,7 +68,8 @@ class SelectionMachine(BalancesMachine):
     ) -> None:
         old = self.objects("quotas").get(object_key("quotas", "garden-trial", name))
         if old is not None:
-            scope, parent = old["spec"]["scope"], old["spec"].get("parentRef", {}).get("name")
+            scope = old["spec"]["scope"]
+            parent = old["spec"].get("parentRef", {}).get("name")
         quota = builders.a_quota(
             name=name, scope=scope, selects=labels, parent=parent and f"garden-trial/{parent}"
         )
@@ -118,7 +119,8 @@ class SelectionMachine(BalancesMachine):
         pools: list[tuple[str, int, int]],
         nginx: bool,
     ) -> None:
-        before, revision = dict(self.resolved), self.pure.revision
+        before = dict(self.resolved)
+        revision = self.pure.revision
         is_new = object_key("shoots", namespace, name) not in self.pure.records
         if is_new and self.resolved.get(namespace, ("",))[0] != self.uid(namespace):
             self.resolved[namespace] = self.uid(namespace), self.selecting(namespace)

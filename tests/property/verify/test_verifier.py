@@ -187,7 +187,8 @@ def test_exact_ledgers_cause_no_violations(history: list[Objects]) -> None:
 def test_a_ledger_that_was_not_updated_is_found(
     before: Objects, after: Objects, data: st.DataObject
 ) -> None:
-    old, new = render(before), render(after)
+    old = render(before)
+    new = render(after)
     ledgers = [
         key for key in accounts(old) | accounts(new) if charged(old, key) != charged(new, key)
     ]
@@ -205,7 +206,8 @@ def test_a_ledger_that_was_not_updated_is_found(
 def test_a_ledger_with_a_wrong_value_is_found(
     before: Objects, after: Objects, how: str, data: st.DataObject
 ) -> None:
-    old, new = render(before), render(after)
+    old = render(before)
+    new = render(after)
     corrupted = {key: value for key in new if (value := corrupt(new[key], how)) is not None}
     # A shoot's own charge is not checked. Only the sums of charges can be wrong.
     candidates = sorted(corrupted.keys() & accounts(new))
@@ -220,7 +222,8 @@ def test_a_ledger_with_a_wrong_value_is_found(
 def test_a_dangling_reference_is_found(
     before: Objects, after: Objects, data: st.DataObject
 ) -> None:
-    old, new = render(before), render(after)
+    old = render(before)
+    new = render(after)
     named = {key for key in new if "/quotas/" in key or "bindings/" in key}
     in_use = sorted(key for key in named - accounts_only(new) if is_in_use(after, key))
     assume(in_use)
@@ -233,7 +236,8 @@ def test_a_dangling_reference_is_found(
 def test_the_result_does_not_depend_on_the_order_of_changes_in_a_revision(
     before: Objects, after: Objects
 ) -> None:
-    old, new = render(before), render(after)
+    old = render(before)
+    new = render(after)
     verifier = Verifier()
     verifier.load(1, records(old, 1))
 

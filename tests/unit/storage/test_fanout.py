@@ -104,10 +104,8 @@ async def test_a_full_queue_returns_what_it_has_and_then_fails() -> None:
 
 async def test_a_queue_keeps_no_event_that_the_window_has_dropped() -> None:
     fed = Fed(window=2)
-    watcher, idle = (
-        fed.fanout.join(SHOOTS, 1999, event_filter(_red)),
-        fed.fanout.join(QUOTAS, 1999, None),
-    )
+    watcher = fed.fanout.join(SHOOTS, 1999, event_filter(_red))
+    idle = fed.fanout.join(QUOTAS, 1999, None)
     for revision in range(2, 40):
         key, team = (A, "red") if revision == 7 else (B, "blue")
         fed.revision(revision, [put_event(key, revision, labels={"team": team})])

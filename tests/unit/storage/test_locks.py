@@ -21,7 +21,8 @@ async def test_exclusive_lock_refuses_every_other_lock_of_the_key() -> None:
 
 async def test_shared_locks_exclude_exclusive_ones_only() -> None:
     locks = Locks()
-    first, second = locks.try_lock([], ["a"]), locks.try_lock([], ["a"])
+    first = locks.try_lock([], ["a"])
+    second = locks.try_lock([], ["a"])
     assert first is not None
     assert second is not None
     assert locks.try_lock(["a"], []) is None

@@ -315,7 +315,8 @@ async def test_a_long_list_at_a_past_version_reads_few_bytes_at_a_time(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Whatever the size of the objects: each answer of etcd is decoded as a whole."""
-    backend, asked = await _filled(), list[int]()
+    backend = await _filled()
+    asked = list[int]()
     of_backend = backend.range
 
     async def noted(prefix: str, *, limit: int = 0, **more: Any) -> RawPage:

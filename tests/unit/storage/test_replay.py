@@ -49,8 +49,10 @@ async def _all(stack: Stack, since: int, count: int) -> list[int]:
 
 async def test_past_events_have_the_values_before_them() -> None:
     backend = MemoryBackend()
-    x, y = shoot_key("x"), shoot_key("y")
-    red, blue = {"team": "red"}, {"team": "blue"}
+    x = shoot_key("x")
+    y = shoot_key("y")
+    red = {"team": "red"}
+    blue = {"team": "blue"}
     await backend.commit(Transaction({}, [a_put(x, labels=red), a_put(y, labels=blue)]))
     await backend.commit(Transaction({}, [a_put(x, labels=blue), a_put(y, labels=red)]))
     await backend.commit(Transaction({}, [Put(LEDGER, a_body(LEDGER)), Delete(y), a_put(x)]))
@@ -106,7 +108,8 @@ async def test_a_history_longer_than_a_segment_is_read_segment_by_segment() -> N
 
 
 async def test_decoded_labels_count_for_the_size_of_a_segment() -> None:
-    backend, labels = MemoryBackend(), {f"k{number}": "" for number in range(5_000)}
+    backend = MemoryBackend()
+    labels = {f"k{number}": "" for number in range(5_000)}
     for _ in range(12):
         await backend.commit(Transaction({}, [a_put(shoot_key("x"), labels=labels)]))
     async with running(backend, backend.commit) as stack:
@@ -124,7 +127,9 @@ async def test_events_that_the_window_dropped_come_from_the_history() -> None:
 
 
 async def test_large_events_leave_window_and_queue_early_and_are_still_delivered() -> None:
-    backend, key, large = MemoryBackend(), shoot_key("x"), {"text": "x" * 100_000}
+    backend = MemoryBackend()
+    key = shoot_key("x")
+    large = {"text": "x" * 100_000}
     limits = CacheLimits(window_events=100, queue_events=100)
     async with (
         running(backend, backend.commit, limits=limits) as stack,

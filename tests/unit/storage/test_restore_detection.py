@@ -5,7 +5,8 @@ import pytest
 from storage.interface import Expired
 from storage.restore_detection import RestoreDetector, SeenWrite
 
-OLD, NEW = SeenWrite("old", 5, b"one"), SeenWrite("new", 7, b"two")
+OLD = SeenWrite("old", 5, b"one")
+NEW = SeenWrite("new", 7, b"two")
 
 
 def test_the_newest_guard_with_a_known_write_id_is_compared() -> None:

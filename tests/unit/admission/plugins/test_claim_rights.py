@@ -26,8 +26,10 @@ from quotaapi.meter.keys import ApiResource
 from tests.admission_examples import NAMESPACE, FakeLookups, a_binding
 from tests.builders import a_claim
 
-CLAIMANT, OBSERVER = UserInfo("claimant", ()), UserInfo("observer", ())
-PLAIN, EMPTY = a_claim(namespace=NAMESPACE), a_claim(metrics={}, namespace=NAMESPACE)
+CLAIMANT = UserInfo("claimant", ())
+OBSERVER = UserInfo("observer", ())
+PLAIN = a_claim(namespace=NAMESPACE)
+EMPTY = a_claim(metrics={}, namespace=NAMESPACE)
 OF_CLUSTER = a_claim(namespace=NAMESPACE, objectRef={"cluster": "east"})
 
 
@@ -70,7 +72,8 @@ async def test_a_claimant_cannot_plant_a_claim_under_the_name_that_a_meter_will_
     lookups: FakeLookups,
 ) -> None:
     name = claim_name("east", ApiResource("", "v1", "pods"), Key(NAMESPACE, "web-0"))
-    common, claim = (QUOTA_CLAIM, NAMESPACE, name), a_claim(name, namespace=NAMESPACE)
+    common = (QUOTA_CLAIM, NAMESPACE, name)
+    claim = a_claim(name, namespace=NAMESPACE)
 
     await validate(lookups, CreateAttributes(*common, OBSERVER, claim))
     with pytest.raises(StatusError, match="requires the update verb on quotaclaims/status"):

@@ -59,7 +59,9 @@ def deleting(obj: Object) -> Object:
 
 class Saying:
     def __init__(self, said: list[str], name: str, refusal: StatusError | None = None) -> None:
-        self.said, self.name, self.refusal = said, name, refusal
+        self.said = said
+        self.name = name
+        self.refusal = refusal
 
     async def admit(self, attributes: Attributes) -> None:
         self.said.append(self.name)
@@ -147,7 +149,8 @@ async def test_no_empty_annotations_are_left_behind() -> None:
 
 
 async def test_a_claim_names_its_author_unless_it_is_of_a_cluster() -> None:
-    plain, metered = creating(a_claim()), creating(a_claim(objectRef={"cluster": "east"}))
+    plain = creating(a_claim())
+    metered = creating(a_claim(objectRef={"cluster": "east"}))
     for attributes in (plain, metered):
         attributes.obj["metadata"]["annotations"] = {CREATED_BY: "eve"}
         await CreatedBy().admit(attributes)
@@ -318,7 +321,8 @@ async def test_an_update_of_other_parts_passes_beside_a_worker_above_a_new_maxim
     lookups: FakeLookups,
 ) -> None:
     lookups.ranges = [a_range("a", {"type": "Worker", "max": {"machines": "1"}})]
-    large, small = a_worker(autoScalerMax=5), a_worker("second", autoScalerMax=1)
+    large = a_worker(autoScalerMax=5)
+    small = a_worker("second", autoScalerMax=1)
     old = shoot_with(large)
     for new in (
         shoot_with(large, nginx=True),
@@ -401,7 +405,8 @@ async def test_the_author_of_a_range_is_warned_of_contradictions(lookups: FakeLo
 
 async def test_status_and_deletes_are_not_judged(lookups: FakeLookups) -> None:
     lookups.ranges = [a_range("a", {"type": "Worker", "max": {"cpu": "1"}})]
-    old, new = shoot_with(a_worker()), shoot_with(a_worker(autoScalerMax=9))
+    old = shoot_with(a_worker())
+    new = shoot_with(a_worker(autoScalerMax=9))
     plugin = limited(lookups)
     await plugin.validate(updating(new, old, subresource="status"))
     await plugin.validate(removing(old))

@@ -201,7 +201,9 @@ async def test_warn_and_audit_admit_and_report() -> None:
         expression="params.data.by == 'x'", paramKind=CONFIG_MAPS, auditAnnotations=annotations
     )
     params = [a_config_map(f"p{n}", "garden-dev", by=by) for n, by in enumerate("xyx")]
-    request, actions, context = creating(a_shoot()), ["Warn", "Audit"], contextvars.Context()
+    request = creating(a_shoot())
+    actions = ["Warn", "Audit"]
+    context = contextvars.Context()
     noted = context.run(trace.begin, time.monotonic)
     noted.annotations = {}
 
@@ -247,7 +249,8 @@ async def test_the_authorizer_is_asked_once_for_each_check() -> None:
 async def test_requests_are_refused_until_the_configuration_is_known_and_usable(
     monkeypatch,
 ) -> None:
-    source, request = ManifestSource(), creating(a_shoot())
+    source = ManifestSource()
+    request = creating(a_shoot())
     publish: dict[str, Any] = {}
     monkeypatch.setattr(source, "follow", publish.__setitem__)
     plugin = ValidatingAdmissionPolicy(GROUP, source, source, a_runtime())

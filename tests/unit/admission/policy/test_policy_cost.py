@@ -157,7 +157,8 @@ async def test_an_expensive_match_condition_of_a_webhook_runs_in_a_thread(groups
         "metadata": {"name": "a"},
         "webhooks": [webhook],
     }
-    source, threads = ManifestSource(), CountedThreads()
+    source = ManifestSource()
+    threads = CountedThreads()
     source.replace(parse_manifests({"a.json": encode(configuration)}, RESOURCES))
     runtime = replace(a_runtime(), threads=threads)
     webhooks = ConfiguredWebhooks(GROUP, VALIDATING_WEBHOOKS, source, source, runtime)
@@ -197,7 +198,8 @@ async def test_a_computed_pattern_has_a_lower_limit_of_its_own() -> None:
 
 
 async def test_the_expressions_of_a_policy_share_a_budget() -> None:
-    text, runtime = "lists.range(1000).all(n, n >= 0)", a_runtime(cost_limit=LOW_LIMIT)
+    text = "lists.range(1000).all(n, n >= 0)"
+    runtime = a_runtime(cost_limit=LOW_LIMIT)
     await validate(a_shoot(), text, runtime=runtime)
     with pytest.raises(StatusError, match="out of cost budget"):
         await validate(a_shoot(), *[text] * 40, runtime=runtime)

@@ -45,7 +45,8 @@ def add_budgets(quota: Object, size: int) -> None:
 
 async def largest(scope: str, pad: Callable[[Object, int], None]) -> int:
     """Returns the largest size for `pad` with which a child quota is admitted."""
-    admitted, refused = 0, 256
+    admitted = 0
+    refused = 256
     while refused - admitted > 1:
         size = (admitted + refused) // 2
         quota = child("team", scope)

@@ -9,7 +9,8 @@ from apis.meta.storage.record import NO_HEADER, Record, encode_body
 from apis.meta.values import Object
 from tests.builders import a_quota
 
-RESEARCH, SALES = {"department": "research"}, {"department": "sales"}
+RESEARCH = {"department": "research"}
+SALES = {"department": "sales"}
 
 
 def quota(
@@ -90,7 +91,8 @@ def test_children_crowd_only_their_parents_namespaces_and_displace_no_younger_ro
 
 def test_what_a_deleted_namespace_has_left_behind_leaves_a_child_with_its_parent() -> None:
     before = selectors_of(quota("research"), quota("vision", "research"))
-    stored, replaced = before.select("lab", a_namespace({}), None), quota("research")
+    stored = before.select("lab", a_namespace({}), None)
+    replaced = quota("research")
     replaced["metadata"]["uid"] = "second"
     after = selectors_of(replaced, quota("vision", "research"))
 
@@ -99,7 +101,9 @@ def test_what_a_deleted_namespace_has_left_behind_leaves_a_child_with_its_parent
 
 
 def test_a_parent_can_be_neither_added_nor_changed_nor_removed() -> None:
-    root, one, two = quota("q"), quota("q", "one"), quota("q", "two")
+    root = quota("q")
+    one = quota("q", "one")
+    two = quota("q", "two")
 
     for new, old in ((one, root), (two, one), (root, one)):
         assert [it.field for it in QUOTA.schema.validate_update(new, old)] == ["spec.parentRef"]

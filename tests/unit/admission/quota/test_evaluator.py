@@ -185,7 +185,8 @@ async def test_who_queues_for_an_object_does_not_hold_up_the_end(
 
 
 async def test_writes_without_ledgers_do_not_wait_for_batches(one: Replica) -> None:
-    started, gate = asyncio.Event(), asyncio.Event()
+    started = asyncio.Event()
+    gate = asyncio.Event()
     backend = one.stack.reflector._backend
     assert isinstance(backend, MemoryBackend)
     direct = backend.commit
@@ -209,7 +210,8 @@ async def test_writes_without_ledgers_do_not_wait_for_batches(one: Replica) -> N
 
 async def test_a_waiter_that_is_in_no_batch_in_time_is_withdrawn() -> None:
     backend = MemoryBackend()
-    started, gate = asyncio.Event(), asyncio.Event()
+    started = asyncio.Event()
+    gate = asyncio.Event()
 
     async def commit(transaction: Transaction) -> Committed:
         if any("shoots" in key for key in transaction.guards):

@@ -117,7 +117,8 @@ def test_a_binding_whose_secret_was_not_looked_for_admits_nothing(
 
 
 def test_a_replica_that_lags_does_not_keep_the_scope_of_an_earlier_quota() -> None:
-    views, binding = ViewCache(), waiting("late")
+    views = ViewCache()
+    binding = waiting("late")
     stored = Record(QuotaSimulator().key_of(binding), 5, 0, encode_body(binding))
 
     for revision, scope in ((3, "project"), (6, "secret")):

@@ -76,7 +76,8 @@ def test_a_correction_counts_in_the_periods_that_contain_its_day_until_they_rene
 def test_writes_in_between_change_nothing_whatever_their_clocks(
     offsets: list[int], rate: int
 ) -> None:
-    stepped, end = running(rate), NOON + 70 * DAY
+    stepped = running(rate)
+    end = NOON + 70 * DAY
     for offset in offsets:
         header = Header({"cpu": f"{rate}n"}, spending=stepped.advanced(NOON + offset).encode())
         stepped = spending_of(header) or running()
@@ -211,7 +212,8 @@ def test_a_flood_of_names_is_bounded_and_erases_neither_older_nor_limited_ones(
 def test_long_names_that_are_no_longer_used_take_no_more_room_than_short_ones(
     simulator: QuotaSimulator,
 ) -> None:
-    verifier, domain = Verifier(), ".".join(["a" * 60] * 4)
+    verifier = Verifier()
+    domain = ".".join(["a" * 60] * 4)
     verifier.load(1, simulator.records.values())
     for batch in range(8):
         before = dict(simulator.records)

@@ -64,7 +64,8 @@ def test_a_binding_of_a_revision_that_comes_again_has_its_own_route() -> None:
 
 
 def test_large_records_are_released_although_there_are_few() -> None:
-    views, binding = ViewCache(), a_binding(quotas=[])
+    views = ViewCache()
+    binding = a_binding(quotas=[])
     binding["metadata"]["annotations"] = {"text": "x" * (MAX_BODY_BYTES // 2)}
     first = record_of("crosssecretbindings", binding, 4)
     unused = sys.getrefcount(first.body), sys.getrefcount(first)
@@ -77,7 +78,8 @@ def test_large_records_are_released_although_there_are_few() -> None:
 
 
 def test_decoded_machine_types_count_as_well() -> None:
-    views, quota = ViewCache(), a_quota()
+    views = ViewCache()
+    quota = a_quota()
     quota["spec"]["machineTypes"] = [str(number) for number in range(MAX_BODY_BYTES // 100)]
     record = record_of("quotas", quota, 3)
     first = views.quota(record)

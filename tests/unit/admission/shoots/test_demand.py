@@ -15,7 +15,8 @@ def test_demand_is_the_same_when_a_pool_is_renamed() -> None:
 
 
 def test_demand_is_the_same_when_a_size_is_written_otherwise() -> None:
-    old, new = shoot_with(a_worker()), shoot_with(a_worker(volumeSize="20480Mi"))
+    old = shoot_with(a_worker())
+    new = shoot_with(a_worker(volumeSize="20480Mi"))
     assert same_demand(new, old)
 
 

@@ -113,7 +113,8 @@ def test_a_member_may_set_it_earlier_and_later_again_up_to_a_lifetime_from_the_c
 
 
 def test_it_may_be_set_earlier_though_it_stays_beyond_the_lifetime() -> None:
-    old, new = annotations("2029-01-02T00:00:00Z"), annotations("2029-01-01T00:00:00Z")
+    old = annotations("2029-01-02T00:00:00Z")
+    new = annotations("2029-01-01T00:00:00Z")
     assert updated(old, new) == ExpirationDecision()
 
 
@@ -148,7 +149,8 @@ def test_it_is_set_for_the_first_time_within_a_lifetime_from_the_creation() -> N
 def test_an_update_honours_the_stored_creation_time_and_the_new_one() -> None:
     moved = "2019-03-31T12:00:00Z"
     earlier = "2019-04-02T00:00:00Z"
-    old, new = annotations(earlier, moved), annotations(LATEST, moved)
+    old = annotations(earlier, moved)
+    new = annotations(LATEST, moved)
     assert beyond(updated(old, new)) == ["fortnight"]
     assert beyond(updated(annotations(earlier), new)) == ["fortnight"]
     assert beyond(updated(old, annotations("2019-04-14T12:00:00Z", moved))) == []

@@ -143,7 +143,8 @@ def test_a_violation_names_every_range_and_the_first_worker_that_it_is_about() -
 
 
 def test_what_ranges_judge_is_the_same_when_pools_are_renamed_and_reordered() -> None:
-    a, b = a_worker("a"), a_worker("b", machineType="p2.xlarge")
+    a = a_worker("a")
+    b = a_worker("b", machineType="p2.xlarge")
     assert same_bounds(shoot_with({**b, "name": "x"}, a), shoot_with(a, b))
 
 
@@ -159,13 +160,15 @@ def test_what_ranges_judge_differs_by_minimum_too(change: Object) -> None:
     [("32", "31", False), ("32", "32", False), ("32", "33", True), ("16", "17", True)],
 )
 def test_what_is_above_a_maximum_may_shrink_and_not_grow(old: str, new: str, refused: bool) -> None:
-    before, after = a_usage({"cpu": "1"}, {"cpu": old}), a_usage({"cpu": "1"}, {"cpu": new})
+    before = a_usage({"cpu": "1"}, {"cpu": old})
+    after = a_usage({"cpu": "1"}, {"cpu": new})
     assert bool(grown({"max": {"cpu": "16"}}, before, after)) == refused
 
 
 @pytest.mark.parametrize(("old", "new", "refused"), [("1", "2", False), ("2", "1", True)])
 def test_what_is_below_a_minimum_may_grow_and_not_shrink(old: str, new: str, refused: bool) -> None:
-    before, after = a_usage({"cpu": old}, {"cpu": "9"}), a_usage({"cpu": new}, {"cpu": "9"})
+    before = a_usage({"cpu": old}, {"cpu": "9"})
+    after = a_usage({"cpu": new}, {"cpu": "9"})
     assert bool(grown({"min": {"cpu": "4"}}, before, after)) == refused
 
 
@@ -220,7 +223,9 @@ def test_a_new_worker_is_judged_beside_one_that_is_too_large() -> None:
 
 
 def test_workers_are_compared_by_name_or_as_renamed() -> None:
-    a, b, c = a_worker("a"), a_worker("b", autoScalerMax=9), a_worker("c")
+    a = a_worker("a")
+    b = a_worker("b", autoScalerMax=9)
+    c = a_worker("c")
     old = demand_of(shoot_with(a, b, c))
 
     def matched(*workers: Object) -> list[int | None]:

@@ -59,7 +59,8 @@ def test_an_impossible_budget_is_refused(metrics: object, fault: str) -> None:
 
 
 def test_a_size_without_a_suffix_and_a_removed_metric_cause_warnings() -> None:
-    new, old = settle(with_budget({"memory": "500"})), settle(with_budget({"gpu": "1"}))
+    new = settle(with_budget({"memory": "500"}))
+    old = settle(with_budget({"gpu": "1"}))
     new["spec"]["metrics"] = old["spec"]["metrics"] = {"memory": "8Gi"}
 
     assert QUOTA.warnings(new, old) == [

@@ -109,7 +109,8 @@ def test_ready_has_the_oldest_generation_and_changes_its_time_only_with_its_stat
         assert meter["status"]["observedGeneration"] == ready["observedGeneration"]
         return ready["status"], ready["observedGeneration"], ready["lastTransitionTime"]
 
-    early, late = "2998-01-01T00:00:00Z", "2999-01-01T00:00:00Z"
+    early = "2998-01-01T00:00:00Z"
+    late = "2999-01-01T00:00:00Z"
     assert report((3, early)) == ("True", 3, early)
     assert report((3, early), (2, late)) == ("True", 2, early)
 

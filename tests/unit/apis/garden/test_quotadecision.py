@@ -51,7 +51,8 @@ def test_less_can_be_granted() -> None:
 
 
 def test_a_second_grant_is_no_transition_and_its_long_message_is_cut() -> None:
-    granted, later = REQUEST | {"status": decide(decision="Grant")}, NOW.replace(hour=13)
+    granted = REQUEST | {"status": decide(decision="Grant")}
+    later = NOW.replace(hour=13)
 
     status = status_of({"decision": "Grant", "message": "x" * 4096}, granted, by="sue", now=later)
 

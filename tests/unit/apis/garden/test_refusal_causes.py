@@ -53,7 +53,8 @@ def test_a_client_builds_the_sentence_from_the_causes() -> None:
 
 
 def test_a_refusal_quotes_the_contact_and_gives_its_advice_once() -> None:
-    next_steps, gib = NextSteps(requestable=True, contact="Ada\n\x1b[2J"), 2**30 * NANOS
+    next_steps = NextSteps(requestable=True, contact="Ada\n\x1b[2J")
+    gib = 2**30 * NANOS
     shortages = [
         ExceededLimit(
             ("a", "b"), "requests.memory", "BinarySI", 3 * gib + NANOS, 6 * gib, 8 * gib, next_steps

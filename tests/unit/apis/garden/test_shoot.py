@@ -223,7 +223,8 @@ def test_fields_that_quotas_do_not_count_are_preserved() -> None:
         found: Any = settled
         given: Any = before
         for step in path:
-            found, given = found[step], given[step]
+            found = found[step]
+            given = given[step]
         assert found == given
     assert settled["spec"]["cloud"]["aws"]["workers"][0]["labels"] == extra
 

@@ -37,7 +37,9 @@ def resource(plural: str) -> Resource:
 def rebuild_conflict(status: Status) -> StatusError:
     details = status["details"]
     if found := PRECONDITION.fullmatch(status["message"]):
-        field, wanted, record = FIELDS[found[1]], found[2], found[3]
+        field = FIELDS[found[1]]
+        wanted = found[2]
+        record = found[3]
         return errors.precondition_failed(
             resource("quotas"), details["name"], field=field, wanted=wanted, found=record
         )

@@ -173,7 +173,8 @@ def test_a_serving_certificate_is_usable_until_it_is_about_to_expire() -> None:
 
 def test_a_certificate_of_another_ca_is_not_usable() -> None:
     names = ServiceLocation().server_names
-    made, other = issue_service_certificate(names, NOW), issue_service_certificate(names, NOW)
+    made = issue_service_certificate(names, NOW)
+    other = issue_service_certificate(names, NOW)
 
     assert not is_usable(replace(made, ca_bundle=other.ca_bundle), names, NOW)
     assert not is_usable(replace(made, key=other.key), names, NOW)

@@ -31,7 +31,8 @@ class ManyPods:
         _, narrowed, wanted = query["fieldSelector"].partition(".name=")
         names = [f"pod-{n}" for n in range(10) if not narrowed or wanted == f"pod-{n}"]
         limit = int(query["limit"])
-        pods, more = list(map(pod, names[:limit])), {"continue": "more" if names[limit:] else ""}
+        pods = list(map(pod, names[:limit]))
+        more = {"continue": "more" if names[limit:] else ""}
         if path.endswith("/usage"):
             return KubeResponse(200, {"objects": [it | it["spec"] for it in pods], **more})
         if not self._may_list:

@@ -102,7 +102,8 @@ def test_a_request_without_a_quota_goes_to_the_one_that_is_in_the_way() -> None:
 
 
 def test_a_user_who_asks_for_a_limit_learns_of_the_budget(capsys) -> None:
-    share, quota = applied("share"), ("garden-trial", "share")
+    share = applied("share")
+    quota = ("garden-trial", "share")
     share["spec"] |= {"metrics": {"cost": "10"}, "budget": {"metrics": {"cost": "9", "gpus": "5"}}}
 
     check_names(quota, Terms({"cost": "1"}, {"cost": "1"}), [share])

@@ -67,10 +67,8 @@ class Scene:
         return None if record is None else record.object()
 
     async def status(self, scope: str = "project", namespace: str = "garden-dev") -> Object:
-        usage, quota = (
-            ("quotausages", namespace, "garden-trial.each"),
-            ("quotas", "garden-trial", "each"),
-        )
+        usage = ("quotausages", namespace, "garden-trial.each")
+        quota = ("quotas", "garden-trial", "each")
         ledger = await self.get(*(usage if scope == "project" else quota))
         assert ledger is not None
         found: Object = ledger["status"]
@@ -111,7 +109,8 @@ async def test_the_leader_writes_once_at_each_threshold_and_renewal_and_never_be
     scene: Scene, scope: str
 ) -> None:
     await scene.begin(each(scope))
-    first, written = scene.leader.backend.revision, []
+    first = scene.leader.backend.revision
+    written = []
 
     for hours in sorted({*range(0, JUNE + 30, 6), 39.999, 40, 49.999, SPENT, JUNE - 0.001}):
         for _ in range(await scene.advance(hours) + await scene.advance(hours)):

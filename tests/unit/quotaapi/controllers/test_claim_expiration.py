@@ -13,7 +13,8 @@ from tests.fakes.registry_rig import NAMESPACE, Rig
 from tests.waiting import until
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
-PAST, FUTURE = "2026-05-01T11:59:59Z", "2026-05-01T12:00:01Z"
+PAST = "2026-05-01T11:59:59Z"
+FUTURE = "2026-05-01T12:00:01Z"
 
 
 async def claims(**expirations: str | None) -> Rig:

@@ -70,7 +70,8 @@ def test_a_changed_condition_is_an_event_of_its_object(status: str, reason: str,
 
 
 def test_a_change_is_reported_as_long_as_the_cluster_knows_the_name() -> None:
-    old, almost = NOW - RECENT, NOW - RECENT + SECOND
+    old = NOW - RECENT
+    almost = NOW - RECENT + SECOND
     assert limit_event(a_condition("True", "NearLimit", old), NOW) is None
     assert limit_event(a_condition("True", "NearLimit", almost), NOW) is not None
     assert limit_event(a_condition("True", "Exhausted", old, updated=NOW), NOW) is not None

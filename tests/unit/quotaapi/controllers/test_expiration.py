@@ -27,7 +27,8 @@ from tests.fakes.registry_rig import NAMESPACE, Rig
 from tests.waiting import until
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
-PAST, FUTURE = "2026-05-01T11:59:59Z", "2026-05-01T12:00:01Z"
+PAST = "2026-05-01T11:59:59Z"
+FUTURE = "2026-05-01T12:00:01Z"
 
 
 async def put(rig: Rig, shoot: Object) -> None:
@@ -119,8 +120,11 @@ async def test_an_unreadable_time_deletes_nothing() -> None:
 async def test_users_are_told_before_their_clusters_expire(monkeypatch) -> None:
     """If too many events are waiting, the controller comes again soon."""
     monkeypatch.setattr(event_recorder, "QUEUED_EVENTS", 1)
-    hour, day, later = "2026-05-01T13:00:00Z", "2026-05-02T12:00:00Z", "2026-05-03T12:00:00Z"
-    rig, cluster = await shoots(day=day, hour=hour, later=later), EventSink(NOW)
+    hour = "2026-05-01T13:00:00Z"
+    day = "2026-05-02T12:00:00Z"
+    later = "2026-05-03T12:00:00Z"
+    rig = await shoots(day=day, hour=hour, later=later)
+    cluster = EventSink(NOW)
     recorder = cluster.recorder()
 
     assert await run_round(rig, recorder) == {
@@ -136,7 +140,8 @@ async def test_users_are_told_before_their_clusters_expire(monkeypatch) -> None:
 
 
 async def test_no_event_reports_a_deletion_that_was_refused() -> None:
-    rig, cluster = await shoots(old=PAST), EventSink(NOW)
+    rig = await shoots(old=PAST)
+    cluster = EventSink(NOW)
     rig.before_write = AsyncMock(side_effect=[errors.internal_error("the webhook failed"), None])
 
     with pytest.raises(StatusError):
@@ -149,10 +154,8 @@ async def test_no_event_reports_a_deletion_that_was_refused() -> None:
 
 async def test_a_deletion_that_hangs_or_fails_holds_up_no_other() -> None:
     rig = await shoots(a=PAST, b=PAST)
-    hangs, fails = (
-        asyncio.Event().wait,
-        AsyncMock(side_effect=InconsistentRecord("would become negative")),
-    )
+    hangs = asyncio.Event().wait
+    fails = AsyncMock(side_effect=InconsistentRecord("would become negative"))
     webhooks: list[Any] = [hangs, fails]
     rig.before_write = lambda: webhooks.pop(0)() if webhooks else asyncio.sleep(0)
 

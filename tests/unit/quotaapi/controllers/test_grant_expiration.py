@@ -10,7 +10,8 @@ from tests.fakes.controllers import context_of, reconcile_all
 from tests.fakes.registry_rig import Rig
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
-PAST, FUTURE = "2026-05-01T12:00:00Z", "2026-05-01T12:00:01Z"
+PAST = "2026-05-01T12:00:00Z"
+FUTURE = "2026-05-01T12:00:01Z"
 
 
 async def requests(**statuses: Object) -> Rig:

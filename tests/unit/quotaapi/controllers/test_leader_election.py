@@ -114,7 +114,8 @@ async def test_an_unfit_replica_does_not_become_leader() -> None:
         await until(lambda: two.working == 1)
         assert one.working == 0
 
-        one.fault, two.fault = "", "something is stored in format 2"
+        one.fault = ""
+        two.fault = "something is stored in format 2"
         await until(lambda: one.working == 1)
         assert two.working == 0
 

@@ -27,7 +27,8 @@ from tests.fakes.controllers import reconcile_again
 from tests.fakes.leader_replica import LeaderReplica, leader_replica
 from tests.unit.admission.quota.replica import replica
 
-BLUE, RED = {"team": "blue"}, {"team": "red"}
+BLUE = {"team": "blue"}
+RED = {"team": "red"}
 
 
 class Platform:
@@ -49,7 +50,8 @@ class Platform:
         scope: str = "shared",
         parent: str | None = None,
     ) -> None:
-        metrics, parent = {"shoots": str(room)}, parent and f"garden-trial/{parent}"
+        metrics = {"shoots": str(room)}
+        parent = parent and f"garden-trial/{parent}"
         quota = a_quota(name=name, scope=scope, metrics=metrics, selects=labels, parent=parent)
         old = self.stored(name)
         uid = old["metadata"]["uid"] if old else f"quota-{next(self._uids)}"
@@ -140,7 +142,8 @@ async def test_a_write_that_is_resolved_again_survives_the_end_of_its_first_batc
     platform: Platform,
 ) -> None:
     """After a lost race a batch backs off before it ends, while its refused writes go on."""
-    backend, namespaces = platform.leader.backend, platform.namespaces
+    backend = platform.leader.backend
+    namespaces = platform.namespaces
     await platform.one.put(a_binding(namespace="new", quotas=["quota"]))
     await platform.fill("first")
     namespaces.put("new", BLUE)
@@ -344,7 +347,8 @@ async def test_a_write_touches_as_many_keys_with_many_selected_namespaces_as_wit
 ) -> None:
     await platform.quota(room=10)
     await platform.leader.one.put(a_shoot("creates-the-usages"))
-    backend, touched = platform.leader.backend, []
+    backend = platform.leader.backend
+    touched = []
 
     async def commit(transaction: Transaction) -> Committed:
         touched.append((len(transaction.guards), len(transaction.writes)))

@@ -21,7 +21,9 @@ from tests.fakes.stored_registry import a_registry
 from tests.waiting import until
 
 USER = UserInfo("someone", ())
-QUOTA, BINDING, SHOOT = a_quota(), a_binding(quotas=["quota"]), a_shoot()
+QUOTA = a_quota()
+BINDING = a_binding(quotas=["quota"])
+SHOOT = a_shoot()
 
 
 def place(obj: Object) -> tuple[str, str, str]:

@@ -140,7 +140,8 @@ async def test_an_update_and_the_following_repricing_are_separate_changes(
 
 
 async def test_clients_can_write_shoots_during_repricing(leader: LeaderReplica, counted) -> None:
-    one, first = leader.one, leader.backend.revision
+    one = leader.one
+    first = leader.backend.revision
     for number in range(80):
         await one.put(builders.a_shoot(name=f"shoot-{number}"))
     await reprice(leader)

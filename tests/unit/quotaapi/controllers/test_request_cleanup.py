@@ -13,7 +13,8 @@ from tests.fakes.controllers import context_of, reconcile_all
 from tests.fakes.registry_rig import NAMESPACE, Rig
 
 NOW = datetime(2026, 5, 31, 12, tzinfo=UTC)
-LONG_AGO, LATELY = "2026-05-01T11:59:59Z", "2026-05-01T12:00:01Z"
+LONG_AGO = "2026-05-01T11:59:59Z"
+LATELY = "2026-05-01T12:00:01Z"
 
 
 async def requests(**statuses: Object) -> Rig:

@@ -34,7 +34,8 @@ async def leader() -> AsyncIterator[LeaderReplica]:
 
 
 async def test_exact_ledgers_are_not_written(leader: LeaderReplica, counted) -> None:
-    context, before = leader.context(), leader.backend.revision
+    context = leader.context()
+    before = leader.backend.revision
 
     assert await recount_and_repair(context)
 
@@ -186,7 +187,8 @@ async def test_a_resync_from_an_old_list_never_overwrites_newer_charges(
 async def test_a_deposed_leader_repairs_nothing(leader: LeaderReplica, counted) -> None:
     await leader.corrupt(QUOTA, Header(charge=WRONG))
     await leader.depose()
-    context, before = leader.context(), leader.backend.revision
+    context = leader.context()
+    before = leader.backend.revision
 
     with pytest.raises(StatusError) as refused:
         await recount_and_repair(context)
@@ -238,7 +240,8 @@ async def test_large_objects_are_recounted_a_few_at_a_time(
 ) -> None:
     for number in range(60):
         await leader.one.put(builders.a_profile(name=f"large-{number}") | {"text": "x" * 200_000})
-    read, sizes = leader.backend.range, []
+    read = leader.backend.range
+    sizes = []
 
     async def measured(prefix: str, **options: Any) -> RawPage:
         page = await read(prefix, **options)

@@ -17,7 +17,8 @@ class Restored:
     """A cluster that ends the first watch without an error, and comes back with older objects."""
 
     def __init__(self) -> None:
-        self._name, self._version = "new", "100"
+        self._name = "new"
+        self._version = "100"
 
     async def request(self, *_what: object, **_how: object) -> KubeResponse:
         items = [{"metadata": {"name": self._name}}]
@@ -26,7 +27,8 @@ class Restored:
     async def watch(self, *_what: object, **_how: object) -> AsyncGenerator[Object, None]:
         if self._name == "old":
             await asyncio.Event().wait()
-        self._name, self._version = "old", "50"
+        self._name = "old"
+        self._version = "50"
         yield {"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "100"}}}
 
 

@@ -32,7 +32,8 @@ def decisions(tasks, clock, *, seconds: float = 10.0, size: int = 2) -> ReviewCa
 
 
 async def test_a_decision_is_cached_until_it_expires() -> None:
-    clock, ask = Clock(), Asked()
+    clock = Clock()
+    ask = Asked()
     async with asyncio.TaskGroup() as tasks:
         kept = decisions(tasks, clock)
         answers = []
@@ -46,7 +47,8 @@ async def test_a_decision_is_cached_until_it_expires() -> None:
 async def test_while_kube_apiserver_is_unavailable_the_last_decision_is_valid_for_five_minutes() -> (
     None
 ):
-    clock, ask = Clock(), Asked()
+    clock = Clock()
+    ask = Asked()
     async with asyncio.TaskGroup() as tasks:
         kept = decisions(tasks, clock)
         await kept.get("a", ask)
@@ -63,30 +65,36 @@ async def test_while_kube_apiserver_is_unavailable_the_last_decision_is_valid_fo
 
 
 async def test_once_kube_apiserver_is_available_again_its_new_decision_counts() -> None:
-    clock, ask = Clock(), Asked()
+    clock = Clock()
+    ask = Asked()
     async with asyncio.TaskGroup() as tasks:
         kept = decisions(tasks, clock)
         await kept.get("a", ask)
-        ask.fault, clock.now = ClusterUnavailable(), 10.0
+        ask.fault = ClusterUnavailable()
+        clock.now = 10.0
         await kept.get("a", ask)
-        ask.fault, clock.now = None, 20.0
+        ask.fault = None
+        clock.now = 20.0
 
         assert await kept.get("a", ask) == 3
 
 
 async def test_an_unusable_response_does_not_extend_the_last_decision() -> None:
-    clock, ask = Clock(), Asked()
+    clock = Clock()
+    ask = Asked()
     async with asyncio.TaskGroup() as tasks:
         kept = decisions(tasks, clock)
         await kept.get("a", ask)
-        ask.fault, clock.now = service_unavailable("refused"), 10.0
+        ask.fault = service_unavailable("refused")
+        clock.now = 10.0
 
         with pytest.raises(StatusError):
             await kept.get("a", ask)
 
 
 async def test_the_least_recently_used_decision_is_evicted() -> None:
-    clock, ask = Clock(), Asked()
+    clock = Clock()
+    ask = Asked()
     async with asyncio.TaskGroup() as tasks:
         kept = decisions(tasks, clock, size=2)
         for key in ("a", "b", "a", "c", "a", "b"):
@@ -96,7 +104,8 @@ async def test_the_least_recently_used_decision_is_evicted() -> None:
 
 
 async def test_a_decision_with_a_ttl_of_zero_is_not_cached() -> None:
-    clock, ask = Clock(), Asked()
+    clock = Clock()
+    ask = Asked()
     async with asyncio.TaskGroup() as tasks:
         kept = decisions(tasks, clock, seconds=0.0)
         await kept.get("a", ask)
@@ -106,7 +115,8 @@ async def test_a_decision_with_a_ttl_of_zero_is_not_cached() -> None:
 
 
 async def test_an_error_reaches_all_waiting_requests_and_is_not_cached() -> None:
-    clock, ask = Clock(), Asked()
+    clock = Clock()
+    ask = Asked()
     ask.fault, ask.go = ValueError("away"), asyncio.Event()
     async with asyncio.TaskGroup() as tasks:
         kept = decisions(tasks, clock)
@@ -121,7 +131,8 @@ async def test_an_error_reaches_all_waiting_requests_and_is_not_cached() -> None
 
 
 async def test_cancelling_one_request_does_not_cancel_the_shared_review() -> None:
-    clock, ask = Clock(), Asked()
+    clock = Clock()
+    ask = Asked()
     ask.go = asyncio.Event()
     async with asyncio.TaskGroup() as tasks:
         kept = decisions(tasks, clock)
@@ -137,7 +148,8 @@ async def test_cancelling_one_request_does_not_cancel_the_shared_review() -> Non
 
 
 async def test_cancelling_a_review_cancels_the_requests_that_wait_for_it() -> None:
-    clock, ask = Clock(), Asked()
+    clock = Clock()
+    ask = Asked()
     ask.go = asyncio.Event()
     spawned = []
 

@@ -44,7 +44,8 @@ def test_another_replica_reads_the_secret_and_changes_nothing() -> None:
 
 
 def test_a_token_expires() -> None:
-    credentials, then = fresh(), now()
+    credentials = fresh()
+    then = now()
 
     later = then + timedelta(seconds=TOKEN_SECONDS + 1)
 

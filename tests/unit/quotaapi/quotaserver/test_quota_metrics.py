@@ -24,7 +24,8 @@ class Cached:
 
     def write(self, obj: Object) -> None:
         self._revision += 1
-        plural, metadata = f"{obj['kind'].lower()}s", obj["metadata"]
+        plural = f"{obj['kind'].lower()}s"
+        metadata = obj["metadata"]
         key = object_key(plural, metadata["namespace"], metadata["name"])
         self.records[key] = Record(key, self._revision, 0, encode_body(obj))
 

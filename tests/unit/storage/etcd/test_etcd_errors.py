@@ -7,7 +7,8 @@ from apis.meta.storage.transaction import NoSpace, TooLarge, Unavailable
 from storage.etcd.errors import FutureRevision, TooManyOperations, Unanswered, response_error
 from storage.interface import Expired
 
-UNKNOWN, UNAUTHENTICATED = 2, 16
+UNKNOWN = 2
+UNAUTHENTICATED = 16
 
 
 @pytest.mark.parametrize("prefix", ["", "rpc error: code = OutOfRange desc = "])

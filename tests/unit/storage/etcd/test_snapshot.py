@@ -31,7 +31,9 @@ class HeldSnapshot:
 
 
 async def test_a_backup_that_overlaps_another_does_not_spoil_it(tmp_path) -> None:
-    path, first, second = tmp_path / "backup", HeldSnapshot(), HeldSnapshot()
+    path = tmp_path / "backup"
+    first = HeldSnapshot()
+    second = HeldSnapshot()
     async with asyncio.TaskGroup() as tasks:
         finished, aborted = (
             tasks.create_task(save(cast("Client", each), path)) for each in (first, second)

@@ -160,8 +160,10 @@ def test_a_group_that_could_be_applied_twice_or_leaves_no_id_bumps_the_epoch(
 def test_the_size_is_an_upper_bound_of_what_etcd_counts() -> None:
     """Tags and lengths in the protobuf message, counted by hand: 3 to 8 bytes per field."""
     one = waiting(create("a" * 100, size=1000), TxnLimits())
-    name, stored = len(PREFIX) + 100, records.WRITE_ID_BYTES + 2 + 1000
-    compare, put = name + 3 + 6 + 2, name + 2 + stored + 3 + 6
+    name = len(PREFIX) + 100
+    stored = records.WRITE_ID_BYTES + 2 + 1000
+    compare = name + 3 + 6 + 2
+    put = name + 2 + stored + 3 + 6
     assert one.size >= compare + put
 
 

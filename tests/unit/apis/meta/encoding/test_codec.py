@@ -153,7 +153,8 @@ def test_nesting_is_bounded(opening: bytes, closing: bytes) -> None:
     assert decode_json(nested(MAX_DEPTH)).value
     for depth in (MAX_DEPTH + 1, 254, 255, 1000, 1024, 1025, 10_000, 1_000_000):
         assert refusal(nested(depth)) == f"exceeded max depth of {MAX_DEPTH}"
-    flat, deep = b"[" + b"1," * len(nested(250_000)) + b"1]", nested(250_000)
+    flat = b"[" + b"1," * len(nested(250_000)) + b"1]"
+    deep = nested(250_000)
     assert times_longer(lambda: refusal(deep), lambda: decode_json(flat)) < 20
 
 
@@ -171,7 +172,8 @@ def test_large_bodies_are_checked_in_linear_time() -> None:
         listed = b",".join(b'{"name":"n%d","v":"x","v":"y"}' % i for i in range(items))
         return b'{"items":[' + listed + b"]}"
 
-    many, few = body(40_000), body(4_000)
+    many = body(40_000)
+    few = body(4_000)
     assert len(decode_json(many).duplicates) == 100
     assert times_longer(lambda: decode_json(many), lambda: decode_json(few)) < 40
 

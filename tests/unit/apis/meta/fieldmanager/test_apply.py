@@ -11,7 +11,8 @@ from apis.meta.values import Object
 from tests.builders import API_VERSION, a_quota, a_shoot, a_worker
 
 NOW = "2024-01-01T00:00:00Z"
-QUOTAS, SHOOTS = ManagedFieldsUpdater(QUOTA), ManagedFieldsUpdater(SHOOT)
+QUOTAS = ManagedFieldsUpdater(QUOTA)
+SHOOTS = ManagedFieldsUpdater(SHOOT)
 
 
 def a_config(**spec: Any) -> Object:
@@ -130,7 +131,8 @@ def test_an_apply_without_changes_returns_the_live_object() -> None:
 def test_neither_the_live_object_nor_the_configuration_is_changed() -> None:
     config = a_shoot_with("a", addons={"x": {"enabled": True}})
     live = applied_shoot(None, config)
-    before, sent = codec.deep_copy(live), a_shoot_with("b")
+    before = codec.deep_copy(live)
+    sent = a_shoot_with("b")
     applied_shoot(live, sent)
     assert live == before
     assert sent == a_shoot_with("b")

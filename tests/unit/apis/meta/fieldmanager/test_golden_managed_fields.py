@@ -169,9 +169,11 @@ def replay(
         with pytest.raises(StatusError) as refused:
             recorded.write(step, "a")
         assert refused.value.message == answer["body"]["message"]
-        code, reason = answer["status"], answer["body"].get("reason")
+        code = answer["status"]
+        reason = answer["body"].get("reason")
         if code == 500:  # docs/decisions/0013
-            code, reason = 400, "BadRequest"
+            code = 400
+            reason = "BadRequest"
         assert (refused.value.code, refused.value.reason) == (code, reason)
         assert refused.value.details == answer["body"].get("details")
     for shown in recorded_objects(answer["body"]):

@@ -16,8 +16,10 @@ from apis.meta.schema.structural import ABSENT
 from apis.meta.values import Object
 from tests.builders import a_quota, a_shoot, a_worker
 
-T0, T1 = "2024-01-01T00:00:00Z", "2024-01-01T00:00:01Z"
-QUOTAS, SHOOTS = ManagedFieldsUpdater(QUOTA), ManagedFieldsUpdater(SHOOT)
+T0 = "2024-01-01T00:00:00Z"
+T1 = "2024-01-01T00:00:01Z"
+QUOTAS = ManagedFieldsUpdater(QUOTA)
+SHOOTS = ManagedFieldsUpdater(SHOOT)
 
 
 def tracked(

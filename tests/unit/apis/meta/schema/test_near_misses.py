@@ -109,7 +109,8 @@ def test_near_misses_are_found_by_path_where_a_struct_has_aliases() -> None:
 
 
 def test_the_identity_of_a_near_miss_does_not_depend_on_its_list_index() -> None:
-    first, second = {"name": "a", "sizes": "1"}, {"name": "b", "sizes": "1"}
+    first = {"name": "a", "sizes": "1"}
+    second = {"name": "b", "sizes": "1"}
     moved = SCHEMA.near_misses({"items": [second]})
     both = SCHEMA.near_misses({"items": [first, second]})
     changed = SCHEMA.near_misses({"items": [{**second, "sizes": "2"}]})

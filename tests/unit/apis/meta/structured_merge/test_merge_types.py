@@ -27,7 +27,8 @@ PORTS = ListOf(
     semantics=ListType.MAP,
     keys=("port", "protocol"),
 )
-UDP, TCP = 'k:{"port":53,"protocol":"UDP"}', 'k:{"port":53,"protocol":"TCP"}'
+UDP = 'k:{"port":53,"protocol":"UDP"}'
+TCP = 'k:{"port":53,"protocol":"TCP"}'
 
 
 def faults_of(node: SchemaNode, value: Any) -> list[str]:

@@ -76,7 +76,8 @@ def test_every_sum_difference_and_comparison_is_the_same(vectors: Vectors) -> No
         if saturates(row["A"]) or saturates(row["B"]):
             excluded += 1
             continue
-        a, b = Quantity.parse(row["A"]), Quantity.parse(row["B"])
+        a = Quantity.parse(row["A"])
+        b = Quantity.parse(row["B"])
         form = a.format if a.nanos else b.format  # apimachinery's choice for a result
         order = (a.nanos > b.nanos) - (a.nanos < b.nanos)
         got = (text_of(a.nanos + b.nanos, form), text_of(a.nanos - b.nanos, form), order)

@@ -111,7 +111,8 @@ def test_operators_can_compute_the_hash(tmp_path) -> None:
 
 
 async def test_params_are_found_by_kind_and_namespace(tmp_path) -> None:
-    limit, config_map = an_object("a.io/v1", "Limit", "limit"), a_config_map("map", "dev")
+    limit = an_object("a.io/v1", "Limit", "limit")
+    config_map = a_config_map("map", "dev")
     policy = a_policy(paramKind={"apiVersion": "a.io/v1", "kind": "Limit"})
     write(tmp_path, a=limit, b=config_map, c=policy)
     params = Followed(tmp_path).source.params
@@ -128,7 +129,8 @@ async def test_every_namespace_has_its_name_as_a_label(tmp_path) -> None:
     write(tmp_path, a=an_object("v1", "Namespace", "dev", metadata=metadata))
     source = Followed(tmp_path).source
 
-    dev, other = await source.namespace("dev"), await source.namespace("other")
+    dev = await source.namespace("dev")
+    other = await source.namespace("other")
 
     assert dev["metadata"]["labels"] == {"a": "b", "kubernetes.io/metadata.name": "dev"}
     assert other["metadata"]["labels"] == {"kubernetes.io/metadata.name": "other"}

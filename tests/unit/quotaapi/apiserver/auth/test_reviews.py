@@ -68,7 +68,8 @@ async def test_an_object_that_may_not_be_read_is_not_taken_for_missing() -> None
 
 @pytest.mark.parametrize("allowed", [True, False])
 async def test_allowed_and_denied_decisions_are_cached_for_ten_seconds(allowed) -> None:
-    asker, clock = KubeApi({"allowed": allowed}), Clock()
+    asker = KubeApi({"allowed": allowed})
+    clock = Clock()
     info = parse("GET", "/apis", GARDEN_V1BETA1)
     found = []
     async with asyncio.TaskGroup() as tasks:
@@ -105,7 +106,8 @@ async def test_a_token_that_is_not_utf_8_is_a_401_without_a_review() -> None:
 
 @pytest.mark.parametrize("user", [{"username": "bot"}, None])
 async def test_accepted_and_rejected_tokens_are_cached_for_ten_seconds(user) -> None:
-    asker, clock = KubeApi({"authenticated": user is not None, "user": user}), Clock()
+    asker = KubeApi({"authenticated": user is not None, "user": user})
+    clock = Clock()
     times = []
     async with asyncio.TaskGroup() as tasks:
         tokens = TokenReviewAuthenticator(asker, monotonic=clock, spawn=tasks.create_task)
@@ -163,7 +165,8 @@ async def test_an_invalid_name_never_becomes_part_of_a_path(name) -> None:
 
 
 async def test_a_cached_answer_about_a_secret_lasts_ten_seconds() -> None:
-    asker, now = KubeApi(code=200), [0.0]
+    asker = KubeApi(code=200)
+    now = [0.0]
     async with asyncio.TaskGroup() as tasks:
         timing: dict[str, Any] = {"monotonic": lambda: now[0], "spawn": tasks.create_task}
         checker = ClusterReferenceChecker(
@@ -185,7 +188,8 @@ def a_namespace(name: str, *, terminating: bool = False) -> dict[str, Any]:
 
 
 async def test_an_active_namespace_that_recently_terminated_is_looked_up() -> None:
-    asker, clock = KubeApi(code=200), Clock()
+    asker = KubeApi(code=200)
+    clock = Clock()
     asker.answer = KubeResponse(200, a_namespace("ns"))
     async with asyncio.TaskGroup() as tasks:
         namespaces = ClusterNamespaces(UNUSED, asker, monotonic=clock, spawn=tasks.create_task)

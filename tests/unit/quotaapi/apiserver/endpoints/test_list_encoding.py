@@ -29,7 +29,8 @@ def a_long_object(count: int, long: str) -> LongObject:
 
 
 async def assert_parts_are_the_whole(obj: LongObject) -> None:
-    whole, offload = obj.around, ThreadOffload()
+    whole = obj.around
+    offload = ThreadOffload()
     if obj.records:
         whole = {**whole, obj.long: obj.make(obj.records)}
 

@@ -28,7 +28,9 @@ async def test_a_write_that_fails_fails_its_caller_and_nothing_else() -> None:
 
 
 async def test_a_cancelled_caller_does_not_cancel_its_write() -> None:
-    begun, go, ended = asyncio.Event(), asyncio.Event(), asyncio.Event()
+    begun = asyncio.Event()
+    go = asyncio.Event()
+    ended = asyncio.Event()
 
     async def write() -> None:
         begun.set()

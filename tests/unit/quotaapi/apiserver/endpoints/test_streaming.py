@@ -63,7 +63,8 @@ def an_exchange(method: str, write: Callable[..., object]) -> Exchange:
 
 
 async def test_reads_but_not_writes_are_refused_while_too_many_bytes_are_unsent() -> None:
-    stalled, reads = asyncio.Event(), asyncio.Event()
+    stalled = asyncio.Event()
+    reads = asyncio.Event()
 
     async def stall(_data: bytes) -> None:
         stalled.set()

@@ -59,7 +59,9 @@ def exchange() -> Exchange:
 async def test_a_write_whose_client_has_left_is_recorded_with_its_outcome(
     failure, code, message
 ) -> None:
-    log, begun, go_on = Log(), asyncio.Event(), asyncio.Event()
+    log = Log()
+    begun = asyncio.Event()
+    go_on = asyncio.Event()
 
     async def write() -> None:
         begun.set()

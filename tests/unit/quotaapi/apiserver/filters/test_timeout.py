@@ -31,7 +31,8 @@ async def status(handler: Handler, query: str = "") -> int:
 async def test_each_request_ends_at_its_own_deadline(
     apart: float, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    clock, handler = Clock.of_event_loop(monkeypatch), with_timeout(slow, 10)
+    clock = Clock.of_event_loop(monkeypatch)
+    handler = with_timeout(slow, 10)
     first = asyncio.ensure_future(status(handler))
     await clock.advance(apart)
     second = asyncio.ensure_future(status(handler))
@@ -48,7 +49,8 @@ async def test_each_request_ends_at_its_own_deadline(
 async def test_a_request_that_has_ended_leaves_the_deadline_of_another(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    clock, handler = Clock.of_event_loop(monkeypatch), with_timeout(slow, 10)
+    clock = Clock.of_event_loop(monkeypatch)
+    handler = with_timeout(slow, 10)
     requests = asyncio.gather(status(handler), status(handler, "quick"))
 
     await clock.advance(11)

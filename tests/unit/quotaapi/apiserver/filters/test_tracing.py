@@ -45,7 +45,8 @@ async def recorded(
     peer: PeerIdentity = NO_CERTIFICATE,
     leaves: bool = False,
 ) -> Recorded:
-    offload, spans = ThreadOffload(), Recorded()
+    offload = ThreadOffload()
+    spans = Recorded()
     exchange = Exchange(
         make_mocked_request("PUT", path, headers={"traceparent": CONTEXT}),
         request_info.parse("PUT", path, GARDEN_V1BETA1),

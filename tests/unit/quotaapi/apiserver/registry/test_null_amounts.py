@@ -83,7 +83,8 @@ async def test_a_json_patch_that_leaves_one_is_refused(patch: bytes) -> None:
 @pytest.mark.parametrize("strategic", [False, True])
 async def test_in_a_merge_patch_it_removes_the_metric(strategic: bool) -> None:
     """RFC 7386: what arrives cannot be told from the wish to have no limit."""
-    rig, data = await a_rig(), b'{"spec": {"metrics": {"cpu": null}}}'
+    rig = await a_rig()
+    data = b'{"spec": {"metrics": {"cpu": null}}}'
     parsed = parse_strategic_merge_patch(data, QUOTA) if strategic else parse_merge_patch(data)
 
     await rig.patch("a", parsed.apply)

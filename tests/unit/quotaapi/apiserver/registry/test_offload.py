@@ -130,7 +130,8 @@ class Gate:
 
 
 async def test_new_requests_are_refused_while_too_many_bytes_wait() -> None:
-    offload, gate = ThreadOffload(max_waiting_bytes=100), Gate()
+    offload = ThreadOffload(max_waiting_bytes=100)
+    gate = Gate()
     async with asyncio.TaskGroup() as running:
         running.create_task(offload.begin(1_000, gate.step, "alone, whatever its size"))
         await idle()
@@ -145,7 +146,8 @@ async def test_new_requests_are_refused_while_too_many_bytes_wait() -> None:
 
 
 async def test_cancelled_callers_do_not_block_the_threads() -> None:
-    offload, gate = ThreadOffload(), Gate()
+    offload = ThreadOffload()
+    gate = Gate()
     holding = [asyncio.ensure_future(offload.begin(1, gate.step, f"holds {n}")) for n in range(2)]
     for _ in holding:
         assert await asyncio.to_thread(gate.begun.acquire, timeout=30)

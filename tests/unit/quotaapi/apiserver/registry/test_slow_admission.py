@@ -123,7 +123,8 @@ async def test_a_write_that_is_overtaken_for_too_long_is_a_conflict(gated, monke
 
 
 async def test_a_delete_is_admitted_again_for_a_successor_of_its_object(gated) -> None:
-    shoots, where = gated.rests["shoots"], ("garden-dev", "a", DeleteOptions())
+    shoots = gated.rests["shoots"]
+    where = ("garden-dev", "a", DeleteOptions())
     await gated.create("shoots", a_shoot(name="a"))
     delete = await gated.held(shoots.delete(SLOW, *where))
 

@@ -170,7 +170,8 @@ async def test_a_patch_must_leave_the_same_shoot(admit, hooks, path, value, code
 @pytest.mark.parametrize("records_body", [False, True])
 async def test_the_audit_log_has_a_patch_only_if_it_has_objects(admit, hooks, records_body) -> None:
     noted = trace.begin(float)
-    noted.annotations, noted.records_body = {}, records_body
+    noted.annotations = {}
+    noted.records_body = records_body
 
     await admit(
         hooks.webhook(NAME, mutate({"op": "add", "path": "/spec/note", "value": "private"}))

@@ -15,7 +15,8 @@ from tests.fakes.quota_simulator import QuotaSimulator
 def test_a_missing_quota_is_reported_unless_its_bindings_wait_for_it(
     annotation: str, shoots: int, *, reported: bool
 ) -> None:
-    simulator, binding = QuotaSimulator(), a_binding(quotas=["quota"])
+    simulator = QuotaSimulator()
+    binding = a_binding(quotas=["quota"])
     binding["metadata"]["annotations"] = {ALLOW_MISSING: annotation}
     for obj in (a_profile(), a_quota(), binding, *[a_shoot()] * shoots):
         simulator.put(obj)

@@ -237,7 +237,8 @@ def test_a_pod_cannot_fill_the_meters_memory_with_dynamic_names() -> None:
 
 def test_invented_names_do_not_crowd_out_those_that_quotas_limit() -> None:
     invented = {f"a.example.com/n{n}": 1 for n in range(1000)}
-    crowded, limited = pod(container("a", cpu=64, dongle=8, **invented)), {f"requests.{DONGLE}"}
+    crowded = pod(container("a", cpu=64, dongle=8, **invented))
+    limited = {f"requests.{DONGLE}"}
 
     least = Pricer(a_meter()).least_price(crowded, 0, limited)
 

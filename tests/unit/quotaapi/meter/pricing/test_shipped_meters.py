@@ -44,7 +44,8 @@ def test_no_two_of_them_charge_the_same_requests() -> None:
 
 def test_control_planes_and_workers_of_cluster_api_have_the_same_prices() -> None:
     control_planes = METERS["kubeadmcontrolplanes.controlplane.cluster.x-k8s.io"]["spec"]
-    pools, workers = METERS["machinepools.cluster.x-k8s.io"]["spec"], MACHINE_DEPLOYMENTS["spec"]
+    pools = METERS["machinepools.cluster.x-k8s.io"]["spec"]
+    workers = MACHINE_DEPLOYMENTS["spec"]
 
     assert control_planes["variables"] == workers["variables"]
     assert pools["variables"][0] == workers["variables"][0]
@@ -174,7 +175,8 @@ def test_a_virtual_machine_costs_the_same_with_and_without_an_instance(domain, a
 )
 def test_an_instance_pays_for_what_its_machine_has_shrunk_by(size, excess) -> None:
     domain = {"cpu": {"sockets": 8}, "memory": {"guest": "4Gi"}, "devices": {"gpus": [{}]}}
-    metadata, kind = {"namespace": "dev", "name": "vm"}, "VirtualMachineClusterInstancetype"
+    metadata = {"namespace": "dev", "name": "vm"}
+    kind = "VirtualMachineClusterInstancetype"
     spec = {"instancetype": {"kind": kind, "name": "vm"}, "template": {"spec": {}}}
 
     found = cost_of(
@@ -189,7 +191,8 @@ def test_an_instance_pays_for_what_its_machine_has_shrunk_by(size, excess) -> No
 
 def test_an_instance_pays_for_the_size_of_a_tenants_own_instancetype() -> None:
     """An enlarged instancetype cannot be refused, but the create of the instance can."""
-    metadata, kind = {"namespace": "dev", "name": "vm"}, "VirtualMachineInstancetype"
+    metadata = {"namespace": "dev", "name": "vm"}
+    kind = "VirtualMachineInstancetype"
     spec = {"instancetype": {"kind": kind, "name": "vm"}, "template": {"spec": {}}}
 
     found = cost_of(

@@ -19,8 +19,10 @@ from tests.fakes import registry_rig
 from tests.fakes.registry_rig import NOW, USER
 from tests.fakes.stored_registry import a_registry
 
-ONE, TWO = "garden-one", "garden-two"
-SECRET, PROJECT = "garden-trial.account", "garden-trial.project"
+ONE = "garden-one"
+TWO = "garden-two"
+SECRET = "garden-trial.account"
+PROJECT = "garden-trial.project"
 
 Served = Mapping[str, Rest]
 

@@ -383,7 +383,8 @@ def accounts_read(world: World) -> Iterator[set[str]]:
     """Collects the keys of all ledgers that are decoded, and of all records that are read from etcd."""
     keys: set[str] = set()
     backend = world.registry.backend
-    read, read_range = backend.read, backend.range
+    read = backend.read
+    read_range = backend.range
 
     def decode(ledger: Record) -> Books | None:
         keys.add(ledger.key)

@@ -32,10 +32,8 @@ class Reviews:
 
     async def have(self, *objects: Object) -> None:
         for obj in objects:
-            rest, namespace = (
-                self.served[BY_KIND[obj["kind"]].plural],
-                obj["metadata"].get("namespace", ""),
-            )
+            rest = self.served[BY_KIND[obj["kind"]].plural]
+            namespace = obj["metadata"].get("namespace", "")
             await rest.create(
                 USER, namespace, Decoded(decode_json(encode(obj)).value), WriteOptions()
             )

@@ -16,7 +16,8 @@ from quotaapi.quotaserver.subresources.usage import usage_query
 from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_request, a_shoot
 from tests.unit.quotaapi.quotaserver.computed.world import START, World, a_world, costs
 
-ONE, TWO = "garden-one", "garden-two"
+ONE = "garden-one"
+TWO = "garden-two"
 
 
 @pytest_asyncio.fixture

@@ -18,7 +18,8 @@ from quotaapi.apiserver.endpoints.watch.encoder import (
 )
 from storage.interface import Event, Facts, Predicate
 
-IN, OUT = Facts(labels={"on": "1"}), Facts(labels={"on": "0"})
+IN = Facts(labels={"on": "1"})
+OUT = Facts(labels={"on": "0"})
 
 
 def selected(facts: Facts) -> bool:
@@ -78,7 +79,8 @@ def test_without_a_selector_every_event_counts(previous, facts, expected) -> Non
 def test_an_object_that_leaves_the_selection_is_shown_as_it_was_in_it_with_the_new_version() -> (
     None
 ):
-    before, after = a_record(4, labels={"on": "1"}), a_record(5, labels={"on": "0"})
+    before = a_record(4, labels={"on": "1"})
+    after = a_record(5, labels={"on": "0"})
     event = Event(after, OUT, IN, previous_record=before)
 
     line = codec.decode_json(line_of(plain(), event, selected)).value
@@ -96,9 +98,11 @@ def test_a_stored_object_is_not_copied_for_a_watcher() -> None:
 
 
 def test_watchers_of_one_form_share_the_lines_that_needed_decoding() -> None:
-    event, cache = Event(a_record(5), IN, None), LineCache()
+    event = Event(a_record(5), IN, None)
+    cache = LineCache()
 
-    first, second = line_of(partial(cache), event, None), line_of(partial(cache), event, None)
+    first = line_of(partial(cache), event, None)
+    second = line_of(partial(cache), event, None)
 
     assert first is second
 
@@ -112,7 +116,8 @@ def test_a_row_shows_the_age_at_the_time_when_it_is_sent() -> None:
     event = Event(a_record(5, creationTimestamp="2026-01-01T00:00:00Z"), IN, None)
     encoder.bookmark(4999)  # takes the columns
 
-    first, second = line_of(encoder, event, None), line_of(encoder, event, None)
+    first = line_of(encoder, event, None)
+    second = line_of(encoder, event, None)
     now = created + timedelta(hours=3)
     later = line_of(encoder, event, None)
 
@@ -126,7 +131,8 @@ def _cells(line: bytes) -> list[object]:
 
 
 def test_only_uncached_lines_need_decoding() -> None:
-    event, encoder = Event(a_record(5), IN, None), partial(LineCache())
+    event = Event(a_record(5), IN, None)
+    encoder = partial(LineCache())
 
     assert plain().bytes_to_decode([("ADDED", event.record)]) == 0
     assert encoder.bytes_to_decode([("ADDED", event.record)] * 2) == 2 * len(event.record.body)
@@ -144,7 +150,8 @@ def test_a_line_is_not_taken_for_that_of_another_history() -> None:
 
 
 def test_the_cache_is_bounded_and_passes_over_what_is_larger_than_itself() -> None:
-    record, cache = a_record(5), LineCache(max_bytes=2 * len(a_record(5).body))
+    record = a_record(5)
+    cache = LineCache(max_bytes=2 * len(a_record(5).body))
 
     cache.put("form", "ADDED", record, b"line")
     cache.put("form", "MODIFIED", record, b"x" * 10_000)

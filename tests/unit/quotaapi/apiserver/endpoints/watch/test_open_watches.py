@@ -9,7 +9,8 @@ from quotaapi.apiserver.endpoints.watch.open_watches import OpenWatches
 
 
 async def test_the_end_wakes_a_watch_that_waits() -> None:
-    watches, waiting = OpenWatches(Random(1)), asyncio.Event()
+    watches = OpenWatches(Random(1))
+    waiting = asyncio.Event()
 
     async def watch() -> str:
         try:

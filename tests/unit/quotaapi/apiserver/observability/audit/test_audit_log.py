@@ -77,7 +77,8 @@ def test_a_log_that_blocks_costs_a_bounded_queue(caplog) -> None:
 
 @pytest.mark.parametrize("field", ["items", "rows"])
 def test_a_client_cannot_suppress_its_event_with_an_unknown_field(field) -> None:
-    output, body = Output(), Body(encode({"metadata": {"managedFields": []}, field: 1}))
+    output = Output()
+    body = Body(encode({"metadata": {"managedFields": []}, field: 1}))
     log = AuditLog(output)
     log.start()
     log.add(EventWithBodies(b'{"a":1}\n', {"requestObject": body}, omit_managed_fields=True))
