@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from apis.garden.v1beta1.common import QUOTA_ONLY_WARNS
+from apis.garden.v1beta1.common import QUOTA_ONLY_WARNS, some_names
 from apis.garden.v1beta1.meter import OBSERVE
 from apis.garden.v1beta1.meter_status import EMERGENCY_ANNOTATION, ready_condition
 from apis.meta.types.selectors import LabelSelector
@@ -15,7 +15,6 @@ from quotaapi.cli.doctor.dependencies import dependencies
 from quotaapi.cli.doctor.state import API_SERVICE, ClusterState
 from quotaapi.meter.installation.configuration import NAME as WEBHOOK_NAME
 
-_NAMES_SHOWN: Final = 5
 _RECOVERY_HINT: Final = 'Then see docs/operations.md, "If the namespace was deleted".'
 _SWITCH_HINT: Final = 'To admit pods meanwhile, see docs/operations.md, "The emergency switch".'
 
@@ -148,7 +147,7 @@ def check_deletion_policy(state: ClusterState) -> Iterator[Finding]:
         for name in _metered_namespaces(state, priced)
         if not _selects(resources, state.namespaces[name])
     ]:
-        problem = f"The deletion policy doesn't apply to these namespaces, which are billed: {_some(uncovered)}."
+        problem = f"The deletion policy doesn't apply to these namespaces, which are billed: {some_names(uncovered)}."
         remedy = "Label them with quota.garden.sapcloud.io/metered=true."
         yield Finding(Severity.WARNING, "NotCoveredByPolicy", problem, remedy)
 
@@ -164,7 +163,7 @@ def check_quotas(state: ClusterState) -> Iterator[Finding]:
         yield Finding(
             Severity.WARNING,
             "NotEnforced",
-            f"These quotas aren't enforced: {_some(names)}.",
+            f"These quotas aren't enforced: {some_names(names)}.",
             remedy,
         )
 
@@ -203,8 +202,3 @@ def _restricts_clients(policy: Object | None) -> bool:
     return policy is not None and all(
         rule.get("from") for rule in list_at(policy, "spec", "ingress")
     )
-
-
-def _some(names: list[str]) -> str:
-    more = len(names[_NAMES_SHOWN:])
-    return ", ".join(names[:_NAMES_SHOWN]) + (f" and {more} more" if more else "")
