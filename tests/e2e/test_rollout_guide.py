@@ -147,6 +147,9 @@ def test_thirty_teams_get_quotas_that_are_enforced_one_at_a_time(
     with running_demo(clone, shlex.split(example(PAGE, "observe"))) as observing:
         assert "no label team: sandbox." in observing.output
 
+    terminal.follow("label")
+    # This stands in for the chart, which creates the same Meter.
+    assert terminal.run("kubectl apply -f hack/examples/meter/2-warn.yaml").returncode == 0
     terminal.follow("count")
     terminal.follow("suggest")
     written = (clone / "quotas.yaml").read_bytes()
