@@ -8,9 +8,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final, Literal
 
-from admission.quota.applied_quotas import applied_spec
 from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit
-from apis.garden.v1beta1.appliedquota import currency_of, with_currency
+from apis.garden.v1beta1.appliedquota import currency_of
 from apis.garden.v1beta1.budget import (
     DEFAULT_GRACE_PERIOD,
     WhenSpent,
@@ -235,12 +234,6 @@ def is_requestable(quota: Object) -> bool:
     return Scope(quota["spec"]["scope"]).is_requestable
 
 
-def as_whole(quota: Object, currency: str = "") -> Object:
-    """Returns a Quota as an AppliedQuota of no namespace. It has usage only if it is shared."""
-    status = {"hard": dict_at(quota, "spec", "metrics"), **dict_at(quota, "status")}
-    return with_currency({"spec": applied_spec(quota), "status": status}, currency)
-
-
 def applied_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
     """Returns all limits of the AppliedQuotas, those of each quota sorted by name."""
     return [
@@ -251,12 +244,12 @@ def applied_limits(quotas: Iterable[Object]) -> list[AppliedLimit]:
             nanos_of(text_at(quota, "status", "used", name) or "0"),
         )
         for quota in quotas
-        for name, hard in sorted(_hard(quota).items())
+        for name, hard in sorted(hard_limits(quota).items())
     ]
 
 
-def _hard(quota: Object) -> Mapping[str, str]:
-    """Returns the limits including grants. A Quota with scope `namespace` has limits only in its spec."""
+def hard_limits(quota: Object) -> Mapping[str, str]:
+    """Returns the limits including grants. A Quota with scope `project` has limits only in its spec."""
     return dict_at(quota, "status", "hard") or dict_at(quota, "spec", "metrics")
 
 

@@ -25,7 +25,13 @@ from apis.meta.values import Object
 from quotaapi.console.charged import ChargedObject
 from quotaapi.console.display import why_not_enforced
 from quotaapi.console.grant_effects import more_text
-from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
+from quotaapi.console.limits import (
+    AppliedBudget,
+    AppliedLimit,
+    applied_budgets,
+    applied_limits,
+    hard_limits,
+)
 from quotaapi.console.names import full_name, quota_name_of
 
 WEEK: Final = timedelta(weeks=1)
@@ -103,7 +109,7 @@ def shortlist(items: Sequence[Item]) -> list[Item]:
 
 
 def shortages(applied: Iterable[Object], now: datetime, *, of_one: bool = False) -> Iterator[Item]:
-    """Yields the fullest limit of each AppliedQuota if it is nearly reached, and each budget that is running out.
+    """Yields the fullest limit of each Quota or AppliedQuota if it is nearly reached, and each budget that is running out.
 
     If all quotas are those `of_one` namespace, the subjects are the quotas rather than the namespaces.
     """
@@ -233,7 +239,7 @@ def _limit_item(limit: AppliedLimit, of_one: bool) -> Item:
         "over": (Rank.OVER_LIMIT, "Over limit"),
         "full": (Rank.LIMIT_REACHED, "At limit"),
     }.get(limit.level, (Rank.NEAR_LIMIT, "Near limit"))
-    title = metric_title(limit.name, limit.quota["status"]["hard"])
+    title = metric_title(limit.name, hard_limits(limit.quota))
     text = f"{title}: {limit.used} of {limit.hard}{limit.unit} in use"
     return Item(Topic.LIMITS, rank, badge, *_subject(limit, text, of_one), percent=limit.percent)
 

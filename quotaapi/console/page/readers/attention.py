@@ -7,10 +7,11 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from apis.garden.v1beta1.appliedquota import with_currency
 from apis.meta.values import Object
 from quotaapi.console import object_reader, reader
 from quotaapi.console.calls import if_allowed
-from quotaapi.console.limits import as_whole, is_shared
+from quotaapi.console.limits import is_shared
 from quotaapi.console.object_reader import ChargedObjects
 from quotaapi.console.page.models import attention
 from quotaapi.console.page.models.attention import MAX_LISTED, WEEK, Item, Topic
@@ -47,7 +48,7 @@ async def for_administrator(
     in_namespaces = await reader.namespaces_of(
         visit, [quota for quota in quotas if not is_shared(quota)]
     )
-    ledgers = [as_whole(quota, visit.currency) for quota in quotas if is_shared(quota)]
+    ledgers = [with_currency(quota, visit.currency) for quota in quotas if is_shared(quota)]
     ledgers += (applied for of_quota in in_namespaces.values() for applied in of_quota)
     requests = await reader.requests_for(visit, quotas) or []
     expiring = await _expiring(visit, None if everything else quotas)

@@ -26,7 +26,7 @@ from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import PRESENT, BillQuery, later_pages, read_bill, scope_of
 from quotaapi.console.calls import if_readable
 from quotaapi.console.headroom import bindings_of
-from quotaapi.console.limits import as_whole
+from quotaapi.console.limits import hard_limits
 from quotaapi.console.names import namespace_and_name, quota_name_of
 from quotaapi.console.page.models.history import (
     MAX_SERIES,
@@ -83,9 +83,8 @@ async def of_quota(visit: Visit, quota: Object) -> HistoryPanel | None:
     metrics, metric = _metrics(visit, [spec], recent)
     history, left_out = await _in_range(visit, scope_of(bill), metric, recent)
     whose = "" if shared else " per namespace, without grants"
-    status = as_whole(quota)["status"]
-    budgets = {name: budget["hard"] for name, budget in budget_metrics(status).items()}
-    levels = _levels(metric, spec, status["hard"], budgets or budget_metrics(spec), whose)
+    budgets = {name: budget["hard"] for name, budget in budget_metrics(quota, "status").items()}
+    levels = _levels(metric, spec, hard_limits(quota), budgets or budget_metrics(spec), whose)
     shown = chart(history, metric, levels, shared=shared)
     days = _chosen_days(visit, recent.today)
     return HistoryPanel(shown, days, metrics, bill, [bill], recent, left_out)
