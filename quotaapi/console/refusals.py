@@ -2,15 +2,15 @@
 
 Like the bill (`bills.py`), they are served for the whole cluster, for one namespace and for one quota, and a query tries
 these from the widest to the narrowest. If someone may read only some quotas and their own namespace, the answers for those are
-joined. Such answers can overlap, so for each namespace or quota only the answer with the most requests is used.
+joined. Such answers can overlap, so for each namespace only the answer with the most requests is used.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, datetime
 from typing import Final, cast
 
-from apis.garden.v1beta1.bill import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.bill import BY_NAMESPACE
 from apis.garden.v1beta1.common import Action
 from apis.garden.v1beta1.refusal import REFUSAL
 from apis.garden.v1beta1.refusal_causes import QUOTA_EXCEEDED
@@ -104,15 +104,12 @@ async def read_refusals_of_own_quotas(asker: Asker, query: RefusalQuery) -> list
 
 async def count_by_namespace(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:
     """Returns the server's sum for each namespace that has refusals. Raises like `read_refusals`."""
-    return await _counts(asker, query, BY_NAMESPACE, _namespace_of)
-
-
-async def count_by_quota(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:
-    """Returns the server's sum for each quota that has refusals, by `namespace/name`. Raises like `read_refusals`.
-
-    A quota's sum includes its descendants, so the sums overlap and have no total.
-    """
-    return await _counts(asker, query, BY_QUOTA, lambda item: item.get("quota", ""))
+    counts: dict[str, RefusalCount] = {}
+    for item in _joined(await _answers(asker, query, {"groupBy": BY_NAMESPACE})):
+        namespace = _namespace_of(item)
+        field = "warned" if item["action"] == Action.WARN else "denied"
+        counts[namespace] = replace(counts.get(namespace, RefusalCount()), **{field: item["count"]})
+    return counts
 
 
 def parse_refusal(item: RawRefusal) -> Refusal:
@@ -138,32 +135,19 @@ def _namespace_of(item: RawRefusal) -> str:
 
 
 def _newest_first(answers: Iterable[Sequence[RawRefusal]]) -> list[Refusal]:
-    items = _joined(answers, _namespace_of)
+    items = _joined(answers)
     return sorted(map(parse_refusal, items), key=lambda refusal: refusal.last_time, reverse=True)
 
 
-async def _counts(
-    asker: Asker, query: RefusalQuery, group_by: str, group_of: Callable[[RawRefusal], str]
-) -> dict[str, RefusalCount]:
-    counts: dict[str, RefusalCount] = {}
-    for item in _joined(await _answers(asker, query, {"groupBy": group_by}), group_of):
-        group = group_of(item)
-        field = "warned" if item["action"] == Action.WARN else "denied"
-        counts[group] = replace(counts.get(group, RefusalCount()), **{field: item["count"]})
-    return counts
-
-
-def _joined(
-    answers: Iterable[Sequence[RawRefusal]], group_of: Callable[[RawRefusal], str]
-) -> list[RawRefusal]:
-    """Returns the items of each group from the answer that counts the most requests in that group."""
+def _joined(answers: Iterable[Sequence[RawRefusal]]) -> list[RawRefusal]:
+    """Returns the items of each namespace from the answer that counts the most requests in that namespace."""
     best: dict[str, list[RawRefusal]] = {}
     for answer in answers:
         groups: dict[str, list[RawRefusal]] = {}
         for item in answer:
-            groups.setdefault(group_of(item), []).append(item)
-        for group, items in groups.items():
-            best[group] = max(best.get(group, []), items, key=_requests)
+            groups.setdefault(_namespace_of(item), []).append(item)
+        for namespace, items in groups.items():
+            best[namespace] = max(best.get(namespace, []), items, key=_requests)
     return [item for items in best.values() for item in items]
 
 

@@ -12,6 +12,7 @@ from quotaapi.console.bill_values import InUse
 from quotaapi.console.display import day_text
 from quotaapi.console.evictions import Eviction
 from quotaapi.console.fullness import Fullness
+from quotaapi.console.page.models.columns import namespace_cell
 from quotaapi.console.page.models.tables import Cell, TableColumn
 from quotaapi.console.refusals import OTHER_WORKLOADS, Refusal
 
@@ -35,7 +36,7 @@ def namespace_columns(
     If the quota is not `shared`, each namespace has its own limits and budgets, so the cells include them.
     """
     names = [limit.name for limit in quota.limits]
-    columns = [TableColumn[Fullness]("name", "Namespace", lambda row: _namespace_cell(row.name))]
+    columns = [TableColumn[Fullness]("name", "Namespace", lambda row: namespace_cell(row.name))]
     if not shared:
         columns.append(TableColumn("state", "Status", state_badge))
     for limit in quota.limits:
@@ -81,7 +82,7 @@ def refusal_columns(today: date, *, namespace: bool) -> Sequence[TableColumn[Ref
     return (
         TableColumn("workload", "Workload", lambda row: Cell(row.workload or OTHER_WORKLOADS)),
         TableColumn(
-            "namespace", "Namespace", lambda row: _namespace_cell(row.namespace), shown=namespace
+            "namespace", "Namespace", lambda row: namespace_cell(row.namespace), shown=namespace
         ),
         TableColumn("last", "When", partial(_time_cell, today), "time"),
         TableColumn("exceeded", "Exceeded", _exceeded_cell),
@@ -122,7 +123,7 @@ def eviction_columns(*, namespace: bool) -> Sequence[TableColumn[Eviction]]:
     return (
         TableColumn("pod", "Pod", lambda row: Cell(row.pod, note=row.workload)),
         TableColumn(
-            "namespace", "Namespace", lambda row: _namespace_cell(row.namespace), shown=namespace
+            "namespace", "Namespace", lambda row: namespace_cell(row.namespace), shown=namespace
         ),
         TableColumn(
             "budget",
@@ -137,7 +138,3 @@ def eviction_columns(*, namespace: bool) -> Sequence[TableColumn[Eviction]]:
 
 def _eviction_cell(row: Eviction) -> Cell:
     return Cell(format_rfc3339(row.time), note=f"{row.time:%Y-%m-%d %H:%M} UTC")
-
-
-def _namespace_cell(name: str) -> Cell:
-    return Cell(name, link=f"/namespaces/{name}")
