@@ -66,8 +66,9 @@ def chosen(visit: Visit, bills: Sequence[Bill]) -> Bill:
 
 
 def measure_of(bill: Bill) -> str:
-    """Returns the metric by which the present usage in a bill is ranked."""
-    return main_measure(row.charged for row in bill.in_use)
+    """Returns the metric by which the present usage in a bill is ranked. Pending amounts decide only if nothing is running."""
+    running = [row.running for row in bill.in_use if row.running]
+    return main_measure(running or [row.pending for row in bill.in_use])
 
 
 async def summary(visit: Visit, bills: Sequence[Bill]) -> Summary | None:

@@ -29,12 +29,11 @@ from quotaapi.console.page.models.columns import (
     charged_columns,
     first_order,
     largest_by,
-    main_measure,
 )
 from quotaapi.console.page.models.paging import LONG_PAGE
 from quotaapi.console.page.models.tables import Cell, Table, TableColumn, table
 from quotaapi.console.page.models.usage_columns import group_columns, ledger_columns
-from quotaapi.console.page.readers import breakdowns
+from quotaapi.console.page.readers import breakdowns, consumers
 from quotaapi.console.page.readers.breakdowns import Breakdown
 from quotaapi.console.page.views import start
 from quotaapi.console.page.visit import Screen, Visit
@@ -130,13 +129,6 @@ def _groupings(found: Breakdown, by: str) -> list[Choice]:
     return choices
 
 
-def _measure(found: Breakdown) -> str:
-    """Returns the metric by which rows are ranked. If nothing is running, the pending amounts decide."""
-    rows = found.bill.in_use
-    running = [row.running for row in rows if row.running]
-    return main_measure(running or [row.pending for row in rows])
-
-
 def _ledgers(visit: Visit, found: Breakdown) -> Table[InUse]:
     bill = found.bill
 
@@ -147,7 +139,7 @@ def _ledgers(visit: Visit, found: Breakdown) -> Table[InUse]:
         return Cell(row.name, link=found.link(namespace=row.name, label=None))
 
     rows = bill.in_use
-    measure = _measure(found)
+    measure = consumers.measure_of(found.bill)
     columns = [
         TableColumn("name", found.title, name),
         *ledger_columns(rows, bill.in_use_total, measure, bill.currency),
@@ -157,7 +149,7 @@ def _ledgers(visit: Visit, found: Breakdown) -> Table[InUse]:
 
 async def _groups(visit: Visit, found: Breakdown, by: str) -> Table[ObjectGroup]:
     grouping = _object_grouping(by)
-    measure = _measure(found)
+    measure = consumers.measure_of(found.bill)
     sorted_by = canonical_metric(visit.query.get("usage-sort", "").removeprefix("-"))
     within = found.filters.within
     read = await read_groups(visit, found.bill, grouping, sorted_by or measure, within=within)
