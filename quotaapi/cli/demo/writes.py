@@ -141,7 +141,7 @@ def report(at: datetime, since: datetime, meter: str, objects: int) -> StoryRequ
         "status": "True",
         "lastTransitionTime": format_rfc3339(since),
         "reason": "Charged",
-        "message": "all objects that exist are charged",
+        "message": "all existing objects have been counted",
     }
     cluster = {"name": _CLUSTER, "observedGeneration": 1, "conditions": [ready], "objects": objects}
     path = f"{path_of('meters', name=meter)}/status"

@@ -25,9 +25,9 @@ def _name(row: Fullness) -> Cell:
 def _applies_to(row: Fullness) -> str:
     labels = selector_text(row.source["spec"])
     text = {"": "its bound namespaces", "*": "all namespaces"}.get(labels, labels)
-    text = text if is_shared(row.source) else f"each of {text}"
-    parent = parent_of(row.source)
-    return f"{text} within {'/'.join(parent)}" if parent else text
+    if parent := parent_of(row.source):
+        text = f"{text} within {'/'.join(parent)}"
+    return text if is_shared(row.source) else f"{text}, each separately"
 
 
 def _measure_cell(measure: str, row: Fullness) -> Cell:

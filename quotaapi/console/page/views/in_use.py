@@ -90,7 +90,10 @@ def _check(by: str, filters: Filters) -> None:
             400,
         )
     if not fits:
-        raise ConsoleError("This grouping cannot be combined with these filters.", 400)
+        raise ConsoleError(
+            "This grouping cannot be combined with these filters. Remove a filter, or choose another grouping.",
+            400,
+        )
 
 
 def _object_grouping(by: str) -> str:
