@@ -26,7 +26,7 @@ class DividedLimit:
     """A limit or a budget of a quota in a tree. Amounts are in nanos. `period` is that of a budget, and "" for a limit.
 
     `limit` is for all the quota's namespaces together, and includes `granted`. `per_namespace` is None unless the quota
-    has scope `namespace`. `used` is None if it is unknown, and `given` is None if the quota has no children.
+    has scope `project`. `used` is None if it is unknown, and `given` is None if the quota has no children.
     """
 
     metric: str

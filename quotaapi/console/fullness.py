@@ -59,7 +59,7 @@ def of_quota(
 ) -> Fullness:
     """Returns how full a Quota is, given its AppliedQuotas, or None if those may not be read.
 
-    With scope `namespace`, each metric shows the project that is nearest to its limit, or the first to run out.
+    With scope `project`, each metric shows the namespace that is nearest to its limit, or the first to run out.
     """
     currency = currency or currency_of(*in_namespaces or ())
     ledgers = [with_currency(quota, currency), *(in_namespaces or ())]

@@ -261,7 +261,7 @@ def test_a_sponsor_ends_the_access_of_a_project(sponsor, cluster) -> None:
         in cluster.get("crosssecretbinding", "aws", "-n", "visitors")["metadata"]
     )
     sponsor.sees("Access to the account research/aws-account has ended")
-    assert not sponsor.offers("Ask for more of research/course")
+    assert not sponsor.offers("Request more of research/course")
     assert "being deleted" in refused_cluster(cluster, "visitors", "small", 1)
 
 

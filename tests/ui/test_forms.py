@@ -174,7 +174,7 @@ def test_a_team_asks_for_more_of_a_shared_quota_and_cannot_withdraw_the_grant(
         )
     )
     page = member(site, team)
-    page.press(f"Ask for more of {home}/all")
+    page.press(f"Request more of {home}/all")
     page.fill({"pods": "2", "Reason": "a workshop"})
     page.press("Send the request")
     (name,) = (each["metadata"]["name"] for each in items(site, team, "quotarequests"))
