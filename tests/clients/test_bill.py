@@ -1,4 +1,4 @@
-"""The examples of docs/bill.md, on a server whose clock is set to their days."""
+"""The examples of the guides to the bill, on a server whose clock is set to their days."""
 
 import csv
 import io
@@ -30,6 +30,7 @@ from tests.harness.set_clock import SetClock
 pytestmark = pytest.mark.integration
 
 PAGE = "docs/bill.md"
+CORRECTIONS_PAGE = "docs/tasks/correct-bill.md"
 GPU = "requests.nvidia.com/gpu"
 WORKLOADS = {"vision": (8, 2), "speech": (4, 1), "sandbox": (2, 0)}
 """The CPUs and GPUs of each namespace. Each CPU comes with 4Gi of memory."""
@@ -98,8 +99,8 @@ def quota(server: ServerProcess, capsys: pytest.CaptureFixture[str]) -> Run:
     return run
 
 
-def assert_as_documented(quota: Run, name: str) -> None:
-    for step in example(PAGE, name).split("$ kubectl quota ")[1:]:
+def assert_as_documented(quota: Run, name: str, page: str = PAGE) -> None:
+    for step in example(page, name).split("$ kubectl quota ")[1:]:
         command, shown = step.split("\n", 1)
         printed = quota(command)
         assert re.fullmatch(re.escape(shown).replace("…", ".*"), printed), printed
@@ -129,7 +130,7 @@ def test_the_bill_is_read_and_corrected_as_documented(
     tried = quota("correct -n speech --date 2026-11-20 --metric cost=-20 --reason Test --dry-run")
     assert tried.splitlines()[-1].split()[-3:] == ["65.76", "-20.00", "45.76"]
     assert server.request("GET", "corrections").json()["items"] == []
-    assert_as_documented(quota, "bill-correct")
+    assert_as_documented(quota, "bill-correct", CORRECTIONS_PAGE)
     again = "correct -n speech --date 2026-11-20 --metric cost=-20 --reason Test --name broken-node"
     assert main([*again.split(), kubeconfig]) == 1
     assert "kubectl get correction broken-node" in capsys.readouterr().err
@@ -199,7 +200,7 @@ def test_the_script_credits_every_team(server: ServerProcess, quota: Run, tmp_pa
     }
 
     def run_script() -> subprocess.CompletedProcess[str]:
-        command = ["bash", "-c", example(PAGE, "bill-credit")]
+        command = ["bash", "-c", example(CORRECTIONS_PAGE, "bill-credit")]
         return subprocess.run(
             command, env=environment, capture_output=True, text=True, timeout=120, check=False
         )
@@ -207,5 +208,5 @@ def test_the_script_credits_every_team(server: ServerProcess, quota: Run, tmp_pa
     first = run_script()
     run_script()
 
-    assert first.stdout == example(PAGE, "bill-credited"), first.stderr
+    assert first.stdout == example(CORRECTIONS_PAGE, "bill-credited"), first.stderr
     assert total_cost(quota) == 720 * Decimal("8.34")

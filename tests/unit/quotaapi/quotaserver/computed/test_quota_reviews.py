@@ -202,7 +202,9 @@ async def test_amounts_are_judged_like_a_new_claim(reviews: Reviews) -> None:
     assert (fitting["allowed"], too_large["allowed"]) == (True, False)
     assert fitting["quotas"][0]["metrics"]["cpu"]["after"] == "20"
     assert [cause["reason"] for cause in too_large["causes"]] == ["QuotaExceeded"]
-    assert (await answer(yaml.safe_load(example("docs/quotas.md", "review"))["spec"]))["allowed"]
+    assert (
+        await answer(yaml.safe_load(example("docs/reference/quota-rules.md", "review"))["spec"])
+    )["allowed"]
     assert reviews.backend.commits == before
     for invalid in ({}, {"metrics": {"gpuz": "1"}}, {"metrics": {"cpu": "1"}, "shoot": a_shoot()}):
         with pytest.raises(StatusError) as caught:
