@@ -1,1 +1,1 @@
-"""The HTTPS port and its certificates, for the server and the meter."""
+"""The HTTPS listener and certificate handling that the API server and the meter share."""

@@ -5,7 +5,7 @@ from ipaddress import IPv6Address, ip_address
 from typing import Final
 
 ALL_ADDRESSES: Final = "::"
-"""Stands for all IPv6 and IPv4 addresses, or only the IPv4 ones on a host without IPv6."""
+"""The address that means "listen on all IPv6 and IPv4 addresses". On a host without IPv6, only IPv4 is used."""
 
 
 def bound_socket(address: str, port: int) -> socket.socket:

@@ -1,8 +1,9 @@
-"""One HTTP connection: aiohttp's protocol with limits for slow clients.
+"""Handles a single HTTP connection, adding limits for slow clients to aiohttp's protocol class.
 
-This is the only module that uses private attributes of aiohttp, which is why setup.cfg pins its minor version. aiohttp
-has no public way to learn that a request's head is complete (`_request_count`, `_waiter`), to bound the requests that it
-reads ahead (`_max_msg_queue_size`, `_msg_queue_resume_size`), or to cancel a handler (`_task_handler`).
+This is the only module that uses private attributes of aiohttp, which is why setup.cfg pins aiohttp's minor
+version. aiohttp has no public way to find out that a request's headers are complete (`_request_count`,
+`_waiter`), to limit how many requests it reads ahead (`_max_msg_queue_size`, `_msg_queue_resume_size`), or to
+cancel a handler (`_task_handler`).
 """
 
 import asyncio
@@ -22,23 +23,23 @@ _log = logging.getLogger(__name__)
 
 
 HEAD_SECONDS: Final = 32.0
-"""The time that a client has to send the head of a request, as in kube-apiserver."""
+"""How long a client may take to send the request line and headers. kube-apiserver uses the same limit."""
 
 UNREAD_SECONDS: Final = 60.0
 """A connection whose buffers stay full for this long is closed. It equals the default request timeout."""
 
 WRITE_BUFFER_BYTES: Final = 64 * 1024
-"""A connection with more than this in its write buffer counts as full."""
+"""A connection's write buffer counts as full when it contains more than this many bytes."""
 
 READ_AHEAD: Final = 4
-"""The number of pipelined requests that are read ahead. Each head may take megabytes."""
+"""The maximum number of pipelined requests to read ahead. The headers of each one can take up megabytes."""
 
 
 _SERVED_VERSIONS: Final = (HttpVersion11, HttpVersion10)
 
 
 class Request(web.BaseRequest):
-    """A request that remembers its version of HTTP, if that is not served."""
+    """A request that records the client's HTTP version if the server doesn't support that version."""
 
     unsupported_version: HttpVersion | None = None
 
@@ -54,11 +55,11 @@ def make_request(
     version = message.version
     served = version in _SERVED_VERSIONS
     if not served:
-        message = message._replace(version=HttpVersion11)  # for the status line of the response
+        message = message._replace(version=HttpVersion11)  # Used in the response's status line.
     if message.upgrade:
-        # The offer of another protocol is not accepted, as in Go's server: the response is HTTP/1.1. It has
-        # to be the connection's last. aiohttp's parser drops the data that arrived with the request, and
-        # would take the rest for the start of a new one.
+        # Like Go's server, we ignore an offer to upgrade the protocol and respond with HTTP/1.1. The
+        # connection must then be closed, because aiohttp's parser drops the data that arrived with the
+        # request, and would mistake the remaining data for the start of a new request.
         message = message._replace(should_close=True)
     request = Request(message, payload, protocol, writer, task, task.get_loop())
     if not served:
@@ -67,12 +68,14 @@ def make_request(
 
 
 class ServerConnection(web.RequestHandler):
-    """Closes the connection of a client that is too slow:
+    """An HTTP connection that closes itself if the client is too slow.
 
-    * one that does not complete a request's head within HEAD_SECONDS, or sends nothing at all;
-    * one that does not read its responses, so that its buffers stay full for UNREAD_SECONDS.
+    A client is too slow if it:
 
-    Data that is not HTTP is answered with a Status, like all errors.
+    * sends nothing at all, or doesn't finish sending a request's headers within HEAD_SECONDS;
+    * doesn't read its responses, so that the buffers stay full for UNREAD_SECONDS.
+
+    Data that isn't valid HTTP gets a Status object in response, like any other error.
     """
 
     _head_timer: asyncio.TimerHandle | None = None
@@ -89,13 +92,13 @@ class ServerConnection(web.RequestHandler):
         self._unauthenticated.discard(self)
 
     def abort(self) -> None:
-        """Closes the connection at once, without sending what is buffered."""
+        """Closes the connection immediately, discarding any buffered data."""
         if self.transport is not None:
             self.transport.abort()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
-        # A cast, since uvloop's transports do not derive from asyncio's.
+        # The cast is needed because uvloop's transports don't inherit from asyncio's.
         outgoing = cast("asyncio.WriteTransport", transport)
         outgoing.set_write_buffer_limits(high=WRITE_BUFFER_BYTES)
         self._max_msg_queue_size = READ_AHEAD
@@ -123,12 +126,15 @@ class ServerConnection(web.RequestHandler):
         if self._request_count != heads:
             self._stop_head_timer()
         elif self._waiter is not None:
-            # The connection was idle: these bytes start a request's head and do not complete it.
+            # The connection was idle, and these bytes start a new request without completing its headers.
             self._start_head_timer()
         self._unauthenticated.received(self, len(data))
 
     async def shutdown(self, timeout: float | None = 15.0) -> None:  # noqa: ASYNC109 -- aiohttp's
-        """Closes the connection within `timeout` seconds. aiohttp's method takes twice that, and forever with 0."""
+        """Closes the connection within `timeout` seconds.
+
+        aiohttp's own method can take twice as long, and waits forever if the timeout is 0.
+        """
         try:
             async with asyncio.timeout(timeout):
                 await super().shutdown(timeout)
@@ -144,7 +150,7 @@ class ServerConnection(web.RequestHandler):
         exc: BaseException | None = None,
         message: str | None = None,
     ) -> web.StreamResponse:
-        """Answers data that cannot be parsed, or an exception that no filter has caught."""
+        """Returns the error response for data that can't be parsed, or for an exception that no filter caught."""
         if request.writer.output_size > 0:
             raise ConnectionError("the response has begun, so no error can be sent")
         if status == HTTPStatus.BAD_REQUEST:
@@ -168,17 +174,17 @@ class ServerConnection(web.RequestHandler):
 
 
 def mark_authenticated(request: web.BaseRequest) -> None:
-    """Tells the request's connection that its client has credentials."""
+    """Marks the request's connection as belonging to an authenticated client."""
     cast("ServerConnection", request.protocol).authenticated()
 
 
 def expects_continue(expectation: str) -> bool:
     """Returns whether the Expect header contains `100-continue`."""
-    return "100-continue" in (each.strip() for each in expectation.lower().split(","))
+    return "100-continue" in (token.strip() for token in expectation.lower().split(","))
 
 
 def closing_response(error: errors.StatusError) -> web.Response:
-    """Returns a response with the error's Status that closes the connection."""
+    """Returns a response that contains the error's Status object and closes the connection once it is sent."""
     response = web.Response(
         status=error.code,
         body=codec.encode(error.status()),

@@ -1,4 +1,4 @@
-"""The HTTPS port: aiohttp's low-level server, without its router and middlewares."""
+"""Serves HTTPS using aiohttp's low-level server, without aiohttp's router and middlewares."""
 
 import asyncio
 import logging
@@ -27,20 +27,23 @@ from quotaapi.https.unauthenticated import UnauthenticatedConnections
 _log = logging.getLogger(__name__)
 
 KEEPALIVE_SECONDS: Final = 630.0
-"""Longer than the idle timeouts of Go's clients (90 s) and of load balancers (up to ten minutes). If the server closed
-an idle connection first, a request could be on its way."""
+"""How long an idle connection stays open. This is longer than the idle timeouts of Go clients (90 s) and load
+balancers (up to ten minutes), because if the server closed first, it could lose a request that is in transit.
+"""
 
 LAST_REQUEST_SECONDS: Final = 1.0
-"""At shutdown, idle connections stay open this long, so that a request that is on its way is still answered."""
+"""During shutdown, idle connections stay open this long so that a request in transit still gets a response."""
 
 MAX_LINE_BYTES: Final = 64 * 1024
-"""The limit of the request line. It has room for two percent-encoded selectors of 8 KiB."""
+"""The maximum length of the request line. It is enough for two percent-encoded selectors of 8 KiB each."""
 
 MAX_HEADER_BYTES: Final = 32 * 1024
-"""The limit of one header. The longest ones are tokens."""
+"""The maximum size of a single header. The longest headers are the ones that carry tokens."""
 
 MAX_HEADERS: Final = 512
-"""The front proxy sends a header for each group of a user, and identity providers report up to a few hundred."""
+"""The maximum number of headers in a request. The front proxy sends one header for each of the user's groups,
+and identity providers can report a few hundred groups.
+"""
 
 _BACKLOG: Final = 1024
 _ACCEPTED_AT_ONCE: Final = 16
@@ -73,7 +76,9 @@ class Listener:
         self._unauthenticated = unauthenticated or UnauthenticatedConnections()
         self._port: socket.socket | None = None
         self._handshakes: set[asyncio.Task[None]] = set()
-        """Each ends within HEAD_SECONDS. They outlast `stop`, so that a late client gets a 503 and no reset."""
+        """The TLS handshakes in progress, each of which ends within HEAD_SECONDS. `stop` doesn't cancel them,
+        so that a late client gets a 503 rather than a connection reset.
+        """
         self._server = web.Server(
             self._answer,  # type: ignore[arg-type]  # `make_request` makes every request
             request_factory=make_request,
@@ -85,11 +90,11 @@ class Listener:
 
     @property
     def connections(self) -> int:
-        """The number of open connections that have completed their handshake."""
+        """The number of open connections that have completed the TLS handshake."""
         return len(self._server.connections)
 
     async def start(self, address: str, port: int) -> int:
-        """Opens the port and returns its number; 0 picks a free one. Raises OSError."""
+        """Starts listening and returns the port number. Port 0 picks a free port. Raises OSError on failure."""
         self._port = _listen(address, port)
         self._resume_accepting()
         return int(self._port.getsockname()[1])
@@ -99,14 +104,18 @@ class Listener:
             asyncio.get_running_loop().add_reader(self._port, self._accept, self._port)
 
     def _accept(self, port: socket.socket) -> None:
-        """Accepts waiting connections. The event loop's own server could not close one during its handshake."""
+        """Accepts pending connections.
+
+        We don't use the event loop's own server, because it can't close a connection during the TLS
+        handshake.
+        """
         loop = asyncio.get_running_loop()
         for _ in range(_ACCEPTED_AT_ONCE):
             try:
                 accepted, _address = port.accept()
             except (BlockingIOError, ConnectionAbortedError):
                 return
-            except OSError as error:  # as a rule, there are no file descriptors left
+            except OSError as error:  # Usually, the process is out of file descriptors.
                 self._warn("connections cannot be accepted: %s", str(error))
                 loop.remove_reader(port)
                 loop.call_later(_ACCEPT_RETRY_SECONDS, self._resume_accepting)
@@ -119,7 +128,7 @@ class Listener:
         handshake = _Handshake()
         self._unauthenticated.add(handshake)
         try:
-            # `_handshake_failed` reports what is worth reporting.
+            # Failures that are worth reporting are reported by `_handshake_failed`.
             with suppress(OSError):
                 await asyncio.get_running_loop().connect_accepted_socket(
                     self._new_connection,
@@ -140,7 +149,7 @@ class Listener:
             max_line_size=MAX_LINE_BYTES,
             max_field_size=MAX_HEADER_BYTES,
             max_headers=MAX_HEADERS,
-            auto_decompress=False,  # the limit of 3 MiB is for the body as it was sent
+            auto_decompress=False,  # The 3 MiB limit applies to the body as it was sent.
             lingering_time=1.0,
         )
 
@@ -150,7 +159,7 @@ class Listener:
             self._warn("a client's certificate was refused: %s", error.verify_message)
 
     def _warn(self, message: str, reason: str) -> None:
-        """Logs each reason once a minute at most, since anybody can cause it."""
+        """Logs a warning at most once a minute for each reason, because any client can trigger these warnings."""
         instant = time.monotonic()
         if instant >= self._quiet_until.get(reason, instant):
             self._quiet_until[reason] = instant + _QUIET_SECONDS
@@ -167,7 +176,7 @@ class Listener:
             async with asyncio.timeout(LAST_REQUEST_SECONDS):
                 while self.connections:  # noqa: ASYNC110 -- aiohttp has no event for it
                     await asyncio.sleep(_POLL_SECONDS)
-        # Handlers of requests that have just arrived start first; then idle connections are closed.
+        # Let the handlers of newly arrived requests start before closing the idle connections.
         await asyncio.sleep(0)
         self._server.pre_shutdown()
         await self._server.shutdown(grace_seconds)
@@ -177,7 +186,8 @@ class Listener:
         if refusal is not None:
             return closing_response(refusal)
         response = await self._handler(request)
-        # Without a length, only closing ends an HTTP/1.0 response. aiohttp does not close if the client sent keep-alive.
+        # An HTTP/1.0 response without a length can only be ended by closing the connection, but aiohttp
+        # doesn't close it if the client asked for keep-alive.
         ends_by_closing = request.version == HttpVersion10 and response.content_length is None
         if ends_by_closing or self._stopping:
             response.force_close()
@@ -185,7 +195,9 @@ class Listener:
 
 
 class _Handshake:
-    """The handshake that the current task waits for. Cancelling the task closes the connection."""
+    """The TLS handshake that the current task is waiting for. Aborting it cancels the task, which closes the
+    connection.
+    """
 
     def __init__(self) -> None:
         self._task = asyncio.current_task()
@@ -198,10 +210,10 @@ class _Handshake:
 def _listen(address: str, port: int) -> socket.socket:
     bound = bound_socket(address, port)
     try:
-        # The small events of a watch must not wait for more data.
+        # Send small watch events immediately instead of waiting for more data.
         bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        # Otherwise the kernel buffers megabytes for each slow reader, which count towards a container's memory
-        # limit. Not every build of Python has the option.
+        # Without this option, the kernel buffers megabytes for each slow reader, and that memory counts
+        # towards the container's limit. Not every build of Python supports the option.
         if option := getattr(socket, "TCP_NOTSENT_LOWAT", None):
             bound.setsockopt(socket.IPPROTO_TCP, option, _UNSENT_BYTES)
         bound.listen(_BACKLOG)
@@ -215,7 +227,9 @@ def _listen(address: str, port: int) -> socket.socket:
 def _report_failed_handshakes(
     context: ssl.SSLContext, report: Callable[[ssl.SSLError], None]
 ) -> None:
-    """Calls `report` for each failed handshake. The event loop closes such a connection without telling anybody."""
+    """Arranges for `report` to be called for each failed TLS handshake, which the event loop would otherwise
+    ignore silently.
+    """
 
     class Connection(ssl.SSLObject):
         def do_handshake(self) -> None:
@@ -231,9 +245,11 @@ def _report_failed_handshakes(
 
 
 def _refusal(request: Request) -> errors.StatusError | None:
-    """Refuses messages that the parser accepts, but whose meaning is ambiguous, as Go's server does.
+    """Returns an error for a request that parses correctly but is ambiguous, or None if the request is
+    acceptable.
 
-    For example, if a transfer coding is not decoded, neither the body nor the start of the next request is known.
+    Go's server refuses the same requests. For example, with a transfer coding that we don't decode, we can't
+    read the body or tell where the next request starts.
     """
     version = request.unsupported_version
     if version is not None:

@@ -1,4 +1,7 @@
-"""A certificate for both ends of mutual TLS, from a CA that keeps its name and key when it is renewed."""
+"""Issues a certificate that works for both the client and the server in mutual TLS.
+
+Its CA keeps the same name and key when it is renewed.
+"""
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
@@ -15,10 +18,10 @@ from quotaapi.https.service_certificate import ServiceCertificate, is_usable
 def current_or_new_files(
     found: Mapping[str, bytes], names: Sequence[str], now: datetime
 ) -> dict[str, bytes]:
-    """Returns `ca.crt`, `ca.key`, `tls.crt` and `tls.key` as PEM, for the DNS names.
+    """Returns the PEM contents of `ca.crt`, `ca.key`, `tls.crt` and `tls.key` for the given DNS names.
 
-    Files that were found are kept unless they are unusable or expire soon. Raises KeyError, TypeError or ValueError
-    if there are files, but no usable CA.
+    The existing files in `found` are reused unless they are unusable or about to expire. Raises KeyError,
+    TypeError or ValueError if `found` isn't empty but contains no usable CA.
     """
     authority = _authority(found) if found else pki.issue_authority(now)
     if pki.needs_renewal(authority.cert, now):

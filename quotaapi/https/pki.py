@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 _BACKDATE = timedelta(minutes=5)
-"""Clients whose clock is slightly slow accept a fresh certificate."""
+"""Certificates are backdated by this much, so that a client with a slightly slow clock accepts a new one."""
 
 
 _AUTHORITY_NAME = "quotaapi-ca"
@@ -18,7 +18,7 @@ _AUTHORITY_NAME = "quotaapi-ca"
 
 @dataclass(frozen=True, slots=True)
 class Validity:
-    """The lifetime of a certificate, and the time before its end at which it is renewed."""
+    """The lifetime of a certificate, and how long before its expiry it is renewed."""
 
     lifetime: timedelta
     renew_before: timedelta
@@ -26,7 +26,7 @@ class Validity:
 
 LEAF = Validity(timedelta(days=365), timedelta(days=30))
 AUTHORITY = Validity(timedelta(days=3650), LEAF.lifetime + LEAF.renew_before)
-"""An authority outlives every certificate that it signs."""
+"""The validity of a CA. It is renewed early enough to outlive every certificate that it signs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,15 +67,16 @@ def subject(common_name: str, organization: str = "") -> x509.Name:
 
 def issue_authority(now: datetime, lifetime: timedelta | None = None) -> KeyPair:
     """Creates a self-signed CA, by default with the lifetime of `AUTHORITY`."""
-    # The timestamp distinguishes it from its predecessor while clients trust both.
+    # The timestamp distinguishes this CA from the previous one while clients trust both.
     name = subject(f"{_AUTHORITY_NAME}@{int(now.timestamp())}")
     return _self_signed(name, ec.generate_private_key(ec.SECP256R1()), now, lifetime)
 
 
 def renew_authority(authority: KeyPair, now: datetime) -> KeyPair:
-    """Returns a successor with the same name and key.
+    """Returns a renewed CA with the same name and key.
 
-    Each of the two vouches for what the other has signed, so clients may use the old one until it expires.
+    Both the old and the new CA can verify certificates signed by either of them, so clients can keep using
+    the old one until it expires.
     """
     return _self_signed(authority.cert.subject, authority.key, now)
 
@@ -119,7 +120,7 @@ def issue_leaf(authority: KeyPair, now: datetime, template: LeafTemplate) -> Key
 
 
 def needs_renewal(cert: x509.Certificate, now: datetime) -> bool:
-    """Returns whether it is not valid yet, has expired, or expires soon."""
+    """Returns whether the certificate isn't valid yet, has expired, or is about to expire."""
     validity = AUTHORITY if cert.issuer == cert.subject else LEAF
     return not cert.not_valid_before_utc <= now < cert.not_valid_after_utc - validity.renew_before
 
@@ -133,9 +134,9 @@ def is_issued_by(cert: x509.Certificate, authority: x509.Certificate) -> bool:
 
 
 def is_issued_here(cert: x509.Certificate) -> bool:
-    """Returns whether its CA is one that `issue_authority` has made."""
+    """Returns whether the certificate was issued by a CA that `issue_authority` created."""
     names = cert.issuer.get_attributes_for_oid(NameOID.COMMON_NAME)
-    return any(str(each.value).startswith(f"{_AUTHORITY_NAME}@") for each in names)
+    return any(str(name.value).startswith(f"{_AUTHORITY_NAME}@") for name in names)
 
 
 def _builder(name: x509.Name, issuer: x509.Name, now: datetime) -> x509.CertificateBuilder:

@@ -1,7 +1,7 @@
-"""The serving certificates that `quotaapi register` and the meter issue and keep in Secrets.
+"""Issues and checks the serving certificates that `quotaapi register` and the meter store in Secrets.
 
-Each one has a CA of its own, whose key is discarded: kube-apiserver's caBundle then vouches for this
-one certificate and nothing else.
+Each certificate has its own CA, whose key is discarded after signing. As a result, the caBundle that
+kube-apiserver is given trusts this one certificate and nothing else.
 """
 
 from collections.abc import Sequence
@@ -25,12 +25,14 @@ from quotaapi.https.pki import (
 )
 
 _COMMON_NAME_LENGTH = 64
-"""The limit of RFC 5280. Clients check only the alternative names."""
+"""The maximum length of a common name in RFC 5280. Truncating is safe, because clients only check the
+alternative names.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class ServiceCertificate:
-    """A certificate, its key, and the CAs that kube-apiserver has to trust for it, all in PEM."""
+    """A certificate, its key, and the CAs that kube-apiserver must trust in order to accept it, all in PEM format."""
 
     cert: bytes = b""
     key: bytes = b""
@@ -38,7 +40,7 @@ class ServiceCertificate:
 
 
 def issue_service_certificate(names: Sequence[str], now: datetime) -> ServiceCertificate:
-    """Issues a certificate for these DNS names or IP addresses; the first is its common name."""
+    """Issues a certificate for the given DNS names or IP addresses. The first one becomes the common name."""
     # The CA expires with the certificate, so that the caBundle does not grow forever.
     authority = issue_authority(now, pki.LEAF.lifetime)
     alternative_names = tuple(map(_alternative_name, names))
@@ -52,7 +54,11 @@ def issue_service_certificate(names: Sequence[str], now: datetime) -> ServiceCer
 
 
 def is_usable(certificate: ServiceCertificate, names: Sequence[str], now: datetime) -> bool:
-    """Returns whether key, certificate and CA match, all names are covered, and renewal is not due."""
+    """Returns whether an existing certificate can still be used.
+
+    That is the case if the key, certificate and CA match, all of `names` are covered, and it isn't due for
+    renewal.
+    """
     try:
         leaf = x509.load_pem_x509_certificate(certificate.cert)
         key = serialization.load_pem_private_key(certificate.key, None)
@@ -69,17 +75,21 @@ def is_usable(certificate: ServiceCertificate, names: Sequence[str], now: dateti
 
 
 def names_of(certificate: ServiceCertificate) -> Sequence[str]:
-    """Returns the DNS names and IP addresses of a certificate, or none if it cannot be read."""
+    """Returns the DNS names and IP addresses in a certificate. The result is empty if the certificate can't
+    be parsed.
+    """
     try:
         leaf = x509.load_pem_x509_certificate(certificate.cert)
         found = leaf.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except (ValueError, x509.ExtensionNotFound):
         return ()
-    return [str(each.value) for each in found if isinstance(each, x509.DNSName | x509.IPAddress)]
+    return [str(name.value) for name in found if isinstance(name, x509.DNSName | x509.IPAddress)]
 
 
 def is_issued_here(certificate: ServiceCertificate) -> bool:
-    """Returns whether `issue_service_certificate` has made it, and not the operator or another program."""
+    """Returns whether the certificate came from `issue_service_certificate`, rather than an operator or
+    another program.
+    """
     try:
         return pki.is_issued_here(x509.load_pem_x509_certificate(certificate.cert))
     except ValueError:

@@ -1,13 +1,14 @@
-"""The TLS settings of a port, which can be replaced while it is open."""
+"""The TLS settings of a listener, which can be replaced without closing the port."""
 
 import ssl
 from pathlib import Path
 
 
 class ServingContext:
-    """The listener keeps `context`, which hands each handshake to `current`.
+    """Lets a running listener switch to a different TLS context.
 
-    Assign to `current` to serve another certificate. Open connections keep the one that they started with.
+    The listener always uses `context`, which passes each handshake on to `current`. To serve a different
+    certificate, assign a new context to `current`. Open connections keep the context that they started with.
     """
 
     def __init__(self, first: ssl.SSLContext) -> None:
@@ -15,28 +16,34 @@ class ServingContext:
         self.context.sni_callback = self._switch
 
     def _switch(self, connection: ssl.SSLObject, _name: str | None, _old: ssl.SSLContext) -> None:
-        """OpenSSL calls this in every handshake, with or without a server name, before it chooses a certificate."""
+        """Switches a new connection to the current context.
+
+        OpenSSL calls this during every handshake, with or without a server name, before it chooses a
+        certificate.
+        """
         connection.context = self.current
 
 
 def server_context(cert: Path, key: Path, client_cas: bytes | None) -> ssl.SSLContext:
-    """Returns a context in which a client certificate is optional, but must be signed by one of `client_cas` (DER).
+    """Returns a TLS context for a server that accepts optional client certificates.
 
-    If `client_cas` is None, clients are not asked for one. Raises OSError if a certificate or the key is unusable.
+    A client certificate must be signed by one of `client_cas` (in DER format). If `client_cas` is None,
+    clients aren't asked for a certificate. Raises OSError if a certificate or the key is unusable.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     try:
         context.load_cert_chain(cert, key)
-    except OSError as error:  # its message names neither file
+    except OSError as error:  # The original message doesn't name either file.
         raise OSError(f"{cert} and {key}: {error}") from error
     if client_cas:
         context.load_verify_locations(cadata=client_cas)
     if client_cas is not None:
         context.verify_mode = ssl.CERT_OPTIONAL
-    # As in Go, an intermediate CA in the bundle is trusted without its own issuer.
+    # As in Go, an intermediate CA in the bundle is trusted even if its issuer isn't in the bundle.
     context.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN
-    # A session ticket lacks the client's intermediate certificates, and a renegotiation could replace its certificate.
+    # Disable session tickets, which omit the client's intermediate certificates, and renegotiation, which
+    # would let the client replace its certificate.
     context.num_tickets = 0
     context.options |= ssl.OP_NO_TICKET | ssl.OP_NO_RENEGOTIATION
     context.set_alpn_protocols(["http/1.1"])

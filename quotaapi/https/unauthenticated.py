@@ -1,8 +1,8 @@
-"""Bounds the memory that clients without credentials can take.
+"""Limits how much memory unauthenticated clients can use.
 
-A connection counts from the moment it is accepted until one of its requests is authenticated. Above the limit, the
-connections that have been silent for the longest are closed. Refusing new ones instead would let a few idle
-connections lock out kube-apiserver and the kubelet's probes.
+A connection counts as unauthenticated from the moment it is accepted until one of its requests is
+authenticated. When the limit is exceeded, the connections that have been silent the longest are closed. If we
+refused new connections instead, a few idle ones could lock out kube-apiserver and the kubelet's probes.
 """
 
 from collections import OrderedDict
@@ -11,13 +11,13 @@ from typing import Final, Protocol
 from apis.meta import metrics
 
 MAX_BYTES: Final = 160 * 1024 * 1024
-"""Room for about 1,250 connections, so that a thousand watchers can reconnect at once."""
+"""The memory limit. It is enough for about 1,250 connections, so that a thousand watchers can reconnect at once."""
 
 CONNECTION_BYTES: Final = 128 * 1024
-"""An estimate for a connection's TLS state and buffers."""
+"""The estimated size of one connection's TLS state and buffers."""
 
 _COPIES: Final = 3
-"""A header is kept as bytes and as text, and has passed through TLS's buffers."""
+"""How many copies of a received header are in memory: as bytes, as text, and in the TLS buffers."""
 
 _CLOSED = metrics.counter(
     "quotaapi_unauthenticated_connections_closed_total",
@@ -31,7 +31,7 @@ class Abortable(Protocol):
 
 
 class UnauthenticatedConnections:
-    """The connections on which no request has been authenticated, and an estimate of their memory."""
+    """Tracks the connections that have no authenticated request yet, and estimates their memory usage."""
 
     def __init__(self, max_bytes: int = MAX_BYTES) -> None:
         self._max_bytes = max_bytes
@@ -43,7 +43,7 @@ class UnauthenticatedConnections:
         self._grow(connection, CONNECTION_BYTES)
 
     def received(self, connection: Abortable, size: int) -> None:
-        """Counts the bytes that a connection has received, unless it has been discarded."""
+        """Adds the received bytes to a connection's memory estimate. Does nothing if the connection isn't tracked."""
         if connection in self._sizes:
             self._sizes.move_to_end(connection)
             self._grow(connection, _COPIES * size)

@@ -1,1 +1,1 @@
-"""The client of a Kubernetes API: requests, informers, events and cached reviews."""
+"""A Kubernetes API client, with informers, an event recorder, and a cache for token and access reviews."""

@@ -1,8 +1,9 @@
-"""The client of kube-apiserver, on top of the `kubernetes` library.
+"""A client for kube-apiserver, built on the `kubernetes` library.
 
-Objects are plain dicts, since the library's models cost more time than the requests. Every request has
-a deadline, and is repeated once if the connection breaks before a response. The caller learns of the lost
-response from `KubeResponse.repeated` or `KubeError.response_lost`.
+Objects are plain dicts, because building the library's model classes takes longer than the requests
+themselves. Every request has a deadline, and is retried once if the connection breaks before a response
+arrives. The caller can tell that a response was lost from `KubeResponse.repeated` or
+`KubeError.response_lost`.
 """
 
 import asyncio
@@ -29,10 +30,10 @@ _log = logging.getLogger(__name__)
 
 CONNECT_SECONDS: Final = 3.0
 MAX_OBJECT_BYTES: Final = 20 * 1024 * 1024
-"""The most JSON of one object. It is stored in at most 3 MiB, and Go writes each `<` in it as six bytes."""
+"""The maximum size of one object as JSON. A stored object is at most 3 MiB, but Go escapes each `<` as six bytes."""
 
 _LARGE_BYTES: Final = 1024 * 1024
-"""Larger responses are read one at a time, which bounds their memory. The others wait in their sockets."""
+"""Responses larger than this are read one at a time to limit memory usage. The others wait in their sockets."""
 
 APPLY: Final = "application/apply-patch+yaml"
 """The media type of server-side apply. JSON bodies are valid, since JSON is YAML."""
@@ -42,7 +43,7 @@ JSON_PATCH: Final = "application/json-patch+json"
 MERGE_PATCH: Final = "application/merge-patch+json"
 
 RELOAD_SECONDS: Final = 10.0
-"""Minimum time between two reloads of rejected credentials. Tokens and certificates rotate."""
+"""The minimum time between reloads of rejected credentials. Reloading helps because tokens and certificates rotate."""
 
 
 @dataclass(slots=True)
@@ -56,13 +57,14 @@ class _KubeRequest:
     max_bytes: int | None = None
     on_line: Callable[[Any], None] | None = None
     unanswered: int = 0
-    """Attempts that may have reached the server, and have no response."""
+    """The number of attempts that may have reached the server but got no response."""
 
 
 class KubeClient:
-    """A client of one API server. Create it with `connect` in a running event loop, and `close` it.
+    """A client for one API server. Create it with `connect` in a running event loop, and `close` it when
+    you're done.
 
-    `namespace` is that of the kubeconfig's context, or of the pod.
+    `namespace` is the default namespace, which comes from the kubeconfig's context or from the pod.
     """
 
     def __init__(
@@ -100,10 +102,10 @@ class KubeClient:
 
     @classmethod
     def anonymous(cls, server: str, ca_file: Path, monotonic: Callable[[], float]) -> "KubeClient":
-        """Returns a client without credentials, for `with_token`. The caller limits the number of
-        requests.
+        """Returns a client without credentials, to be used through `with_token`.
 
-        Raises OSError if `ca_file` cannot be used.
+        The client has no connection limit, so the caller must limit the number of requests. Raises OSError if
+        `ca_file` can't be used.
         """
         configuration = new_configuration(connections=0)
         configuration.host = server
@@ -113,8 +115,11 @@ class KubeClient:
         return cls(None, NO_OVERRIDES, client, monotonic)
 
     def with_token(self, token: str) -> "KubeClient":
-        """Returns a client that sends a bearer token over this anonymous client's connections. Do not
-        close it."""
+        """Returns a client that authenticates with a bearer token and shares this anonymous client's
+        connections.
+
+        Don't close the returned client.
+        """
         client = copy.copy(self)
         client._bearer = {"Authorization": f"Bearer {token}"}
         return client
@@ -129,7 +134,7 @@ class KubeClient:
 
     @property
     def timeout_seconds(self) -> float:
-        """How long a request waits for its response, unless it has a timeout of its own."""
+        """How long a request waits for a response, unless it specifies its own timeout."""
         return self._overrides.timeout_seconds
 
     async def request(
@@ -145,15 +150,16 @@ class KubeClient:
         max_bytes: int | None = None,
         on_line: Callable[[Any], None] | None = None,
     ) -> KubeResponse:
-        """Sends a request and returns its successful response. Raises KubeError.
+        """Sends a request and returns the response. Raises KubeError if the request fails.
 
-        A response of more than `max_bytes` is abandoned, and counts as lost. With `on_line`, a successful response
-        has no body: each of its lines of JSON is passed on when it arrives.
+        A response larger than `max_bytes` is abandoned and treated as lost. If `on_line` is given, it is
+        called with each line of JSON in a successful response as the line arrives, and the returned response
+        has no body.
         """
         timeout_seconds = timeout_seconds or self._overrides.timeout_seconds
         headers = {"Accept": accept, "Content-Type": content_type}
         if max_bytes is not None:
-            headers["Accept-Encoding"] = "identity"  # A few compressed bytes can be megabytes.
+            headers["Accept-Encoding"] = "identity"  # Compressed data can expand to megabytes.
         request = _KubeRequest(
             method, path, headers, timeout_seconds, query or {}, body, max_bytes, on_line
         )
@@ -174,7 +180,7 @@ class KubeClient:
     ) -> AsyncGenerator[Object, None]:
         """Yields the events of a watch until kube-apiserver ends it after about `seconds`.
 
-        Raises KubeError, also if the connection stops delivering data.
+        Raises KubeError if the watch fails or the connection stops delivering data.
         """
         parameters = {**query, "watch": "true", "timeoutSeconds": str(seconds)}
         request = _KubeRequest(
@@ -201,7 +207,7 @@ class KubeClient:
             try:
                 response = await self._exchange(request)
             except TimeoutError:
-                raise  # It is an OSError, too. The deadline covers both attempts.
+                raise  # TimeoutError is an OSError, but isn't retried: the deadline covers both attempts.
             except (aiohttp.ClientError, OSError) as error:
                 refused = isinstance(error, (aiohttp.ClientSSLError, ssl.SSLError))
                 if last or (refused and not await self._reload()):
@@ -261,8 +267,7 @@ class KubeClient:
         return response
 
     async def _reload(self) -> bool:
-        """Reloads the credentials. Returns False if they were loaded moments ago, or cannot be
-        loaded."""
+        """Reloads the credentials. Returns False if they were loaded only recently, or if loading fails."""
         async with self._loading:
             if self._bearer or self._monotonic() - self._loaded < RELOAD_SECONDS:
                 return False
@@ -290,7 +295,7 @@ async def _read_lines(response: aiohttp.ClientResponse, on_line: Callable[[Any],
             for line in lines.completed_by(chunk):
                 on_line(_body(line))
     except (aiohttp.ClientError, OSError) as error:
-        # The request is not repeated, since the caller may have acted on a part of its response.
+        # Don't retry the request, because the caller may already have acted on part of the response.
         raise KubeUnavailable(describe(error), response_lost=True) from error
 
 
@@ -299,7 +304,10 @@ async def _close(client: ApiClient) -> None:
 
 
 class _Lines:
-    """Splits a stream into lines. The time of aiohttp's `readline` grows with the square of a line's length."""
+    """Splits a byte stream into lines.
+
+    This replaces aiohttp's `readline`, whose running time is quadratic in the length of the line.
+    """
 
     def __init__(self) -> None:
         self._begun = bytearray()
@@ -319,7 +327,7 @@ def _body(data: bytes) -> Any:
     try:
         return codec.decode_leniently(data) if data else None
     except codec.DecodeError:
-        # Probably an HTML page of another server: keep the beginning, on one line.
+        # This is probably an HTML page from some other server. Keep its beginning as a one-line message.
         return {"message": " ".join(data[:200].decode(errors="replace").split())}
 
 

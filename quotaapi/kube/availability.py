@@ -1,4 +1,4 @@
-"""Tracks whether kube-apiserver responds. Every request contributes, and /readyz reports the result."""
+"""Tracks whether kube-apiserver is responding, based on the outcome of every request. /readyz reports the result."""
 
 import logging
 from collections.abc import Awaitable
@@ -13,7 +13,7 @@ from quotaapi.kube.kube_api import RETRY_SECONDS, UNAVAILABLE, ClusterUnavailabl
 _log = logging.getLogger(__name__)
 
 TOLERATED_FAILURES: Final = 2
-"""The server is unready after this many failed requests in a row, so that one lost request does not count."""
+"""The server becomes unready after this many consecutive failed requests, so a single lost request is tolerated."""
 
 
 class KubeApiserverHealth:
@@ -23,7 +23,7 @@ class KubeApiserverHealth:
         self._responded = False
 
     def check(self) -> str:
-        """Returns why /readyz fails, or an empty string."""
+        """Returns the reason why /readyz should fail, or an empty string if kube-apiserver is healthy."""
         if self._responded and self._failures < TOLERATED_FAILURES:
             return ""
         return self._cause
@@ -62,7 +62,7 @@ class MonitoredKubeApi:
         return status
 
     async def _ask(self, request: Awaitable[KubeResponse]) -> Object:
-        """Returns the body of the response. Raises Refused, or a StatusError 503."""
+        """Awaits a request and returns the response body. Raises Refused, or a StatusError with code 503."""
         try:
             response = await request
         except KubeUnavailable as error:
@@ -78,6 +78,9 @@ class MonitoredKubeApi:
 
 
 def _undecided(cause: str) -> errors.StatusError:
-    """Logs the cause and returns a 503. Unlike ClusterUnavailable, it does not let earlier decisions stay valid."""
+    """Logs why kube-apiserver gave no usable answer, and returns a 503 error.
+
+    Unlike ClusterUnavailable, this error doesn't extend the lifetime of cached decisions.
+    """
     _log.warning("kube-apiserver did not decide: %s", cause)
     return errors.service_unavailable(UNAVAILABLE, RETRY_SECONDS)

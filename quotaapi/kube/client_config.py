@@ -66,20 +66,24 @@ async def _configuration(context: Context) -> Configuration:
 
 
 def new_configuration(connections: int, headers: Sequence[tuple[str, str]] = ()) -> Configuration:
-    """Returns the library's settings for at most `connections` connections, or for any number if it
-    is 0. `headers` are sent with every request."""
+    """Returns a client configuration for the `kubernetes` library.
+
+    `connections` is the maximum number of connections, or 0 for no limit. `headers` are sent with every
+    request.
+    """
     configuration = Configuration(
         connection_pool_maxsize=connections,
         client_session_kwargs={
-            # aiohttp would also take credentials from ~/.netrc. `proxy_for` chooses the proxy.
+            # With `trust_env`, aiohttp would also read credentials from ~/.netrc. We choose the proxy in
+            # `proxy_for` instead.
             "trust_env": False,
             "read_bufsize": 256 * 1024,
-            # Several users may share the connections.
+            # Ignore cookies, because several users may share the connections.
             "cookie_jar": aiohttp.DummyCookieJar(),
             "middlewares": (_send_writes_once, partial(_add_headers, headers)),
         },
     )
-    # Python 3.13's strict default refuses certificates that kubectl accepts, such as older clusters'.
+    # Python 3.13's strict default rejects certificates that kubectl accepts, for example from older clusters.
     configuration.disable_strict_ssl_verification = True
     return configuration
 
@@ -87,7 +91,7 @@ def new_configuration(connections: int, headers: Sequence[tuple[str, str]] = ())
 async def _send_writes_once(
     request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
 ) -> aiohttp.ClientResponse:
-    """Keeps aiohttp from repeating a PUT or DELETE, which would hide that a response was lost."""
+    """Prevents aiohttp from retrying a PUT or DELETE, because the retry would hide that a response was lost."""
     try:
         return await send(request)
     except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError) as error:
@@ -103,7 +107,7 @@ async def _add_headers(
     request: aiohttp.ClientRequest,
     send: aiohttp.ClientHandlerType,
 ) -> aiohttp.ClientResponse:
-    """Adds headers whose names may repeat, which the library cannot send."""
+    """Adds headers to a request. Unlike the `kubernetes` library, this supports repeated header names."""
     request.headers.extend(headers)
     return await send(request)
 
@@ -122,10 +126,10 @@ def _reading(source: Path | str) -> Iterator[None]:
 
 
 def describe(error: Exception) -> str:
-    """Returns an error as one line for users."""
-    if isinstance(error, aiohttp.ClientPayloadError):  # its text reads like a 400 of the server
+    """Returns a one-line description of an error that is suitable for showing to users."""
+    if isinstance(error, aiohttp.ClientPayloadError):  # Its text looks like a 400 from the server.
         return "the connection ended in the middle of a response"
-    if isinstance(error, aiohttp.ClientHttpProxyError):  # its text may have the proxy's password
+    if isinstance(error, aiohttp.ClientHttpProxyError):  # Its text may include the password.
         return f"the proxy responded with {error.status} {error.message}"
     return f"{type(error).__name__}: {_one_line(error)}".rstrip(": ")
 

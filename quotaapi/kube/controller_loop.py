@@ -1,8 +1,9 @@
-"""The loop of every controller, in the server and in the meter, like that of controller-runtime.
+"""The reconcile loop that all controllers in the server and the meter use, modeled on controller-runtime.
 
-A controller is a function that *reconciles* one key: it reads the present state, does what is missing, and returns
-when it wants to be called again. Whoever notices a change adds the key to the loop. The function neither retries nor
-logs what fails. It raises, and the loop counts the failure, logs it once, and calls it again after a growing pause.
+A controller is a function that *reconciles* one key: it reads the current state, makes any changes that are
+needed, and returns when it should be called again. Any code that notices a change adds the key to the loop.
+The function doesn't retry or log its own failures. It just raises an exception, and the loop counts the
+failure, logs it once, and calls the function again with increasing backoff.
 """
 
 import logging
@@ -19,7 +20,7 @@ _log = logging.getLogger(__name__)
 K = TypeVar("K", bound=Hashable)
 
 Again = float | datetime | None
-"""When to reconcile a key again: after so many seconds, at a time of the wall clock, or only when it is added."""
+"""When to reconcile a key again: after a number of seconds, at a wall-clock time, or (None) when it is next added."""
 
 FIRST_RETRY_SECONDS: Final = 0.5
 
@@ -33,10 +34,12 @@ _FAILURES: Final = metrics.counter(
 
 
 class ControllerLoop(Generic[K]):
-    """Reconciles the keys that are added, at most `workers` at a time, and never one key twice at once.
+    """Reconciles the keys that are added to it, up to `workers` at a time, but never the same key
+    concurrently.
 
-    `expected` are the errors that a correct program meets, such as outages. Any other error is logged with its
-    traceback. `name` is a label of a metric. If `reconcile` returns times of the wall clock, the loop needs `clock`.
+    `expected` lists the errors that can occur even without a bug, such as outages. Any other error is logged
+    with its traceback. `name` is used as a metric label. `clock` is required if `reconcile` returns
+    wall-clock times.
     """
 
     def __init__(
@@ -56,23 +59,24 @@ class ControllerLoop(Generic[K]):
         self._longest_retry_seconds = longest_retry_seconds
         self._queue: WorkQueue[K] = WorkQueue(clock)
         self._failing: dict[K, tuple[Backoff, str]] = {}
-        """The pauses and the last error of each key whose last attempt has failed."""
+        """The backoff and the last error message for each key whose most recent attempt failed."""
         self._last_logged = ""
-        # An alert sees the first failure only if the series was there before.
+        # Create the series up front, because an alert only detects the first failure if the series already
+        # exists.
         self._failures = {cause: _FAILURES.labels(name, cause) for cause in ("expected", "bug")}
 
     def add(self, key: K, seconds: float = 0) -> None:
-        """Has a key reconciled after `seconds`, unless that will happen earlier."""
+        """Schedules a key to be reconciled after `seconds`, unless it is already scheduled for an earlier time."""
         self._queue.add(key, seconds)
 
     async def run(self) -> NoReturn:
-        """Runs until cancelled. A loop runs only once."""
+        """Runs the loop until it is cancelled. A loop can only be run once."""
         await self._queue.run(self._attempt, self._workers)
 
     async def _attempt(self, key: K) -> None:
         try:
             again = await self._reconcile(key)
-        # One odd object or response must stop neither the work on others nor the process.
+        # One unexpected object or response must not stop the work on other keys, or end the process.
         except Exception as error:  # noqa: BLE001
             again = self._failed(key, error)
         else:
@@ -90,7 +94,7 @@ class ControllerLoop(Generic[K]):
         first = Backoff(FIRST_RETRY_SECONDS, self._longest_retry_seconds), None
         pauses, before = self._failing.get(key, first)
         self._failing[key] = pauses, message
-        # Neither a key that keeps failing nor an outage that fails all keys may fill the log.
+        # Don't flood the log when one key keeps failing, or when an outage makes all keys fail.
         if message not in (before, self._last_logged):
             self._last_logged = message
             _log.log(

@@ -1,6 +1,7 @@
-"""Obtains the credentials of a kubeconfig's user: reads its token file, or runs its exec plugin.
+"""Obtains the credentials of a kubeconfig user by reading its token file or running its exec plugin.
 
-The `kubernetes` library can run plugins too, but it hides their prompts and goes on without credentials if they fail.
+The `kubernetes` library can also run plugins, but it hides their prompts, and continues without credentials
+if they fail.
 """
 
 import asyncio
@@ -17,10 +18,10 @@ from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.kubeconfig import Context
 
 PLUGIN_SECONDS: Final = 300.0
-"""Long enough for a person to log in with a browser."""
+"""The timeout for an exec plugin. It is long enough for a person to log in with a browser."""
 
 _STATIC: Final = ("token", "username", "client-certificate", "client-certificate-data")
-"""With any of these, kubectl does not run the exec plugin."""
+"""If the user entry has any of these fields, kubectl doesn't run the exec plugin."""
 
 _CLUSTER_INFO: Final = (
     "server", "tls-server-name", "insecure-skip-tls-verify", "certificate-authority-data", "proxy-url",
@@ -28,9 +29,13 @@ _CLUSTER_INFO: Final = (
 
 
 async def credentials(context: Context) -> Object:
-    """Returns the context's user without `tokenFile` and `exec`. Raises ClusterAccessError and OSError."""
+    """Returns the context's user entry, with `tokenFile` and `exec` replaced by the credentials that they
+    provide.
+
+    Raises ClusterAccessError or OSError if the credentials can't be obtained.
+    """
     if not context.cluster["server"].startswith("https://"):
-        return {}  # like kubectl, which sends no credentials in the clear
+        return {}  # Like kubectl, never send credentials over an unencrypted connection.
     user = dict(context.user)
     path = user.pop("tokenFile", "")
     plugin = user.pop("exec", None)
@@ -51,7 +56,7 @@ def _read(path: str) -> bytes:
 
 
 async def _run(plugin: Object, cluster: Object) -> Object:
-    """Runs an exec plugin, and returns the status of its ExecCredential. Its standard error is ours."""
+    """Runs an exec plugin and returns the status of its ExecCredential. The plugin inherits our standard error."""
     name = f"the exec plugin {plugin['command']}"
     mode = plugin.get("interactiveMode")
     interactive = mode != "Never" and sys.stdin is not None and sys.stdin.isatty()
@@ -91,7 +96,7 @@ def _environment(plugin: Object, cluster: Object, *, interactive: bool) -> dict[
     if plugin.get("provideClusterInfo"):
         spec["cluster"] = _cluster_info(cluster)
     info = {"apiVersion": plugin["apiVersion"], "kind": "ExecCredential", "spec": spec}
-    own = {each["name"]: each["value"] for each in plugin.get("env") or ()}
+    own = {variable["name"]: variable["value"] for variable in plugin.get("env") or ()}
     return {**os.environ, **own, "KUBERNETES_EXEC_INFO": codec.encode(info).decode()}
 
 
@@ -99,14 +104,14 @@ def _cluster_info(cluster: Object) -> Object:
     info: Object = {key: cluster[key] for key in _CLUSTER_INFO if key in cluster}
     if path := cluster.get("certificate-authority"):
         info.setdefault("certificate-authority-data", b64encode(_read(path)).decode())
-    for each in cluster.get("extensions", ()):
-        if each["name"] == "client.authentication.k8s.io/exec":
-            info["config"] = each["extension"]
+    for extension in cluster.get("extensions", ()):
+        if extension["name"] == "client.authentication.k8s.io/exec":
+            info["config"] = extension["extension"]
     return info
 
 
 def _as_user(status: Object) -> Object:
-    """Converts the status of an ExecCredential to fields of a kubeconfig's user."""
+    """Converts the status of an ExecCredential to the equivalent fields of a kubeconfig user entry."""
     pem = {"client-certificate-data": "clientCertificateData", "client-key-data": "clientKeyData"}
     user = {
         key: b64encode(status[name].encode()).decode()

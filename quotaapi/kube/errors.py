@@ -1,18 +1,18 @@
-"""The errors of requests to an API server, with a class for each status that callers tell apart.
+"""Exceptions for failed API requests, with one class for each status that callers need to distinguish.
 
     KubeError
-      KubeUnavailable     no response, or a 5xx: trying again may help
-        Unauthorized        401. Credentials rotate, so this can pass too
+      KubeUnavailable     no response, or a 5xx; retrying may help
+        Unauthorized        401; this can also be temporary, because credentials rotate
         TooManyRequests     429
-      Refused             any other status: the server has decided
+      Refused             any other status; the server's answer is final
         Forbidden           403
         NotFound            404
-          NotServed           the Status names no object: the resource itself is missing
+          NotServed           the Status names no object, so the resource type itself is missing
         Conflict            409
           AlreadyExists
         Invalid             422
 
-Callers decide by the class, `details` and `causes`, and never by the text.
+Callers should look at the class, `details` and `causes`, and never parse the message.
 """
 
 from collections.abc import Mapping, Sequence
@@ -23,14 +23,18 @@ from apis.meta.values import Object
 from quotaapi.kube.kube_api import KubeResponse
 
 _PROXY_FAILED: Final = "error trying to reach service"
-"""Only these words tell that kube-apiserver's 503 is about a request that it has passed on (NewProxyTransport)."""
+"""This phrase is the only sign that a 503 from kube-apiserver is about a request that it proxied
+(NewProxyTransport).
+"""
 
 
 class KubeError(Exception):
-    """A request has failed. `status` and `body` are the response's, or 0 and None without one.
+    """An API request failed. `status` and `body` come from the response, or are 0 and None if there was no
+    response.
 
-    `response_lost` is true if an attempt may have reached the server without its response coming back. A write may
-    then be stored whatever the class says: a second attempt gets "already exists" because of the first.
+    `response_lost` is true if an attempt may have reached the server but its response never arrived. In that
+    case the change may have been stored, regardless of the exception's class. For example, a retry can fail
+    with "already exists" because the first attempt succeeded.
     """
 
     def __init__(
@@ -43,7 +47,7 @@ class KubeError(Exception):
 
     @property
     def message(self) -> str:
-        """The server's sentence for people. Unlike the exception's text, it lacks the status code."""
+        """The server's human-readable message. Unlike `str(error)`, it doesn't include the status code."""
         return text_at(self.body, "message") or str(self)
 
     @property
@@ -53,15 +57,15 @@ class KubeError(Exception):
 
     @property
     def causes(self) -> Sequence[Object]:
-        return [each for each in list_at(self.details, "causes") if isinstance(each, dict)]
+        return [cause for cause in list_at(self.details, "causes") if isinstance(cause, dict)]
 
 
 class KubeUnavailable(KubeError):
-    """The server did not respond, or only with a temporary error."""
+    """The server didn't respond, or responded with a temporary error."""
 
 
 class Unauthorized(KubeUnavailable):
-    """The server does not accept the credentials, although they were loaded again."""
+    """The server rejected the credentials, even after they were reloaded."""
 
 
 class TooManyRequests(KubeUnavailable):
@@ -77,7 +81,7 @@ class Forbidden(Refused):
 
 
 class NotFound(Refused):
-    """An object does not exist. `details` names it: for a create, it is the namespace."""
+    """An object doesn't exist. `details` names the missing object, which for a create request is the namespace."""
 
 
 class NotServed(NotFound):
@@ -89,11 +93,11 @@ class Conflict(Refused):
 
 
 class AlreadyExists(Conflict):
-    """The name of a new object is taken."""
+    """An object with the same name already exists."""
 
 
 class Invalid(Refused):
-    """The object is invalid, or a patch does not apply. `causes` names the fields."""
+    """The object is invalid, or a patch can't be applied. `causes` names the offending fields."""
 
 
 _BY_STATUS: Final[Mapping[int, type[KubeError]]] = {

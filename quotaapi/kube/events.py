@@ -1,7 +1,8 @@
 """Creates core/v1 Events in the cluster, like client-go's EventRecorder.
 
-The name of an event follows from the object, the reason and the hour in which it happened. So there is at most one
-for each, however many leaders try to create it: kube-apiserver refuses the others as duplicates.
+An event's name is derived from the object, the reason, and the hour in which it happened. This means that
+there is at most one event for each combination, no matter how many leaders try to create it, because
+kube-apiserver refuses the others as duplicates.
 """
 
 import asyncio
@@ -24,14 +25,18 @@ if TYPE_CHECKING:  # A stand-alone server does not load the `kubernetes` library
 COMPONENT: Final = "quotaapi"
 
 _OBJECT_NAME_MAX: Final = 230
-"""Leaves room for the digest in a name of at most 253 characters."""
+"""Object names are cut to this length, so that the event's name stays within 253 characters once the digest
+is added.
+"""
 
 
 @valueclass
 class ClusterEvent:
-    """An event about the object that `involved` refers to. After `until` it is too late to create it.
+    """An event about the object that `involved` refers to. If it hasn't been created by `until`, it is
+    dropped.
 
-    `occurrence` replaces the hour in the event's name, if every repetition deserves an event.
+    Set `occurrence` if every repetition should get its own event. It replaces the hour when the event's name
+    is derived.
     """
 
     involved: Object
@@ -83,17 +88,16 @@ _log = logging.getLogger(__name__)
 
 QUEUED_EVENTS: Final = 10_000
 FULL_QUEUE_SECONDS: Final = 30.0
-"""How long to wait before an event that found the queue full is offered again."""
+"""How long to wait before offering an event again if the queue was full."""
 KNOWN_EVENTS: Final = 100_000
 KNOWN_SECONDS: Final = 3600.0
-"""For this long an event is not sent again. The cluster would refuse the duplicate anyway."""
+"""The same event isn't sent again within this time. The cluster would refuse the duplicate anyway."""
 FIRST_PAUSE_SECONDS: Final = 1.0
 LONGEST_PAUSE_SECONDS: Final = 30.0
 
 
 class EventRecorder:
-    """Creates events one after the other. While the cluster is unavailable, they wait until they are
-    out of date."""
+    """Creates events one at a time. While the cluster is unavailable, events stay queued until they expire."""
 
     def __init__(
         self,
@@ -113,8 +117,7 @@ class EventRecorder:
         self._is_refused = False
 
     async def run(self) -> None:
-        """Creates queued events for as long as this replica leads. The next leader reports those that
-        are left."""
+        """Creates the queued events while this replica is the leader. The next leader reports any that remain."""
         try:
             while True:
                 event = await self._queue.get()
@@ -126,7 +129,7 @@ class EventRecorder:
             self._known.clear()
 
     def offer(self, event: ClusterEvent) -> bool:
-        """Queues an event. Returns False if the queue is full; then offer it again later."""
+        """Queues an event. Returns False if the queue is full, in which case the caller should try again later."""
         if event.name in self._known:
             return True
         if self._queue.full():
@@ -155,9 +158,9 @@ class EventRecorder:
             self._is_unavailable = True
             return False
         except Conflict:
-            pass  # An earlier attempt or leader has created it.
+            pass  # An earlier attempt or a previous leader already created it.
         except Refused as error:
-            # For example without the permission, or in a namespace that is being deleted.
+            # This happens, for example, if we lack the permission or the namespace is being deleted.
             level = logging.DEBUG if self._is_refused else logging.WARNING
             _log.log(level, "the cluster refused event %s: %s", event.name, error)
             self._is_refused = True

@@ -1,8 +1,9 @@
-"""Keeps a copy of a collection: lists it, then watches it from there, like client-go's informer.
+"""Keeps a local copy of a collection by listing it and then watching for changes, like client-go's informer.
 
-Each object is converted as it arrives, so only what the caller needs stays in memory. While the collection cannot be
-read, the copy stays as it is, even after a 404: that may come from a proxy without a backend, and must neither turn
-policies off nor release claims. Callbacks are synchronous, so other tasks see only consistent states.
+Each object is converted as it arrives, so only the data that the caller needs stays in memory. While the
+collection can't be read, the copy is left unchanged. That is true even after a 404, which may come from a
+proxy without a backend and must not turn off policies or release quota claims. Callbacks are synchronous, so
+other tasks only ever see a consistent state.
 """
 
 import asyncio
@@ -29,15 +30,18 @@ T = TypeVar("T")
 
 WATCH_SECONDS: Final = 300
 PAUSE_SECONDS: Final = 1.0
-"""The shortest pause between two lists, so that watches that end at once do not become a busy loop."""
+"""The minimum pause between two lists, which prevents a busy loop if watches end immediately."""
 LONGEST_PAUSE_SECONDS: Final = 10.0
-"""This is also the longest time that this server stays unready after kube-apiserver has restarted."""
+"""The maximum pause between retries. It also limits how long this server stays unready after kube-apiserver
+restarts.
+"""
 
 
 class RetryPauses:
-    """Pauses between attempts to read `subject` from a cluster. They double, and each new cause is logged once.
+    """Computes the backoff between attempts to read `subject` from a cluster, and logs the failures.
 
-    Errors of the `expected` types are logged as information instead of as warnings.
+    The pause doubles after each failure, and each new cause is logged once. Errors of the `expected` types
+    are logged at the info level instead of as warnings.
     """
 
     def __init__(self, subject: str, expected: tuple[type[Exception], ...] = ()) -> None:
@@ -65,25 +69,36 @@ class RetryPauses:
 
 
 def without_managed_fields(obj: Object) -> Object:
-    """Converts an object for callers that need all of it."""
+    """Removes `managedFields` from an object. This is the `convert` function for callers that need the whole object."""
     obj["metadata"].pop("managedFields", None)
     return obj
 
 
 class Informer(Generic[T]):
-    """Keeps `convert(object)` in `values` for each object at `path`, while `run` runs.
+    """Mirrors the collection at `path`. While `run` is running, `values` contains `convert(object)` for each
+    object.
 
-    `changed(key, value before)` is called for each value that changes, `listed()` after each list, and `updated()`
-    after each list, event or failure.
+    The callbacks are:
 
-    `selector` is a field selector. Objects for which `key` returns None are left out. An `optional`
-    collection is empty until the cluster first serves it. `relist_seconds` has it listed that often in any case,
-    which is all that happens without `watch`. `watch_query` has further parameters for its watches.
-    `expected` has the types of errors that the caller can cope with. They are logged as information, not as warnings.
+    * `changed(key, old_value)`, called for each value that changes;
+    * `listed()`, called after each list;
+    * `updated()`, called after each list, event or failure.
 
-    `synced` is set by the first list, and `tried` by each list or failure. `error` is the failure since the last list.
-    `is_watching` is false from the end of a watch that needs a new list until that list has been read.
-    During that time, `has_expired` is true if the server ended the watch with a 410, as it does after a restore of etcd.
+    The options are:
+
+    * `selector`, a field selector;
+    * `key`, which returns an object's key, or None to skip the object;
+    * `optional`, which treats the collection as empty until the cluster first serves it;
+    * `relist_seconds`, which forces a new list at this interval (if `watch` is false, these lists are the
+      only updates);
+    * `watch_query`, extra query parameters for watches;
+    * `expected`, the error types that the caller can cope with, which are logged at the info level instead of
+      as warnings.
+
+    The `synced` event is set after the first list, and `tried` after any list or failure. `error` is the most
+    recent failure since the last list. `is_watching` is false from the moment a watch ends and requires a new
+    list until that list has been read. During that time, `has_expired` is true if the server ended the watch
+    with a 410, as it does after etcd is restored from a backup.
     """
 
     def __init__(
@@ -125,7 +140,7 @@ class Informer(Generic[T]):
 
     @property
     def fault(self) -> str:
-        """Says why the values are unknown or may be stale. It is empty if they are current."""
+        """The reason why the values are unknown or may be stale, or an empty string if they are current."""
         if self.error:
             return f"cannot read {self.path}: {self.error}"
         return "" if self.synced.is_set() else f"{self.path} has not been listed yet"
@@ -143,7 +158,8 @@ class Informer(Generic[T]):
         while True:
             try:
                 await self._follow(await self._list())
-            # No response of a cluster, however odd, may end the process. `fault` reports it.
+            # No response from the cluster, however unexpected, may end the process. `fault` reports the
+            # error.
             except Exception as error:  # noqa: BLE001
                 self._failed(error)
                 await sleep(self._retry.failed(error))
@@ -163,7 +179,9 @@ class Informer(Generic[T]):
             self._changed(key, self.values.pop(key))
 
     def replace(self, values: dict[Key, T]) -> None:
-        """Replaces all values: by those of a list, or by none if the resource is known to be gone."""
+        """Replaces all values, either with the result of a list, or with an empty dict if the resource no
+        longer exists.
+        """
         before = self.values
         self.values = values
         self.synced.set()
@@ -173,7 +191,10 @@ class Informer(Generic[T]):
 
     async def _list(self) -> str:
         items, version = await list_all(
-            self._client, self.path, self._selection, lambda it: (self._key(it), self._convert(it))
+            self._client,
+            self.path,
+            self._selection,
+            lambda obj: (self._key(obj), self._convert(obj)),
         )
         self._optional = False
         self.error = None
@@ -185,7 +206,7 @@ class Informer(Generic[T]):
         return version
 
     async def _follow(self, version: str) -> None:
-        """Watches from a list's resourceVersion until a new list is due."""
+        """Watches for changes, starting at a list's resourceVersion, until a new list is needed."""
         self.is_watching = self._watches
         try:
             while self._watches and (version := await self._watch(version)):
@@ -194,10 +215,11 @@ class Informer(Generic[T]):
             self.is_watching = False
 
     async def _watch(self, version: str) -> str:
-        """Applies the events of one watch. Returns the resourceVersion to go on from, or "" if a list is due.
+        """Applies the events of one watch. Returns the resourceVersion to resume from, or "" if a new list is
+        needed.
 
-        A list is due after a watch that ends early: etcd may have been restored, and a watch from a version in its
-        future is silent.
+        A new list is needed when a watch ends early, because etcd may have been restored from a backup. A
+        watch from a resourceVersion that the restored etcd hasn't reached yet would deliver no events.
         """
         seconds = self._relist_seconds or WATCH_SECONDS
         earliest_end = time.monotonic() + seconds - PAUSE_SECONDS
@@ -205,7 +227,8 @@ class Informer(Generic[T]):
         events = self._client.watch(self.path, query=query, seconds=seconds)
         async with aclosing(events):
             async for event in events:
-                # A list is no success yet, since the client may have the right to list but not to watch.
+                # A successful list isn't enough to reset the backoff, because the client may be allowed to
+                # list but not to watch.
                 self._retry.succeeded()
                 kind = event.get("type")
                 obj = event["object"]

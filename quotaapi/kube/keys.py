@@ -1,11 +1,11 @@
-"""The identity of an object within its resource."""
+"""Keys that identify an object among all objects of the same resource type."""
 
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 
 class Key(NamedTuple):
-    """The namespace and name of an object. The namespace is empty if it has none."""
+    """The namespace and name of an object. The namespace is empty for a cluster-scoped object."""
 
     namespace: str
     name: str

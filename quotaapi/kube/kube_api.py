@@ -1,6 +1,6 @@
-"""Requests to kube-apiserver as the rest of the server sees them: responses, and the Protocol `KubeApi`.
+"""The types that the rest of the server uses to talk to kube-apiserver: responses and the `KubeApi` protocol.
 
-This module does not load the `kubernetes` library, which a stand-alone server does not need.
+This module doesn't import the `kubernetes` library, because a stand-alone server doesn't need it.
 """
 
 from collections.abc import Mapping
@@ -13,25 +13,27 @@ from apis.meta.values import Object
 METADATA_ONLY: Final = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1"
 
 BATCH: Final = "batch"
-"""The subresource that takes several requests as one. Only this project's server has it."""
+"""The name of the subresource that accepts several API requests in one. Only quotaapi serves it."""
 MAX_BATCH_ITEMS: Final = 100
 
 TIMEOUT_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 1
 UNAVAILABLE: Final = "this request depends on kube-apiserver, which is unavailable"
-"""Clients do not get the cause, which may contain host names. The log and /readyz have it."""
+"""The message for clients. It omits the cause, which may contain host names and appears in the log and
+/readyz instead.
+"""
 
 
 class ClusterAccessError(ValueError):
-    """A kubeconfig or a pod's service account that cannot be used."""
+    """Raised when a kubeconfig or a pod's service account can't be used."""
 
 
 @dataclass(frozen=True, slots=True)
 class KubeResponse:
-    """A response of kube-apiserver, with its decoded JSON and the texts of its Warning headers.
+    """A response from kube-apiserver, with its decoded JSON body and the texts of its Warning headers.
 
-    `repeated` is true if the response to an earlier attempt was lost. `date` is the Date header, and `size` the
-    bytes of the body.
+    `repeated` is true if the request was retried because the response to an earlier attempt was lost. `date`
+    is the Date header, and `size` is the length of the body in bytes.
     """
 
     status: int
@@ -49,17 +51,18 @@ class KubeResponse:
 
 
 class ClusterUnavailable(errors.StatusError):
-    """A 503: kube-apiserver did not respond, or responded that it is unavailable."""
+    """A 503 error, raised when kube-apiserver doesn't respond or reports that it is unavailable."""
 
     def __init__(self) -> None:
         super().__init__(503, "ServiceUnavailable", UNAVAILABLE, retry_after_seconds=RETRY_SECONDS)
 
 
 class KubeApi(Protocol):
-    """The requests to kube-apiserver that a client's request waits for.
+    """The calls that this server makes to kube-apiserver while it handles a client's request.
 
-    Both methods raise a StatusError 503 if they get no answer: ClusterUnavailable if kube-apiserver does not
-    respond, and a plain one if it refuses, usually because this server lacks a permission.
+    Both methods raise a StatusError with code 503 if they get no answer. The error is a ClusterUnavailable if
+    kube-apiserver doesn't respond. It is a plain StatusError if kube-apiserver refuses the call, usually
+    because this server lacks a permission.
     """
 
     async def find(self, path: str, *, accept: str = "application/json") -> Object | None:

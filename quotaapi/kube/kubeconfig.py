@@ -1,7 +1,7 @@
 """Finds the server and the identity that kubectl would use, given kubeconfig files and kubectl's flags.
 
-The rules are those of client-go's `clientcmd`. The `kubernetes` library only reads the files: it knows neither
-kubectl's flags nor impersonation.
+This module follows the rules of client-go's `clientcmd`. It uses the `kubernetes` library only to read the
+files, because the library doesn't support kubectl's flags or impersonation.
 """
 
 import os
@@ -18,7 +18,7 @@ Kubeconfig = Path | str
 """A file, or a list of files as in $KUBECONFIG."""
 
 _FILES: Final = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
-"""The fields whose paths are relative to their kubeconfig."""
+"""The kubeconfig fields that contain paths, which are relative to the kubeconfig file."""
 
 _TRUST: Final = ("certificate-authority", "certificate-authority-data", "insecure-skip-tls-verify")
 _REPLACES: Final = {
@@ -29,7 +29,7 @@ _REPLACES: Final = {
     "client-key": ("client-key-data",),
     "token": ("tokenFile",),
 }
-"""For each flag, the fields of a kubeconfig that it switches off."""
+"""Maps each flag to the kubeconfig fields that are ignored when the flag is given."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +49,10 @@ NO_OVERRIDES: Final = Overrides()
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """The chosen entries of a kubeconfig, with overrides applied, absolute paths and no empty fields."""
+    """The selected cluster, user and namespace of a kubeconfig.
+
+    Overrides have been applied, paths are absolute, and empty fields have been removed.
+    """
 
     cluster: Object
     user: Object = field(repr=False)
@@ -67,19 +70,24 @@ def existing_files(kubeconfig: Kubeconfig) -> list[Path]:
 
 
 def load_context(kubeconfig: Kubeconfig, overrides: Overrides) -> Context:
-    """Reads the files once. Raises ClusterAccessError, and any exception for a malformed file."""
-    # The library takes half a second to load, and parsers of flags import this module.
+    """Reads the kubeconfig files once and returns the selected context.
+
+    Raises ClusterAccessError if there is no usable context. A malformed file can raise any exception.
+    """
+    # Import the library lazily, because it takes half a second to load and the flag parsers import this
+    # module.
     from kubernetes.aio.config.kube_config import KubeConfigMerger
 
     files = existing_files(kubeconfig)
-    # kubectl skips empty files, on which the library fails. Pipes have no size.
+    # Skip empty files as kubectl does, because the library fails on them. Pipes report no size, but may have
+    # content.
     names = [str(file) for file in files if file.is_fifo() or file.stat().st_size]
     if not names:
         if "server" in overrides.cluster and (files or kubeconfig == default_kubeconfig()):
             return _checked(Context(overrides.cluster, overrides.user, "default"))
         raise ClusterAccessError("the file is empty" if files else "no such file")
     configs = KubeConfigMerger(os.pathsep.join(names)).config_files  # type: ignore[no-untyped-call]
-    current = (each.get("current-context") for each in configs.values())
+    current = (config.get("current-context") for config in configs.values())
     context = _entry(configs, "context", overrides.context or next(filter(None, current), ""))
     cluster = _entry(configs, "cluster", overrides.cluster_name or context.get("cluster", ""))
     user_name = overrides.user_name or context.get("user", "")
@@ -94,11 +102,11 @@ def load_context(kubeconfig: Kubeconfig, overrides: Overrides) -> Context:
 
 
 def _entry(configs: Mapping[str, Object], kind: str, name: str, *, required: bool = True) -> Object:
-    """Returns the first context, cluster or user of that name. Without a name, it is empty."""
+    """Returns the first context, cluster or user entry with the given name, or an empty dict if `name` is empty."""
     for path, config in configs.items():
-        for each in config.get(f"{kind}s") or ():
-            if each["name"] == name:
-                entry = {key: value for key, value in (each.get(kind) or {}).items() if value}
+        for named in config.get(f"{kind}s") or ():
+            if named["name"] == name:
+                entry = {key: value for key, value in (named.get(kind) or {}).items() if value}
                 return _with_absolute_paths(entry, Path(path).absolute().parent)
     if name and required:
         raise ClusterAccessError(f'there is no {kind} "{name}"')
@@ -139,7 +147,7 @@ def _faults(cluster: Object, user: Object) -> Iterator[str]:
 
 
 def impersonation_headers(user: Object) -> list[tuple[str, str]]:
-    """Returns the headers for the `as` fields of a kubeconfig's user. A name may occur several times."""
+    """Returns the impersonation headers for the `as` fields of a kubeconfig user. Header names may repeat."""
     single = {"Impersonate-User": "as", "Impersonate-Uid": "as-uid"}
     return [
         *((header, str(user[key])) for header, key in single.items() if key in user),

@@ -1,8 +1,10 @@
-"""Lists a collection in pages whose memory and time are bounded, whatever its objects are.
+"""Lists a collection in pages, keeping the memory and time for each page bounded however large the objects
+are.
 
-`limit` counts objects, but tenants choose their size: 500 pods can be 4 GB of JSON. So the first page is small, and
-each further one is sized by the bytes of the page before. A page that is too large or too slow all the same is
-abandoned, and the list goes on from the same place with a single object.
+The `limit` parameter counts objects, but tenants control the size of their objects: 500 pods can be 4 GB of
+JSON. So the first page is small, and each later page is sized according to the number of bytes in the
+previous one. If a page is still too large or too slow, it is abandoned, and the list resumes from the same
+position with a page of one object.
 """
 
 from collections.abc import Callable, Mapping
@@ -23,7 +25,9 @@ MAX_PAGE_OBJECTS: Final = 500
 """client-go's page size."""
 
 MAX_PAGE_BYTES: Final = 2 * 1024 * 1024
-"""Pages aim at half of this. Decoded, JSON such as `[{},{}]` takes 25 times its size."""
+"""The maximum size of a page. We aim for half of this, because JSON such as `[{},{}]` takes up 25 times its
+size once it is decoded.
+"""
 
 _GROWTH: Final = 4
 
@@ -31,7 +35,11 @@ _GROWTH: Final = 4
 async def list_all(
     client: "KubeClient", path: str, selection: Mapping[str, str], reduce: Callable[[Object], T]
 ) -> tuple[list[T], str]:
-    """Returns what `reduce` makes of each object, and the list's resourceVersion. Raises KubeError."""
+    """Lists a collection, and returns the result of `reduce` for each object along with the list's
+    resourceVersion.
+
+    Raises KubeError if a request fails.
+    """
     items: list[T] = []
     query = dict(selection)
     limit = FIRST_PAGE_OBJECTS
@@ -51,15 +59,15 @@ async def list_all(
             return items, text_at(response.body, "metadata", "resourceVersion")
         fitting = limit * MAX_PAGE_BYTES // 2 // max(response.size, 1)
         limit = max(1, min(fitting, limit * _GROWTH, MAX_PAGE_OBJECTS))
-        del response  # or two pages are in memory
+        del response  # Otherwise, two pages would be in memory at once.
 
 
 def items_of(response: KubeResponse) -> list[Object]:
-    """Returns the objects in the response to a list. Raises KubeUnavailable if it is something else."""
+    """Returns the objects in a list response. Raises KubeUnavailable if the response isn't a list."""
     page = response.body
     if not isinstance(page, Mapping) or "items" not in page:
         raise KubeUnavailable("the response is not a list")
-    # Items of built-in kinds lack these fields, unlike the objects of a watch.
+    # In lists of built-in kinds, the items lack these fields, whereas objects in watch events have them.
     typed = {
         "apiVersion": page.get("apiVersion"),
         "kind": page.get("kind", "").removesuffix("List"),

@@ -1,4 +1,4 @@
-"""Reads and deletes single objects that may not exist. All functions raise KubeError."""
+"""Reads and deletes single objects that may not exist. All functions raise KubeError for any other failure."""
 
 from apis.meta.types.selectors import escape_field_value
 from apis.meta.values import Object
@@ -12,7 +12,9 @@ async def find(client: KubeClient, path: str) -> Object | None:
 
 
 async def find_by_list(client: KubeClient, collection: str, name: str) -> Object | None:
-    """Returns an object of a collection, or None if it does not exist. It needs only the verb list."""
+    """Returns the named object, or None if it doesn't exist. Unlike `find`, this only requires the `list`
+    permission.
+    """
     query = {"fieldSelector": f"metadata.name={escape_field_value(name)}"}
     found = await _unless_missing(client, "GET", collection, query)
     return next(iter(found["items"]), None) if found else None

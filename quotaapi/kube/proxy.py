@@ -1,4 +1,7 @@
-"""Chooses the proxy for a server as Go programs do. Python's own rules know no CIDR ranges in NO_PROXY."""
+"""Chooses the HTTP proxy for a server in the same way as Go programs do.
+
+Python's own implementation doesn't support CIDR ranges in NO_PROXY.
+"""
 
 from collections.abc import Mapping
 from ipaddress import ip_address, ip_network
@@ -8,9 +11,10 @@ from quotaapi.kube.kube_api import ClusterAccessError
 
 
 def proxy_for(server: str, proxy_url: str, environ: Mapping[str, str]) -> str | None:
-    """Returns the URL of the proxy, or None for a direct connection. Raises ClusterAccessError.
+    """Returns the URL of the proxy to use for a server, or None to connect directly.
 
-    `proxy_url` is that of the kubeconfig. It takes precedence over the environment, also over NO_PROXY.
+    `proxy_url` comes from the kubeconfig, and takes precedence over all environment variables, including
+    NO_PROXY. Raises ClusterAccessError if the proxy's scheme isn't supported.
     """
     url = urlsplit(server)
     source = "proxy-url"
@@ -38,7 +42,7 @@ def _variable(environ: Mapping[str, str], name: str) -> str:
 
 
 def _matches(entry: str, host: str, port: int) -> bool:
-    """Reports whether an entry of NO_PROXY covers the server. A leading dot means subdomains only."""
+    """Returns whether a NO_PROXY entry matches the server. An entry with a leading dot matches only subdomains."""
     if entry == "*":
         return True
     if entry.count(":") == 1 or "]:" in entry:

@@ -1,8 +1,10 @@
-"""Caches decisions of kube-apiserver for as long as every aggregated API server does.
+"""Caches kube-apiserver's authentication and authorization decisions, for as long as other aggregated API
+servers do.
 
-Concurrent requests for one decision share one review. Errors are not cached. While kube-apiserver is
-unavailable, its last decision stays valid for up to `UNAVAILABLE_TTL_SECONDS`. Without one the answer is a 503,
-since clients give up on a 401 or 403, and nothing is known about the client.
+Concurrent requests that need the same decision share one review. Errors aren't cached. While kube-apiserver
+is unavailable, its last decision stays valid for up to `UNAVAILABLE_TTL_SECONDS`. If there is no cached
+decision, the client gets a 503, because nothing is known about the client and a 401 or 403 would make it give
+up.
 """
 
 import asyncio
@@ -17,8 +19,9 @@ from apis.meta.values import valueclass
 from quotaapi.kube.kube_api import ClusterUnavailable
 
 TTL_SECONDS: Final = 10.0
-"""k8s.io/apiserver's default for delegated decisions, both allowed and denied
-(`NewDelegatingAuthorizationOptions`, `NewDelegatingAuthenticationOptions`)."""
+"""How long a decision is cached, whether it allows or denies. This is the default in k8s.io/apiserver
+(`NewDelegatingAuthorizationOptions`, `NewDelegatingAuthenticationOptions`).
+"""
 
 UNAVAILABLE_TTL_SECONDS: Final = 300.0
 """Maximum age of a decision that is used while kube-apiserver is unavailable."""
@@ -38,11 +41,12 @@ class _CachedDecision(Generic[V]):
 
 
 class ReviewCache(Generic[K, V]):
-    """Keeps each decision for `ttl_of(key)` seconds. If that is 0, only concurrent requests share it.
+    """Caches each decision for `ttl_of(key)` seconds. With a TTL of 0, only concurrent requests share the
+    decision.
 
-    The weights of the cached decisions add up to at most `size`, which `weight_of(key)` must not exceed.
-    The least recently used decision is evicted. `spawn` runs a review as a task of its own, so that it
-    survives the request that started it: others may wait for it.
+    The total weight of the cached decisions is at most `size`, and the least recently used one is evicted
+    first. `weight_of(key)` must not exceed `size`. `spawn` runs each review in a separate task, so that it
+    outlives the request that started it, because other requests may be waiting for it.
     """
 
     def __init__(
@@ -65,14 +69,15 @@ class ReviewCache(Generic[K, V]):
         return len(self._entries)
 
     async def get(self, key: K, review: Callable[[], Awaitable[V]]) -> V:
-        """Returns the cached decision, or the result of `review`. Raises what `review` raises."""
+        """Returns the cached decision, or calls `review` to get a new one. Exceptions from `review` are propagated."""
         entry = self._entries.get(key)
         if entry is not None and self._monotonic() < entry.expires:
             return entry.value
         running = self._reviews.get(key)
         if running is None:
             running = asyncio.get_running_loop().create_future()
-            # `spawn` may raise. The future is registered afterwards, so that nobody waits for it then.
+            # Register the future only after `spawn` succeeds, so that nobody waits for a review that never
+            # started.
             self._spawn(self._run(key, review, running))
             self._reviews[key] = running
         return await asyncio.shield(running)
@@ -92,7 +97,7 @@ class ReviewCache(Generic[K, V]):
                 running.set_result(entry.value)
             else:
                 _fail(running, error)
-        # The waiting requests handle the error, whatever it is. Raised here, it would end the server.
+        # Pass any error on to the waiting requests. Raising it here would end the server.
         except Exception as error:  # noqa: BLE001 -- see above
             _fail(running, error)
         else:
@@ -113,12 +118,14 @@ class ReviewCache(Generic[K, V]):
             )
 
     def _extend(self, key: K, entry: _CachedDecision[V]) -> None:
-        """Keeps a decision valid for another TTL, since each attempt to renew it may run into its
-        timeout."""
+        """Extends a cached decision by another TTL while kube-apiserver is unavailable.
+
+        Otherwise every request would try to renew the decision, and might have to wait for a timeout.
+        """
         expires = min(self._monotonic() + self._ttl_of(key), entry.expires_if_unavailable)
         self._entries[key] = replace(entry, expires=expires)
 
 
 def _fail(running: "asyncio.Future[Any]", error: Exception) -> None:
     running.set_exception(error)
-    running.exception()  # marks it as retrieved, in case every waiting request has been cancelled
+    running.exception()  # Marks the exception as retrieved, in case all waiters were cancelled.

@@ -1,8 +1,10 @@
-"""A queue of keys that become due now, after a delay, or at a time of day, like client-go's DelayingQueue.
+"""A queue of keys that become due immediately, after a delay, or at a wall-clock time, like client-go's
+DelayingQueue.
 
-A delay is a timer of the event loop, which is monotonic. A time of day cannot be turned into a delay, since the wall
-clock may be stepped or the machine suspended meanwhile. So these times are kept in order, and the earliest is compared
-with the clock every `CLOCK_CHECK_SECONDS`. That is one comparison, however many keys wait.
+Delays use the event loop's timers, which are monotonic. A wall-clock time can't be converted to a delay,
+because the clock may be adjusted or the machine suspended in the meantime. Instead, these times are kept
+sorted, and the earliest one is compared with the clock every `CLOCK_CHECK_SECONDS`. That takes one
+comparison, no matter how many keys are waiting.
 """
 
 import asyncio
@@ -19,9 +21,10 @@ CLOCK_CHECK_SECONDS: Final = 1.0
 
 
 class WorkQueue(Generic[K]):
-    """Hands out each key to one worker at a time. It holds a key once, however often that is added.
+    """A work queue that gives each key to only one worker at a time.
 
-    So the queue is bounded by the number of different keys. `add_at` needs a `clock`.
+    A key is queued only once, no matter how often it is added, so the queue's size is bounded by the number
+    of distinct keys. `add_at` requires a `clock`.
     """
 
     def __init__(self, clock: Callable[[], datetime] | None = None) -> None:
@@ -29,13 +32,13 @@ class WorkQueue(Generic[K]):
         self._timers: dict[K, asyncio.TimerHandle] = {}
         self._appointments: dict[K, tuple[datetime, int, K]] = {}
         self._calendar: SortedList[tuple[datetime, int, K]] = SortedList()
-        self._serials = itertools.count()  # They break ties, since keys need not have an order.
+        self._serials = itertools.count()  # Breaks ties, because keys may not be comparable.
         self._ready: asyncio.Queue[K] = asyncio.Queue()
         self._due: set[K] = set()
         self._running: set[K] = set()
 
     def add(self, key: K, seconds: float = 0) -> None:
-        """Makes a key due after `seconds`, unless it will be due earlier."""
+        """Schedules a key to be processed after `seconds`, unless it is already scheduled for an earlier time."""
         loop = asyncio.get_running_loop()
         when = loop.time() + seconds
         if (timer := self._timers.get(key)) is not None:
@@ -48,7 +51,9 @@ class WorkQueue(Generic[K]):
             self._make_due(key)
 
     def add_at(self, key: K, time: datetime | None) -> None:
-        """Makes a key due when the clock shows `time`. This replaces the key's former time; None only removes it."""
+        """Schedules a key for a wall-clock time, replacing any time set by an earlier call. Pass None to
+        cancel that time.
+        """
         if (former := self._appointments.pop(key, None)) is not None:
             self._calendar.remove(former)
         if time is not None:
@@ -56,7 +61,7 @@ class WorkQueue(Generic[K]):
             self._calendar.add(self._appointments[key])
 
     async def run(self, work: Callable[[K], Awaitable[None]], workers: int) -> NoReturn:
-        """Calls `work` for the keys that are due, for at most `workers` of them at a time, until cancelled."""
+        """Calls `work` for each key that is due, with up to `workers` calls running at a time, until cancelled."""
         free = asyncio.Semaphore(workers)
         try:
             async with asyncio.TaskGroup() as tasks:
