@@ -1,1 +1,1 @@
-"""ValidatingAdmissionPolicies, and the `matchConditions` that they share with webhooks."""
+"""Implements ValidatingAdmissionPolicies, and the `matchConditions` that both policies and webhooks use."""

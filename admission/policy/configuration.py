@@ -1,4 +1,4 @@
-"""Policies and their bindings, read from objects that are valid by their schema."""
+"""Reads ValidatingAdmissionPolicies and their bindings from objects that have passed schema validation."""
 
 from admission.attributes import Attributes
 from admission.policy.registration.configuration_source import (
@@ -13,15 +13,18 @@ from apis.meta.values import Object
 
 
 class PolicyConfigurationError(Exception):
-    """A policy or binding cannot be applied to a request."""
+    """Raised when a policy or binding can't be applied to a request."""
 
 
 class UnknownParamKind(Exception):
-    """A policy's `paramKind` does not exist. That is the policy's fault, although it is noticed through a binding."""
+    """Raised when a policy's `paramKind` doesn't exist.
+
+    The error is attributed to the policy, even though it is detected while applying a binding.
+    """
 
 
 class _Matching:
-    """The name, spec and match criteria that both policies and bindings have."""
+    """The base class of policies and bindings, which both have a name, a spec and match criteria."""
 
     def __init__(self, obj: Object, field: str) -> None:
         self.name: str = obj["metadata"]["name"]
@@ -37,7 +40,10 @@ class _Matching:
             self.criteria = MatchCriteria.of_match_resources(rules)
 
     async def matches(self, attributes: Attributes, namespaces: Namespaces) -> bool:
-        """Reports whether the policy or binding applies to the request. Raises PolicyConfigurationError."""
+        """Returns whether the policy or binding applies to the request.
+
+        Raises PolicyConfigurationError if that can't be determined.
+        """
         if not self.criteria.matches(attributes):
             return False
         if self.criteria.needs_namespace(attributes):
@@ -85,7 +91,10 @@ class ParamRef:
     async def collect(
         self, source: ConfigurationSource, kind: ParamKind, request_namespace: str
     ) -> list[Object]:
-        """Returns the parameter objects, sorted by name. Raises PolicyConfigurationError or UnknownParamKind."""
+        """Returns the parameter objects that this `paramRef` selects, sorted by name.
+
+        Raises PolicyConfigurationError or UnknownParamKind if they can't be obtained.
+        """
         namespace = self._namespace or request_namespace
         try:
             params = await source.params(kind, namespace)
@@ -101,12 +110,12 @@ class ParamRef:
             raise PolicyConfigurationError(
                 "paramRef.namespace must not be provided for a cluster-scoped `paramKind`"
             )
-        found = [each for each in params.objects if self._selects(each["metadata"])]
+        found = [obj for obj in params.objects if self._selects(obj["metadata"])]
         if self._required and not found:
             raise PolicyConfigurationError(
                 "no params found for policy binding with `Deny` parameterNotFoundAction"
             )
-        return sorted(found, key=lambda each: each["metadata"]["name"])
+        return sorted(found, key=lambda obj: obj["metadata"]["name"])
 
     def _selects(self, metadata: Object) -> bool:
         if self._name:

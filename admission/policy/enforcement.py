@@ -1,4 +1,4 @@
-"""Turns what policies find in a request into a denial, warnings, audit annotations and metrics."""
+"""Turns the results of evaluating policies into a denial, warnings, audit annotations and metrics."""
 
 from admission.attributes import Attributes
 from admission.policy.configuration import AdmissionPolicy, PolicyBinding
@@ -24,7 +24,7 @@ _CHECK_DURATION = metrics.histogram(
 
 
 class Enforcement:
-    """Collects the findings for one request."""
+    """Collects the results of all policies for one request, and enforces them."""
 
     def __init__(self, attributes: Attributes) -> None:
         self.attributes = attributes
@@ -45,7 +45,9 @@ class Enforcement:
             actions = ["Allow"]
         elif check.index is None:
             actions = ["Deny"]
-        error_type = check.error_type or "invalid_error"  # kube-apiserver's label for `false`, too.
+        error_type = (
+            check.error_type or "invalid_error"
+        )  # kube-apiserver's label, even for `false`.
         for action in actions:
             labels = policy.name, binding.name, error_type, action.lower()
             _CHECKS.labels(*labels).inc()
@@ -66,11 +68,11 @@ class Enforcement:
             trace.annotate(key, codec.encode([failure]).decode())
 
     def annotate(self, policy: AdmissionPolicy, key: str, value: str) -> None:
-        """Records an audit annotation. Distinct values from several bindings or parameters are joined."""
+        """Records an audit annotation. If several bindings or parameters produce different values, they are joined."""
         self._annotations.setdefault(f"{policy.name}/{key}", {})[value] = None
 
     def conclude(self) -> None:
-        """Publishes the annotations. Raises StatusError for the first denial."""
+        """Publishes the audit annotations, and then raises a StatusError for the first denial, if there was one."""
         for key, values in self._annotations.items():
             trace.annotate(key, ", ".join(values))
         if self._denial is not None:

@@ -1,4 +1,4 @@
-"""The CEL expressions of policies and webhooks: the names that they may use, and their evaluation for a request."""
+"""Compiles the CEL expressions of policies and webhooks, defines their variables, and evaluates them for a request."""
 
 import logging
 from collections.abc import Callable
@@ -22,16 +22,16 @@ from apis.meta.values import Object
 log = logging.getLogger(__name__)
 
 COST_LIMIT: Final = 2_000_000
-"""The most that one expression may cost: up to about a second and 100 MB."""
+"""The maximum cost of one expression. It corresponds to at most about one second and 100 MB."""
 
 _INLINE_COST: Final = 16_000
-"""The most that one expression may cost on the event loop: less than 10 ms."""
+"""The maximum cost of one expression on the event loop, which takes less than 10 ms. Costlier ones run in a thread."""
 
 _INLINE_BUDGET: Final = 5 * _INLINE_COST
-"""The most that all expressions of one activation may cost on the event loop."""
+"""The maximum total cost that the expressions of one `Activation` may use on the event loop."""
 
 _MAX_ACCESS_CHECKS: Final = 16
-"""A check may be a request to the cluster. So it is priced such that this many exceed the cost limit."""
+"""An authorization check may need a call to the cluster, so its cost is set so that this many exceed the cost limit."""
 
 
 def _inputs(*names: str) -> Declarations:
@@ -50,7 +50,8 @@ class Expression:
     """A compiled expression. If the text does not compile, `program` is None and `problem` says why."""
 
     def __init__(self, text: str, scope: Declarations) -> None:
-        # A server without expressions does not load the parser, RE2 and the library.
+        # Import lazily, so that a server without expressions doesn't load the parser, RE2 and the function
+        # library.
         from admission.policy.cel.compiler import compile_expression
 
         self.text = text
@@ -64,9 +65,10 @@ class Expression:
 
 
 def lazy_variable(name: str, expression: Expression) -> Evaluate:
-    """Returns a reader for `variables.<name>`.
+    """Returns a function that reads `variables.<name>`.
 
-    The variable is evaluated once per activation, and the expression that reads it first pays for that.
+    The variable is evaluated at most once per `Activation`, and its cost is charged to the first expression
+    that reads it.
     """
 
     def compute(frame: Frame) -> Any:
@@ -90,7 +92,9 @@ def lazy_variable(name: str, expression: Expression) -> Evaluate:
 
 
 class ExpressionError(Exception):
-    """An expression has no result. `error_type` is the value of that label in kube-apiserver's metrics."""
+    """Raised when an expression can't be evaluated. `error_type` is the matching label value in
+    kube-apiserver's metrics.
+    """
 
     def __init__(self, message: str, error_type: str = "invalid_error") -> None:
         super().__init__(message)
@@ -108,21 +112,21 @@ class AccessChecker(Protocol):
     """The server's authorizer."""
 
     async def authorize(self, user: UserInfo, check: AccessCheck, /) -> AuthorizerAnswer:
-        """Decides whether the user may do what `check` describes. Raises StatusError if it cannot decide."""
+        """Decides whether the user may perform the action in `check`. Raises StatusError if it can't decide."""
         ...
 
 
 class Threads(Protocol):
-    """The server's threads for long computations."""
+    """The server's thread pool for long computations."""
 
     async def run(self, size: int, function: Callable[[Frame], Any], frame: Frame, /) -> Any:
-        """Calls the function in a thread. `size` is the number of bytes to count as waiting."""
+        """Calls the function in a thread. `size` is the number of bytes that the call adds to the pool's backlog."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Runtime:
-    """The parts of the server that expressions need, and the most that one expression may cost."""
+    """The server components that expressions depend on, and the maximum cost of one expression."""
 
     authorizer: AccessChecker
     threads: Threads
@@ -130,7 +134,7 @@ class Runtime:
 
 
 class _Inputs(dict[str, Any]):
-    """The values of the declared names. Those that few expressions read are built on first use."""
+    """The values of the variables that expressions can use. Rarely used values are built on first access."""
 
     attributes: Attributes
     decisions: dict[AccessCheck, AccessDecision]
@@ -154,9 +158,11 @@ class _Inputs(dict[str, Any]):
 
 
 class Activation:
-    """One request with one parameter object. Its expressions share variables, access decisions and a budget.
+    """The context for evaluating expressions against one request and one parameter object.
 
-    No further expression starts once they have cost twice the limit of one.
+    The expressions share their variables, their authorization decisions and a cost budget. The budget is
+    twice the cost limit of a single expression, and no further expression is started once it has been used
+    up.
     """
 
     def __init__(
@@ -181,7 +187,10 @@ class Activation:
         self._inputs.decisions = {}
 
     async def evaluate(self, expression: Expression, *result_types: type) -> Any:
-        """Returns the result, which has one of `result_types`. Raises ExpressionError with kube-apiserver's message."""
+        """Evaluates an expression and returns its result, which must have one of `result_types`.
+
+        If evaluation fails, raises ExpressionError with the same message as kube-apiserver.
+        """
         if expression.program is None:
             raise ExpressionError(f"compilation error: {expression.problem}", "compile_error")
         if self._budget <= 0:
@@ -211,9 +220,10 @@ class Activation:
         raise ExpressionError(f"expression '{expression.text}' resulted in error: {problem}")
 
     async def _run(self, program: Evaluate, frame: Frame) -> Any:
-        """Runs a program on the event loop, and starts it again in a thread if it turns out to be expensive.
+        """Runs a program on the event loop, and restarts it in a thread if it turns out to be expensive.
 
-        The size of the object does not tell: one expression reads a single field, another compares all pairs of items.
+        We can't predict the cost from the size of the object, because one expression reads a single field
+        while another compares all pairs of items.
         """
         allowed = min(_INLINE_COST, self._inline_budget, frame.left)
         inline = Frame(self._inputs, allowed)
@@ -225,7 +235,7 @@ class Activation:
             spent = allowed - max(inline.left, 0)
             self._inline_budget -= spent
             frame.left -= spent
-        # The registry has already counted the bytes of a large request.
+        # Pass a size of 0, because the registry has already counted the bytes of a large request.
         return await self._runtime.threads.run(0, program, frame)
 
     async def _decide(self, check: AccessCheck) -> AccessDecision:
@@ -243,6 +253,6 @@ class Activation:
 
 def _checked(result: object, types: tuple[type, ...]) -> object:
     if type(result) not in types:
-        wanted = " or ".join(TYPE_NAMES[each] for each in types)
+        wanted = " or ".join(TYPE_NAMES[expected] for expected in types)
         raise EvaluationError(f"must evaluate to {wanted} but got {type_name(result)}")
     return result

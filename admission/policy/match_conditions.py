@@ -30,7 +30,7 @@ _EXCLUSIONS = metrics.counter(
 
 
 class MatchConditions:
-    """The match conditions of a webhook or policy. `labels` are its name, kind and type in the metrics."""
+    """The match conditions of a webhook or policy. `labels` contains the name, kind and type to use in metrics."""
 
     def __init__(
         self,
@@ -39,16 +39,17 @@ class MatchConditions:
         scope: Declarations = REQUEST,
     ) -> None:
         scope = {**scope, **AUTHORIZER}
-        self._expressions = [Expression(each["expression"], scope) for each in conditions]
+        self._expressions = [Expression(condition["expression"], scope) for condition in conditions]
         self._labels = labels
 
     async def hold(self, activation: Activation) -> bool:
-        """Reports whether all conditions are true.
+        """Returns whether all conditions are true.
 
-        Raises ExpressionError if none is false but some have no result. The owner's `failurePolicy` then decides.
+        Raises ExpressionError if no condition is false but some can't be evaluated. The `failurePolicy` of
+        the webhook or policy then decides what happens.
         """
         labels = (*self._labels, activation.attributes.operation)
-        error_types: dict[str, str] = {}  # by message
+        error_types: dict[str, str] = {}  # Keyed by error message.
         started = time.monotonic()
         try:
             for expression in self._expressions:

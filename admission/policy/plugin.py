@@ -1,12 +1,13 @@
-"""Applies ValidatingAdmissionPolicies as k8s.io/apiserver/pkg/admission/plugin/policy/validating does.
+"""Applies ValidatingAdmissionPolicies, following k8s.io/apiserver/pkg/admission/plugin/policy/validating.
 
-A policy is evaluated once for each binding that matches and each parameter object that the binding selects. All of them
-are evaluated, so that every warning and audit annotation appears; the first denial is the answer.
+A policy is evaluated once for each matching binding and each parameter object that the binding selects.
+Evaluation continues after a denial, so that every warning and audit annotation is reported, and the client
+gets the first denial. The outcomes are as follows:
 
-    an expression is false            the binding's validationActions apply
-    an expression has no result       the same, unless the failurePolicy is Ignore
-    parameters cannot be found, or
-    an audit annotation fails         denied whatever the actions, unless the failurePolicy is Ignore
+* If an expression is false, the binding's validationActions apply.
+* If an expression can't be evaluated, they also apply, unless the failurePolicy is Ignore.
+* If the parameters can't be found or an audit annotation fails, the request is denied regardless of the
+  validationActions, unless the failurePolicy is Ignore.
 """
 
 import asyncio
@@ -41,7 +42,9 @@ class _CompiledPolicy:
 
 
 class ValidatingAdmissionPolicy:
-    """The admission plugin. It refuses all requests until it has received the policies and bindings."""
+    """The admission plugin that enforces policies. It refuses all requests until the policies and bindings
+    are loaded.
+    """
 
     def __init__(
         self,
@@ -117,7 +120,7 @@ class ValidatingAdmissionPolicy:
         if compiled.validator.reads_namespace and attributes.namespace:
             namespace = await self._namespaces.namespace(attributes.namespace)
         for params in selected:
-            if len(selected) > 1:  # Clients may control how many parameter objects there are.
+            if len(selected) > 1:  # Yield, as clients may control the number of parameter objects.
                 await asyncio.sleep(0)
             failures, annotations = await compiled.validator.validate(attributes, params, namespace)
             for failure in failures:

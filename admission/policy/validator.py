@@ -25,10 +25,11 @@ _MAX_ANNOTATION_LENGTH: Final = 10 * 1024
 
 @valueclass
 class FailedCheck:
-    """An expression that is false or has no result.
+    """An expression that evaluated to false or couldn't be evaluated.
 
-    `index` is its position among the validations: 0 for a match condition, and None for an audit annotation.
-    `error_type` is taken from the ExpressionError, and is empty if the expression is false.
+    `index` is its position in the policy's validations. It is 0 for a match condition, and None for an audit
+    annotation. `error_type` comes from the ExpressionError, and is empty if the expression evaluated to
+    false.
     """
 
     index: int | None
@@ -48,7 +49,9 @@ class _Validation:
         self._message_expression = Expression(text, scope) if text else None
 
     async def message(self, activation: Activation) -> str:
-        """Returns the result of `messageExpression` if that is a single line, and otherwise `message`."""
+        """Returns the failure message: the result of `messageExpression` if that is a single line, or else
+        `message`.
+        """
         if self._message_expression is not None:
             with suppress(ExpressionError):
                 text: str = (await activation.evaluate(self._message_expression, str)).strip()
@@ -70,16 +73,18 @@ class PolicyValidator:
         conditions = spec.get("matchConditions")
         labels = (name, "policy", "validate")
         self._conditions = MatchConditions(conditions, labels, scope) if conditions else None
-        self._validations = [_Validation(each, scope) for each in spec.get("validations") or ()]
+        self._validations = [_Validation(fields, scope) for fields in spec.get("validations") or ()]
         self._annotations = {
-            each["key"]: Expression(each["valueExpression"], scope)
-            for each in spec.get("auditAnnotations") or ()
+            annotation["key"]: Expression(annotation["valueExpression"], scope)
+            for annotation in spec.get("auditAnnotations") or ()
         }
 
     async def validate(
         self, attributes: Attributes, params: Object | None, namespace: Object | None
     ) -> tuple[list[FailedCheck], dict[str, str]]:
-        """Returns the failures, regardless of the failurePolicy, and the audit annotations."""
+        """Evaluates the policy, and returns the failed checks and the audit annotations. The failurePolicy
+        isn't applied here.
+        """
         if self._conditions is not None:
             started = time.monotonic()
             try:
@@ -97,7 +102,7 @@ class PolicyValidator:
             try:
                 value = await activation.evaluate(expression, str, type(None)) or ""
             except ExpressionError as error:
-                # A spent budget is subject to the binding's actions, like a failed validation.
+                # Running out of cost budget is handled by the binding's actions, like a failed validation.
                 index = 0 if error.error_type == "out_of_budget" else None
                 failures.append(self._failure(index, error, started))
                 continue

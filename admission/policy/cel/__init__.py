@@ -1,13 +1,16 @@
-"""The Common Expression Language with the functions of Kubernetes. It knows nothing of requests and does no I/O.
+"""An implementation of the Common Expression Language (CEL) with Kubernetes' function libraries.
 
-    syntax      text -> tree
-    compiler    tree -> closures; `macros` compiles the calls that bind variables
-    library     the functions and operators, each with its cost
-    evaluation  the state of an evaluation, and the limit on its cost
+This package knows nothing about API requests and does no I/O. It consists of:
 
-Expressions run over objects that clients choose. So every step pays before it works, in proportion to the time and
-memory of its worst case. JSON values are used as they are: what an expression does not read is free.
+    syntax      parses text into a syntax tree
+    compiler    compiles the tree into closures; `macros` handles the calls that bind variables
+    library     defines the functions and operators, each with its cost
+    evaluation  keeps the state of an evaluation and enforces its cost limit
 
-Names and numbers of arguments are checked at compile time, types at run time. Decision 42 says why no existing
-library is used.
+Expressions run on objects that clients control. For that reason, every step is charged a cost before it runs,
+in proportion to its worst-case time and memory. JSON values are used without conversion, so the parts of an
+object that an expression doesn't read cost nothing.
+
+Names and argument counts are checked at compile time, and types are checked at run time. Decision 42 explains
+why we don't use an existing library.
 """

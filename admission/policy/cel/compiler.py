@@ -1,7 +1,7 @@
-"""Compiles each node of an expression into a closure that calls the closures of its operands.
+"""Compiles each node of a syntax tree into a closure that calls the closures of its operands.
 
-Literals and names cost nothing; the node above them pays. No Python source is generated, and an expression can reach
-nothing but its scope and the library.
+Literals and names have no cost of their own, because their parent node is charged for them. No Python source
+code is generated, and an expression can access only the names in its scope and the library functions.
 """
 
 from collections import defaultdict
@@ -40,9 +40,11 @@ from admission.policy.cel.syntax import Expr, parse
 
 @dataclass(frozen=True, slots=True)
 class Dialect:
-    """The functions that expressions may call, by name and number of parameters.
+    """A variant of CEL, defined by the functions that expressions may call, keyed by name and number of
+    parameters.
 
-    With `full_paths`, an error names a missing field as `object.spec.size`. cel-go names only `size`.
+    If `full_paths` is set, an error names a missing field by its full path, such as `object.spec.size`.
+    Otherwise it names only `size`, as cel-go does.
     """
 
     functions: Mapping[tuple[str, int], Function]
@@ -56,9 +58,9 @@ class _Scope:
 
 
 def compile_expression(text: str, scope: Declarations, dialect: Dialect | None = None) -> Evaluate:
-    """Compiles an expression that may use the names in `scope`. Raises CompilationError.
+    """Compiles an expression that may use the names in `scope`. Raises CompilationError if it is invalid.
 
-    The default dialect is that of Kubernetes.
+    By default, the expression can call the same functions as in Kubernetes.
     """
     try:
         return _compile(parse(text), _Scope({**_TYPES, **scope}, dialect or Dialect(FUNCTIONS)))
@@ -152,9 +154,10 @@ def _conditional(node: Expr, scope: _Scope) -> Evaluate:
 
 
 def _alternative(node: Expr, scope: _Scope) -> Evaluate:
-    """Compiles `or` and `orValue`, which evaluate their argument only if they need it.
+    """Compiles `or` and `orValue`, which evaluate their argument only if the target is absent.
 
-    As in cel-go, a target that is not optional is the result. `a.b.orValue(c)` relies on that if `a.b` is dynamic.
+    As in cel-go, a target that isn't an optional value is returned unchanged. `a.b.orValue(c)` relies on this
+    when `a.b` is dynamically typed.
     """
     first, otherwise = (_compile(operand, scope) for operand in node.operands)
     unwrap = node.value == ".orValue"
@@ -169,7 +172,7 @@ def _alternative(node: Expr, scope: _Scope) -> Evaluate:
 
 
 def _item(node: Expr, scope: _Scope) -> tuple[Evaluate, bool]:
-    """Compiles a list item or a map key, and tells whether it is marked with `?`."""
+    """Compiles a list item or a map key, and also returns whether it is marked as optional with `?`."""
     marked = node.kind == "optional_item"
     return _compile(node.operands[0] if marked else node, scope), marked
 
@@ -212,13 +215,13 @@ def _macro(node: Expr, scope: _Scope) -> Evaluate:
     target = _compile(node.operands[0], scope)
     arguments = node.operands[1:]
     count, steps, macro = MACROS[node.value, len(arguments)]
-    keys = {each.value: object() for each in arguments[:count] if each.kind == "name"}
+    keys = {argument.value: object() for argument in arguments[:count] if argument.kind == "name"}
     if len(keys) != count:
         raise CompilationError(f"the variables of {node.value[1:]}() must be distinct simple names")
     names = {name: read for name, read in scope.names.items() if name.partition(".")[0] not in keys}
     inner = replace(scope, names=names | {name: _bound(key) for name, key in keys.items()})
     variables = list(keys.values())
-    bodies = [_compile(each, inner) for each in arguments[count:]]
+    bodies = [_compile(argument, inner) for argument in arguments[count:]]
 
     def expand(frame: Frame) -> Any:
         frame.charge(14)
@@ -263,7 +266,7 @@ def _apply(call: Callable[..., Any], arguments: list[Evaluate]) -> Evaluate:
     first, second = arguments
 
     def apply_to_two(frame: Frame) -> Any:
-        """Does the same for two arguments. That is the most common case, and it is twice as fast without loops."""
+        """A fast path for calls with two arguments, the most common case. Avoiding loops makes it twice as fast."""
         frame.charge(4)
         left = first(frame)
         right = second(frame)
@@ -293,7 +296,7 @@ OVERLOADS: Final = (
     *time_functions.OVERLOADS,
 )
 FUNCTIONS: Final = functions_of(*OVERLOADS)
-"""The functions of Kubernetes."""
+"""The functions that Kubernetes makes available to expressions."""
 
 _TYPES: Final = {
     name: _constant(datatypes.TypeValue(name))

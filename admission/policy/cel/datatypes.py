@@ -1,4 +1,8 @@
-"""CEL's values in Python. JSON values and bytes represent themselves; every other class has a `type_name`."""
+"""The Python representation of CEL values.
+
+JSON values and bytes use the built-in Python types. Every other value is an instance of a class with a
+`type_name`.
+"""
 
 from typing import Any, ClassVar, Final
 
@@ -7,9 +11,10 @@ from apis.meta.values import valueclass
 
 
 class CompilationError(Exception):
-    """The text is not a valid expression.
+    """Raised when the text isn't a valid expression.
 
-    `undeclared` is the unknown variable, and `unexpected` the token at a syntax error, if that is the cause.
+    If the cause is an unknown variable, `undeclared` is its name. For a syntax error, `unexpected` is the
+    offending token.
     """
 
     def __init__(self, message: str, *, undeclared: str = "", unexpected: str = "") -> None:
@@ -19,15 +24,15 @@ class CompilationError(Exception):
 
 
 class EvaluationError(Exception):
-    """CEL's error value."""
+    """An error during evaluation. This is how CEL's error value is represented."""
 
 
 class NoSuchField(EvaluationError):
-    """A field is selected that the object lacks."""
+    """Raised when an expression selects a field that the object doesn't have."""
 
 
 class NoSuchKey(EvaluationError):
-    """A map lacks an entry."""
+    """Raised when a map doesn't contain the requested key."""
 
 
 class UInt(int):
@@ -57,7 +62,7 @@ class TypeValue:
 
 @valueclass
 class OptionalValue:
-    """An optional value. The only empty one is `ABSENT`."""
+    """A CEL optional value. The empty optional is always the `ABSENT` singleton."""
 
     type_name: ClassVar = "optional_type"
     value: Any
@@ -109,7 +114,7 @@ def optional(value: object) -> OptionalValue:
 
 
 def map_key(frame: Frame, key: Any) -> Any:
-    """Checks the type of a map key, charges for one lookup, and returns the key."""
+    """Checks that a map key has a supported type, charges the cost of one lookup, and returns the key."""
     if type(key) is str:
         frame.charge(len(key) // 64)
     elif type(key) not in (bool, *NUMBERS):
@@ -118,7 +123,7 @@ def map_key(frame: Frame, key: Any) -> Any:
 
 
 def equal(frame: Frame, left: Any, right: Any) -> bool:
-    """Reports whether two values are equal. Values of different types never are, unless both are numbers."""
+    """Returns whether two values are equal. Values of different types are unequal unless both are numbers."""
     kind = type(left)
     frame.charge(3 + len(left) // 256 if kind is str or kind is bytes else 3)
     if kind is not type(right):
@@ -128,7 +133,7 @@ def equal(frame: Frame, left: Any, right: Any) -> bool:
     if kind is OptionalValue:
         return equal(frame, left.value, right.value)
     if kind not in TYPE_NAMES:
-        frame.charge(40)  # The library's types compare themselves, and have a bounded size.
+        frame.charge(40)  # Library types have a bounded size and compare themselves.
     return bool(left == right)
 
 

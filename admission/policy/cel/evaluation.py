@@ -1,8 +1,8 @@
 """The state of an evaluation, and the limit on its cost.
 
-A unit of cost is about the time that selecting one field takes. Work is counted, not timed, so that a request gets the
-same answer from every replica under any load. A unit also pays for at most about 50 bytes of new values, so the limit
-bounds memory as well.
+One unit of cost is roughly the time that it takes to select one field. We count work instead of timing it, so
+that a request gets the same answer from every replica under any load. One unit also covers at most about 50
+bytes of newly created values, so the cost limit bounds memory usage as well.
 """
 
 from collections.abc import Callable, Mapping, Sized
@@ -13,7 +13,11 @@ CAUGHT_ERROR: Final = 20
 
 
 class CostLimitExceeded(Exception):
-    """The expression costs too much. This is not an EvaluationError, because `error || true` must not absorb it."""
+    """Raised when an expression exceeds its cost limit.
+
+    This is deliberately not an EvaluationError, because an expression like `error || true` must not be able
+    to ignore it.
+    """
 
 
 class Frame:
@@ -22,9 +26,9 @@ class Frame:
     __slots__ = ("bound", "inputs", "left", "patterns")
 
     def __init__(self, inputs: Mapping[str, Any], cost_limit: int) -> None:
-        self.inputs = inputs  # the values of the declared names
-        self.bound: dict[object, Any] = {}  # the values of macro variables, by declaration
-        self.patterns: dict[str, object] = {}  # the regular expressions that are paid for
+        self.inputs = inputs  # The values of the declared names.
+        self.bound: dict[object, Any] = {}  # Macro variables' values, keyed by declaration.
+        self.patterns: dict[str, object] = {}  # Regular expressions already charged for.
         self.left = cost_limit
 
     def charge(self, units: int) -> None:
@@ -34,19 +38,19 @@ class Frame:
 
 
 Evaluate = Callable[[Frame], Any]
-"""A compiled expression. Raises EvaluationError or CostLimitExceeded."""
+"""A compiled expression. Calling it may raise EvaluationError or CostLimitExceeded."""
 
 Declarations = Mapping[str, Evaluate]
-"""The names that an expression may use, and how each gets its value. A name may contain dots."""
+"""Maps each name that an expression may use to a function that returns its value. Names may contain dots."""
 
 
 def copying(*values: object) -> int:
-    """Returns the cost of copying those values that are strings or bytes. A character takes up to four bytes."""
+    """Returns the cost of copying the strings and bytes among `values`. A character takes up to four bytes."""
     return 6 + sum([len(value) for value in values if isinstance(value, (str, bytes))]) // 8
 
 
 def searching(text: Sized, part: Sized, *_: object) -> int:
-    """Returns the cost of trying `part` at each position of `text`."""
+    """Returns the cost of searching for `part` by trying it at each position in `text`."""
     return 8 + len(text) * (8 + len(part)) // 256
 
 
@@ -56,5 +60,5 @@ def parsing(text: Sized, *_: object) -> int:
 
 
 def iterating(items: Sized, *_: object) -> int:
-    """Returns the cost of one pass in Python."""
+    """Returns the cost of iterating over `items` once in Python."""
     return 8 + len(items)

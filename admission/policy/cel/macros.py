@@ -1,6 +1,7 @@
-"""The macros that bind variables: comprehensions with one or two variables, `optMap` and `optFlatMap`.
+"""The CEL macros that bind variables: comprehensions with one or two variables, `optMap` and `optFlatMap`.
 
-Each macro gets `steps`, an iterator that binds the variables to the next element and yields the first one's value.
+Each macro receives an iterator called `steps`. Advancing it binds the macro's variables to the next element,
+and yields the value of the first variable.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -22,7 +23,11 @@ from admission.policy.cel.library.list_functions import sorted_by
 
 
 def _each_element(frame: Frame, target: Any, variables: Sequence[object]) -> Iterator[Any]:
-    """Binds one variable to each list item or map key, or two variables to each index and item, or key and value."""
+    """Iterates over a list or map, binding the macro's variables to each element in turn.
+
+    A single variable is bound to the list item or the map key. Two variables are bound to the index and item,
+    or to the key and value.
+    """
     if type(target) not in (list, dict):
         raise EvaluationError(f"got '{type_name(target)}', expected iterable type")
     bound = frame.bound
@@ -42,7 +47,10 @@ def _if_present(frame: Frame, target: Any, variables: Sequence[object]) -> Itera
 
 
 def decide(decisive: bool, frame: Frame, tests: Iterator[Evaluate]) -> bool:
-    """Evaluates `||` (`decisive` is True) or `&&` (False). One decisive test outweighs the errors of all others."""
+    """Evaluates `||` if `decisive` is True, or `&&` if it is False.
+
+    If any test evaluates to `decisive`, that is the result, and errors in the other tests are ignored.
+    """
     problem = None
     for test in tests:
         try:
@@ -129,4 +137,6 @@ MACROS: Final[Mapping[tuple[str, int], tuple[int, Callable[..., Any], Callable[.
     (".optMap", 2): (1, _if_present, _opt_map),
     (".optFlatMap", 2): (1, _if_present, _opt_flat_map),
 }
-"""Maps (name, number of arguments) to (number of variables, function that makes the steps, macro)."""
+"""Maps a macro's (name, number of arguments) to its (number of variables, function that creates `steps`,
+implementation).
+"""

@@ -1,4 +1,4 @@
-"""Parses CEL as its language definition describes it, without protobuf messages."""
+"""Parses CEL according to its language definition, except that protobuf messages aren't supported."""
 
 import re
 from typing import Any, Final
@@ -56,7 +56,8 @@ _ESCAPED: Final = dict(zip("abfnrtv\\?\"'`", "\a\b\f\n\r\t\v\\?\"'`", strict=Tru
 class Expr:
     """A node of the syntax tree. Its `value` is a literal, or the name of a variable, field or function.
 
-    Operators and methods are calls: `a + b` calls `_+_` and `a.f(b)` calls `.f`, both with the operands `a` and `b`.
+    Operators and methods are represented as function calls. For example, `a + b` calls `_+_` and `a.f(b)`
+    calls `.f`, both with the operands `a` and `b`.
     """
 
     kind: str
@@ -72,7 +73,10 @@ class Expr:
 
 @lark.v_args(inline=True)
 class _ExprBuilder(lark.Transformer[lark.Token, Expr]):
-    """Builds the tree, with one method per rule of the grammar. A rule without one becomes a node of that kind."""
+    """Builds the syntax tree, using one method for each grammar rule.
+
+    A rule that has no method becomes a node whose kind is the rule's name.
+    """
 
     def __default__(self, rule: str, children: list[Any], _meta: object) -> Any:
         if rule.startswith("_"):  # Lark splices the children of such trees into their parent.
@@ -119,7 +123,7 @@ class _ExprBuilder(lark.Transformer[lark.Token, Expr]):
         quoted = token.lstrip("bBrR")
         flags = token[: -len(quoted)].lower()
         text = quoted[3:-3] if quoted.startswith(quoted[0] * 3) else quoted[1:-1]
-        if "b" in flags:  # One character for each byte, as an escape yields.
+        if "b" in flags:  # Use one character per byte, as escape sequences do.
             text = text.encode().decode("latin-1")
         if "r" not in flags:
             text = _ESCAPE.sub(_unescape, text)

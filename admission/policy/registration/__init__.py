@@ -1,1 +1,1 @@
-"""The objects of `admissionregistration.k8s.io/v1`, with which operators configure webhooks and policies."""
+"""The `admissionregistration.k8s.io/v1` objects that operators use to configure webhooks and policies."""

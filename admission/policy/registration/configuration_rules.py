@@ -1,4 +1,7 @@
-"""Checks of webhook and policy configurations that their schemas cannot express. They assume schema-valid objects."""
+"""Validation rules for webhook and policy configurations that can't be expressed in their schemas.
+
+The functions assume that the objects have already passed schema validation.
+"""
 
 import base64
 from collections.abc import Iterator, Sequence
@@ -14,7 +17,9 @@ from apis.meta.values import Object
 
 
 def configuration_errors(obj: Object) -> Iterator[FieldError]:
-    """Yields the errors for which kube-apiserver would refuse the object. It does not compile expressions."""
+    """Yields the errors that would make kube-apiserver refuse the object. CEL expressions aren't compiled or
+    checked.
+    """
     for path, match in _matchers(obj):
         for field in ("namespaceSelector", "objectSelector"):
             yield from _selector_errors(f"{path}.{field}", match[field])
@@ -48,7 +53,7 @@ def _can_match(rule: Object, name: str, served: Sequence[Resource]) -> bool:
 
 
 def _matchers(obj: Object) -> Iterator[tuple[str, Object]]:
-    """Yields the path and value of each part that has rules and selectors."""
+    """Yields the field path and value of each section of the object that contains rules and selectors."""
     for index, webhook in enumerate(obj.get("webhooks", ())):
         yield f"webhooks[{index}]", webhook
     for field in ("matchConstraints", "matchResources"):

@@ -1,4 +1,4 @@
-"""The fields and defaults of the kinds of `admissionregistration.k8s.io/v1`, as kube-apiserver 1.36 has them."""
+"""The schemas and default values of the `admissionregistration.k8s.io/v1` kinds, matching kube-apiserver 1.36."""
 
 from collections.abc import Mapping
 from typing import Final

@@ -1,4 +1,7 @@
-"""Interfaces to the source of configurations, which is the cluster or the folder of a stand-alone server."""
+"""Interfaces for reading webhook and policy configurations.
+
+The configurations come from the cluster or, on a stand-alone server, from a folder of manifests.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
@@ -23,7 +26,7 @@ PLURALS: Final = {
 KINDS: Final = tuple(PLURALS)
 
 Changed = Callable[[Sequence[Object]], None]
-"""Receives all objects of a kind, ordered by name."""
+"""A callback that receives all objects of a kind, sorted by name."""
 
 
 @valueclass
@@ -52,10 +55,11 @@ def unknown_param_kind(kind: ParamKind) -> StatusError:
 
 class ConfigurationSource(Protocol):
     def follow(self, kind: str, changed: Changed) -> None:
-        """Calls `changed` as soon as the objects of `kind`, one of `KINDS`, are known, and again after each change.
+        """Calls `changed` as soon as the objects of `kind` have been loaded, and again after each change.
 
-        Requests must be refused until the first call, because it is not yet known what applies to them. `changed` must
-        neither raise nor modify the objects.
+        `kind` is one of `KINDS`. The caller must refuse requests until the first call, because it doesn't
+        know yet which configurations apply to them. `changed` must not raise exceptions or modify the
+        objects.
         """
         ...
 
@@ -69,16 +73,17 @@ class ConfigurationSource(Protocol):
 
 class Namespaces(Protocol):
     async def namespace(self, name: str) -> Object | None:
-        """Returns the Namespace, or None if it does not exist. Only `metadata` and `status.phase` are guaranteed.
+        """Returns the Namespace, or None if it doesn't exist. Only `metadata` and `status.phase` are
+        guaranteed to be set.
 
-        On a stand-alone server, a namespace that is not in the folder has only the label `kubernetes.io/metadata.name`.
-        Raises StatusError if the cluster does not respond.
+        On a stand-alone server, a namespace that isn't defined in the manifest folder has only the label
+        `kubernetes.io/metadata.name`. Raises StatusError if the cluster doesn't respond.
         """
         ...
 
 
 class Followers:
-    """Implements `ConfigurationSource.follow`: calls back when the objects of a kind change."""
+    """Implements `ConfigurationSource.follow` by keeping a list of callbacks and calling them when objects change."""
 
     def __init__(self) -> None:
         self._known: dict[str, Sequence[Object]] = {}
@@ -90,7 +95,7 @@ class Followers:
             changed(self._known[kind])
 
     def publish(self, kind: str, objects: Iterable[Object]) -> None:
-        """Replaces all objects of a kind, and calls its followers if anything has changed."""
+        """Replaces all objects of a kind, and calls the callbacks registered for it if anything has changed."""
         ordered = sorted(objects, key=lambda obj: obj["metadata"]["name"])
         if ordered != self._known.get(kind):
             self._known[kind] = ordered

@@ -1,7 +1,7 @@
 """The rules and selectors that determine which requests a webhook or policy applies to.
 
-`matchPolicy` makes no difference here. `Equivalent` also matches requests for other versions of a resource, and
-every resource of this server has one version.
+`matchPolicy` has no effect here. `Equivalent` would also match requests for other versions of a resource, but
+every resource on this server has only one version.
 """
 
 from collections.abc import Iterable, Mapping
@@ -94,9 +94,10 @@ class MatchCriteria:
         return cls(rules, *_selectors(match), _rules(match.get("excludeResourceRules")))
 
     def matches(self, attributes: Attributes) -> bool:
-        """Reports whether the request matches all criteria except the namespace selector; see `matches_namespace`.
+        """Returns whether the request matches all criteria except the namespace selector (see
+        `matches_namespace`).
 
-        The object selector matches if either the old or the new object has the labels.
+        The object selector matches if either the old or the new object has matching labels.
         """
         return (
             any(rule.matches(attributes) for rule in self.rules)
@@ -109,7 +110,10 @@ class MatchCriteria:
         )
 
     def needs_namespace(self, attributes: Attributes) -> bool:
-        """Reports whether the Namespace must be looked up. Cluster-scoped objects match every namespace selector."""
+        """Returns whether the Namespace has to be looked up to evaluate the namespace selector.
+
+        Cluster-scoped objects match every namespace selector.
+        """
         return not self.namespaces.empty and bool(attributes.namespace)
 
     def matches_namespace(self, namespace: Object) -> bool:
@@ -117,7 +121,9 @@ class MatchCriteria:
 
 
 def is_for_group(group: str, rules: Iterable[Object] | None) -> bool:
-    """Reports whether any rule names the API group. Most rules of a cluster do not, and can be ignored."""
+    """Returns whether any rule covers the API group. Most rules in a cluster are for other groups and can be
+    ignored.
+    """
     return any(_lists(rule.groups, group) for rule in _rules(rules))
 
 

@@ -1,6 +1,7 @@
-"""Kubernetes' authorizer library: `authorizer.group('').resource('pods').check('get').allowed()`.
+"""Kubernetes' authorizer library, as in `authorizer.group('').resource('pods').check('get').allowed()`.
 
-An evaluation cannot wait. So `check` raises DecisionNeeded; the caller obtains the decision and evaluates again.
+Evaluation is synchronous and can't wait for the authorizer. Instead, `check` raises DecisionNeeded, and the
+caller obtains the decision and then evaluates the expression again.
 """
 
 from collections.abc import Mapping
@@ -16,7 +17,7 @@ from apis.meta.values import valueclass
 
 @valueclass
 class AccessCheck:
-    """A question for the authorizer, about the requesting user or a `service_account` (namespace and name)."""
+    """An authorization check for the requesting user, or for `service_account` (namespace and name) if that is set."""
 
     service_account: tuple[str, str] | None = None
     verb: str = ""
@@ -47,7 +48,9 @@ class DecisionNeeded(Exception):
 
 @valueclass
 class _CheckBuilder:
-    """A check under construction, with the decisions that the caller has obtained so far."""
+    """An authorization check that an expression is building, along with the decisions that have been obtained
+    so far.
+    """
 
     decisions: Mapping[AccessCheck, AccessDecision] = field(compare=False)
     check: AccessCheck
@@ -108,7 +111,7 @@ OVERLOADS: Final = (
     _setter("subresource", ResourceCheck, ResourceCheck),
     _setter("namespace", ResourceCheck, ResourceCheck),
     _setter("name", ResourceCheck, ResourceCheck),
-    # Selectors only narrow a request. Ignoring them, as RBAC does, makes the check stricter.
+    # Selectors can only narrow a request, so ignoring them, as RBAC does, makes the check stricter.
     Overload(".fieldSelector", (ResourceCheck, str), lambda builder, _: builder),
     Overload(".labelSelector", (ResourceCheck, str), lambda builder, _: builder),
     Overload(".check", (ResourceCheck, str), _check, _cost),

@@ -1,4 +1,8 @@
-"""Kubernetes' named formats: `format.dns1123Label().validate(text)` is absent, or a list of messages."""
+"""Kubernetes' library of named formats.
+
+For example, `format.dns1123Label().validate(text)` returns an optional list of error messages, which is empty
+(`optional.none()`) if the text is valid.
+"""
 
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -32,7 +36,10 @@ def _dns1035_label(text: str) -> list[str]:
 
 
 def _prefix(rule: _Messages) -> _Messages:
-    """Adapts a rule to prefixes, which may end in a dash. apimachinery also skips the character before the dash."""
+    """Adapts a validation rule to name prefixes, which may end in a dash.
+
+    Like apimachinery, the adapted rule also ignores the character before the dash.
+    """
     return lambda text: rule(f"{text[:-2]}a" if text[1:].endswith("-") else text)
 
 

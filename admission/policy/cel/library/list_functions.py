@@ -23,7 +23,9 @@ from admission.policy.cel.library.overloads import Overload
 
 
 def _ordered(frame: Frame, items: list[Any], passes: int = 1) -> list[Any]:
-    """Checks that the items are comparable, charges for comparing each of them `passes` times, and returns them."""
+    """Checks that the items are comparable, charges the cost of `passes` comparisons per item, and returns
+    the items.
+    """
     frame.charge(12 + len(items) * (2 + passes) // 3)
     kinds = set(map(type, items))
     if not kinds.issubset(NUMBERS if len(kinds) > 1 else ORDERED):
@@ -34,7 +36,7 @@ def _ordered(frame: Frame, items: list[Any], passes: int = 1) -> list[Any]:
 
 
 def sorted_by(frame: Frame, items: list[Any], keys: list[Any]) -> list[Any]:
-    """Returns the items in the order of their keys."""
+    """Returns the items sorted by the corresponding entries of `keys`."""
     _ordered(frame, keys, passes=len(keys).bit_length())
     return [items[at] for at in sorted(range(len(keys)), key=keys.__getitem__)]
 

@@ -62,7 +62,7 @@ def _is_link_local_multicast(ip: _IP) -> bool:
 
 
 def _is_global_unicast(ip: _IP) -> bool:
-    """Reports whether the address is a global unicast address. As in Go, private addresses are."""
+    """Returns whether the address is a global unicast address. As in Go, this includes private addresses."""
     address = ip.address
     local = address.is_unspecified or address.is_loopback or address.is_link_local
     return not (local or address.is_multicast or address.packed == b"\xff" * 4)

@@ -1,4 +1,4 @@
-"""CEL's operators, `size`, and the functions of optional values."""
+"""CEL's operators, the `size` function, and the functions that work with optional values."""
 
 import math
 import operator
@@ -28,11 +28,11 @@ from admission.policy.cel.library.overloads import Overload
 ORDERED: Final = (*NUMBERS, bool, str, bytes, Duration, Timestamp)
 
 _ZERO_TIME: Final = -62_135_596_800 * 10**9
-"""The start of the year 1."""
+"""Go's zero time, which is the start of the year 1."""
 
 
 def optional_index(frame: Frame, target: Any, key: Any) -> OptionalValue:
-    """Evaluates `target[?key]`. As in cel-go, a value that is not a container simply lacks the key."""
+    """Evaluates `target[?key]`. As in cel-go, the result is absent if the target isn't a container."""
     frame.charge(4)
     if type(target) is OptionalValue:
         target = target.value
@@ -45,7 +45,7 @@ def optional_index(frame: Frame, target: Any, key: Any) -> OptionalValue:
 
 
 def index(frame: Frame, target: Any, key: Any) -> Any:
-    """Evaluates `target[key]`. The result is optional if `target` is."""
+    """Evaluates `target[key]`. If `target` is an optional value, so is the result."""
     found = optional_index(frame, target, key)
     if type(target) is OptionalValue:
         return found
@@ -112,7 +112,10 @@ def _value(given: OptionalValue) -> Any:
 
 
 def _of_non_zero(value: Any) -> OptionalValue:
-    """Wraps a value unless it is the zero of its type in Go. The types of Kubernetes' libraries have none."""
+    """Wraps a value in an optional, or returns `ABSENT` if it is the Go zero value of its type.
+
+    The types from Kubernetes' libraries have no zero value.
+    """
     if type(value) is Timestamp:
         return ABSENT if value == _ZERO_TIME else OptionalValue(value)
     return ABSENT if type(value) in TYPE_NAMES and not value else OptionalValue(value)

@@ -1,4 +1,4 @@
-"""Declarations of functions, and the choice of an overload for the arguments of a call."""
+"""Declares CEL functions, and selects the overload that matches the arguments of a call."""
 
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -10,11 +10,12 @@ from apis.meta.values import valueclass
 
 @valueclass
 class Overload:
-    """One signature of a function, with its implementation and cost.
+    """One signature of a CEL function, with its implementation and cost.
 
-    The name of a method starts with a dot. `parameters` are exact types, or `object` for any type. `run` must not
-    change its arguments, and may raise EvaluationError, ValueError or OverflowError. `cost` is charged before it runs,
-    on top of the cost of every call. If `metered` is set, it gets the Frame as its first argument and pays as it goes.
+    A method's name starts with a dot. `parameters` are exact types, or `object` to accept any type. `run`
+    must not modify its arguments, and may raise EvaluationError, ValueError or OverflowError. `cost` is
+    charged before `run` is called, in addition to the base cost of any call. If `metered` is set, `run`
+    receives the Frame as its first argument and charges further costs as it works.
     """
 
     name: str
@@ -25,7 +26,7 @@ class Overload:
 
 
 class Function:
-    """The overloads with one name and number of parameters."""
+    """A CEL function, which consists of all overloads with the same name and number of parameters."""
 
     def __init__(self, overloads: Sequence[Overload]) -> None:
         self._overloads = overloads
@@ -49,7 +50,7 @@ class Function:
                 return overload
         frame.charge(10 + 8 * len(self._overloads))
         name = self._overloads[0].name.lstrip(".")
-        if name.endswith("_"):  # cel-go does not name operators.
+        if name.endswith("_"):  # cel-go omits operator names from this error.
             raise EvaluationError(NO_OVERLOAD)
         raise EvaluationError(f"{NO_OVERLOAD}: {name}({', '.join(map(type_name, values))})")
 

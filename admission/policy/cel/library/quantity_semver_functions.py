@@ -1,4 +1,4 @@
-"""Kubernetes' libraries for quantities and for semantic versions, which are compared by the same methods."""
+"""Kubernetes' libraries for quantities and semantic versions, which share their comparison methods."""
 
 import re
 from dataclasses import dataclass
@@ -20,7 +20,7 @@ _MAX_LENGTH: Final = 256
 
 
 class QuantityValue(int):
-    """A quantity in nanos."""
+    """A Kubernetes quantity, stored in billionths of a unit."""
 
     __slots__ = ()
     type_name = "kubernetes.Quantity"
@@ -39,7 +39,10 @@ def _as_integer(nanos: QuantityValue) -> int:
 
 @dataclass(frozen=True, slots=True, order=True)
 class _Semver:
-    """A version, ordered by precedence. `prerelease` has a pair for each identifier: (has letters, identifier)."""
+    """A semantic version. Instances are ordered by semver precedence.
+
+    `prerelease` contains a pair for each prerelease identifier: whether it is non-numeric, and its value.
+    """
 
     type_name: ClassVar = "kubernetes.Semver"
     major: int
@@ -57,7 +60,8 @@ def _semver(text: str, normalize: bool = False) -> _Semver:
         raise ValueError(f"not a semantic version such as 1.2.3: {text}")
     identifiers = match[4].split(".") if match[4] else ()
     prerelease = tuple(
-        (False, int(each)) if each.isdigit() else (True, each) for each in identifiers
+        (False, int(identifier)) if identifier.isdigit() else (True, identifier)
+        for identifier in identifiers
     )
     return _Semver(int(match[1]), int(match[2]), int(match[3]), not prerelease, prerelease)
 

@@ -1,7 +1,8 @@
-"""Regular expressions, matched by RE2, which has Go's syntax and never backtracks.
+"""Regular expression functions. They use RE2, which has the same syntax as Go and never backtracks.
 
-A search takes at most one step for each byte of the text and instruction of the pattern. A literal pattern is compiled
-with its expression. Any other may come from a client, so the evaluation pays for compiling it.
+The number of steps in a search is at most the length of the text in bytes times the number of instructions in
+the compiled pattern. A literal pattern is compiled along with its expression. Any other pattern may come from
+a client, so the cost of compiling it is charged to the evaluation.
 """
 
 import re
@@ -21,16 +22,20 @@ _FOLDS_CASE: Final = re.compile(r"\(\?[msU]*i")
 _WIDE_RANGE: Final = re.compile(r"-(?:\\x|[^\x00-\x7f])")
 _COMPUTED_PATTERN_BYTES: Final = 12 * 1024
 _LARGEST_PATTERN_COST: Final = 6000
-"""Compiling can take time quadratic in the number of instructions, and _COMPUTED_PATTERN_BYTES hold about 1,000."""
+"""The cost of compiling the largest pattern that is allowed at run time. Compile time can be quadratic in the
+number of instructions, and about 1,000 instructions fit in _COMPUTED_PATTERN_BYTES.
+"""
 _MAX_PARSING_COST: Final = 10_000
-"""Parsing a pattern is one call that may block other threads, and RE2's memory limit does not cover it."""
+"""The maximum cost of parsing one pattern. Parsing needs its own limit, because it is a single call that may
+block other threads, and RE2's memory limit doesn't apply to it.
+"""
 
 
 class Regex:
     type_name = "string"
 
     def __init__(self, pattern: object, max_bytes: int = 512 * 1024) -> None:
-        """Compiles the pattern. Raises EvaluationError."""
+        """Compiles the pattern. Raises EvaluationError if it is invalid."""
         if not isinstance(pattern, str):
             raise EvaluationError(NO_OVERLOAD)
         options = re2.Options()
@@ -42,12 +47,13 @@ class Regex:
         except re2.error as error:
             problem = error.args[0].decode(errors="replace")
             raise EvaluationError(f"error parsing regexp: {problem:.320}") from None
-        # Asking for its size compiles the reverse program, which a search would otherwise do for free.
+        # Reading the size forces RE2 to compile the reverse program now. Otherwise a search would compile it
+        # later without being charged.
         self.size: int = max(self._compiled.programsize, self._compiled.reverseprogramsize)
         self._groups: int = self._compiled.groups  # Named groups capture despite the option.
 
     def find_all(self, frame: Frame, text: str) -> Iterator[str]:
-        """Yields the matches. As in Go, an empty match directly after another match does not count."""
+        """Yields all matches in the text. As in Go, an empty match directly after another match is skipped."""
         frame.charge(len(text) // 32)
         data = text.encode()
         position = 0
@@ -83,7 +89,7 @@ def _regex(frame: Frame, pattern: Regex | str) -> Regex:
         raise CostLimitExceeded
     frame.charge(cost + _LARGEST_PATTERN_COST)
     regex = frame.patterns[pattern] = Regex(pattern, _COMPUTED_PATTERN_BYTES)
-    frame.left += max(_LARGEST_PATTERN_COST - 6 * regex.size, 0)  # Only now is the size known.
+    frame.left += max(_LARGEST_PATTERN_COST - 6 * regex.size, 0)  # Refund the overestimate.
     return regex
 
 

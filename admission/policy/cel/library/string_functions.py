@@ -1,4 +1,4 @@
-"""The string functions of CEL, and version 2 of cel-go's extension. Positions count code points."""
+"""CEL's string functions, and version 2 of cel-go's strings extension. Positions are counted in code points."""
 
 import math
 import operator
@@ -64,7 +64,7 @@ def _replace(frame: Frame, text: str, old: str, new: str, limit: int = -1) -> st
 
 
 def _split(frame: Frame, text: str, separator: str, limit: int = -1) -> list[str]:
-    """Splits like Go's SplitN: into at most `limit` parts, or without a limit if it is negative."""
+    """Splits a string into at most `limit` parts, like Go's SplitN. A negative limit means no limit."""
     frame.charge(2 * searching(text, separator))
     frame.charge(copying(text) + 2 * text.count(separator))
     if limit == 0:
@@ -129,7 +129,7 @@ def _text(frame: Frame, value: Any) -> str:
 
 
 def _item_text(frame: Frame, value: Any) -> str:
-    """Formats an item of a list or map, which is written as a literal."""
+    """Formats an item of a list or map as a CEL literal."""
     frame.charge(iterating(value) if type(value) in (str, bytes) else 40)
     if type(value) is float and math.isfinite(value):
         return f"{value:f}"

@@ -1,4 +1,4 @@
-"""Timestamps and durations, exact to the nanosecond."""
+"""Functions for timestamps and durations, with nanosecond precision."""
 
 import re
 from collections.abc import Callable, Mapping
@@ -119,7 +119,7 @@ OVERLOADS: Final = (
     Overload("_-_", (Timestamp, Timestamp), lambda a, b: _duration(a - b), 4),
     Overload("_-_", (Timestamp, Duration), lambda a, b: _timestamp(a - b), 4),
     *(Overload(name, (Timestamp,), partial(_read, get), 20) for name, get in _FIELDS.items()),
-    # A zone may have to be loaded.
+    # These cost more because the time zone may have to be loaded.
     *(Overload(name, (Timestamp, str), partial(_read, get), 1500) for name, get in _FIELDS.items()),
     Overload(".getHours", (Duration,), lambda nanos: quotient(nanos, _UNITS["h"]), 3),
     Overload(".getMinutes", (Duration,), lambda nanos: quotient(nanos, _UNITS["m"]), 3),
