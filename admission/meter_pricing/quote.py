@@ -5,7 +5,7 @@ gets one in a fixed form, with exact canonical quantities as in `apis.garden.v1b
 
     charged: cost=40m,count/pods=1,pods=1,requests.cpu=1
 
-docs/meter.md promises this form.
+docs/reference/metering.md promises this form.
 """
 
 from typing import Final

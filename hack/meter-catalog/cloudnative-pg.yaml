@@ -1,4 +1,4 @@
-# Meters CloudNativePG clusters. See docs/writing-meters.md.
+# Meters CloudNativePG clusters. See docs/reference/built-in-meters.md.
 #
 # The metrics have their own names, so that nothing is counted twice if you also meter pods and PersistentVolumeClaims.
 apiVersion: garden.sapcloud.io/v1beta1

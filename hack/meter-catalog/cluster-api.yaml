@@ -1,4 +1,4 @@
-# Meters Cluster API machines. See docs/writing-meters.md.
+# Meters Cluster API machines. See docs/reference/built-in-meters.md.
 #
 # Add your providers to `resources` and to the role, and your machine types to `sizes` and `listed`, in each Meter.
 # Before Cluster API 1.11, set `version: v1beta1`; the expressions read both versions.

@@ -1,5 +1,5 @@
 # Meters the devices that ResourceClaims request, such as GPUs, in the same way as a ResourceQuota.
-# Requires Kubernetes 1.34. See docs/writing-meters.md.
+# Requires Kubernetes 1.34. See docs/reference/built-in-meters.md.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
 metadata:

@@ -1,4 +1,4 @@
-# Meters the Shoots of current Gardener releases, at their maximum size. See docs/writing-meters.md.
+# Meters the Shoots of current Gardener releases, at their maximum size. See docs/reference/built-in-meters.md.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
 metadata:

@@ -1,4 +1,4 @@
-# Meters pods, PersistentVolumeClaims and Services, in the same way as a ResourceQuota. See docs/writing-meters.md.
+# Meters pods, PersistentVolumeClaims and Services, in the same way as a ResourceQuota. See docs/reference/built-in-meters.md.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Meter
 metadata:

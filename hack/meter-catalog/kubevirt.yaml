@@ -1,4 +1,4 @@
-# Meters KubeVirt virtual machines. See docs/writing-meters.md.
+# Meters KubeVirt virtual machines. See docs/reference/built-in-meters.md.
 #
 # A VirtualMachine counts even while it is stopped, because it can be started by a status update, which the meter
 # cannot refuse.

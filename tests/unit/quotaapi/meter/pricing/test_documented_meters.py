@@ -1,4 +1,4 @@
-"""The examples and recipes of docs/writing-meters.md."""
+"""The examples and recipes in the documentation of Meters."""
 
 import re
 
@@ -14,6 +14,8 @@ from tests.harness.server import ROOT
 from tests.prices import cost_of, nanos
 
 PAGE = "docs/writing-meters.md"
+RECIPES = "docs/tasks/meter-recipes.md"
+REFERENCE = "docs/reference/meter-expressions.md"
 POD: Object = {
     "containers": [{"resources": {"requests": {"cpu": "500m"}, "limits": {"nvidia.com/gpu": 1}}}]
 }
@@ -98,7 +100,7 @@ def test_the_guide_to_budgets_prices_pods(selector: Object, cost: float) -> None
 
 def by_recipe(name: str, obj: Object) -> dict[str, int]:
     """Returns what a recipe charges, without anything built in."""
-    parts = (example(PAGE, each) for each in ("gpus", name))
+    parts = (example(RECIPES, each) for each in ("gpus", name))
     meter = a_meter("widgets.example.com", **yaml.safe_load("".join(parts)))
     return cost_of(meter, obj, {"kind": "Node", "metadata": {"name": "n", "labels": T4}})
 
@@ -148,7 +150,7 @@ def test_the_refusal_is_as_documented() -> None:
 
 
 def test_the_expressions_in_the_tables_can_be_evaluated() -> None:
-    cells = re.findall(r"\| `([^`]*object\.spec[^`]*)`", (ROOT / PAGE).read_text())
+    cells = re.findall(r"\| `([^`]*object\.spec[^`]*)`", (ROOT / REFERENCE).read_text())
     spec = {"replicas": 2, "cpu": "1", "storageGB": 5, "storage": {}, "template": {"spec": POD}}
 
     assert cells

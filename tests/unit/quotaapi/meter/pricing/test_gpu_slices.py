@@ -34,7 +34,7 @@ def test_seven_sevenths_fit_into_one_gpu() -> None:
 
 
 def test_the_meter_can_give_other_weights() -> None:
-    spec = yaml.safe_load(example("docs/writing-meters.md", "gpu-weights"))
+    spec = yaml.safe_load(example("docs/reference/built-in-meters.md", "gpu-weights"))
     spec["gpuWeights"] |= {"nvidia.com/mig-7g.80gb": 0, "nvidia.com/a100": 1}
     requests = {"gpu.shared": "4", "mig-1g.6gb": "8", "mig-7g.80gb": "100", "a100": "4"}
 
