@@ -1,1 +1,1 @@
-"""Stores objects in etcd, by key and revision. Independent of HTTP, users and kinds."""
+"""Stores objects in etcd, by key and revision. This package knows nothing about HTTP, users or API kinds."""

@@ -1,8 +1,10 @@
-"""Locks, newest values and commits for all writers of this process.
+"""Implements locking, reading and committing for all writers in this process, on top of the watch cache.
 
-The newest value of a key is the later one of the watch cache and the uncached writes. It may still
-be stale, since other replicas write, too. So every decision is committed with its guards. A guard
-that fails returns the current value, which is remembered, so that the next evaluation uses it.
+The newest value of a key comes from the watch cache, or from the recent writes that the cache hasn't received
+yet (`uncached_writes`), whichever is later. That value may still be stale, because other replicas write too.
+Every decision is therefore committed with guards on the keys that it depends on. When a guard fails, the
+key's current value is returned and remembered, so that the next evaluation uses it.
+
 Keys under `UNCACHED` are always read from etcd.
 """
 
@@ -28,7 +30,7 @@ from storage.versioner import revision_of
 
 LIVE_READ_SECONDS = 30.0
 MAX_LIVE_READS = 10_000
-"""Bounds on the values from etcd that are kept while the watch cache is not loaded."""
+"""Together with LIVE_READ_SECONDS, this limits the values that are remembered while the watch cache isn't loaded."""
 
 Commit = Callable[[Transaction], Awaitable[Committed]]
 
@@ -123,7 +125,10 @@ class CachedTransactor(Locks):
         return committed
 
     async def _newest_without_cache(self, keys: Collection[str]) -> dict[str, Snapshot]:
-        """Returns the known values, and reads the others from etcd and keeps them for a while."""
+        """Returns the newest values while the watch cache isn't loaded.
+
+        Values that aren't known yet are read from etcd and remembered for a while.
+        """
         found = {key: snapshot for key in keys if (snapshot := self._known_without_cache(key))}
         missing = [key for key in keys if key not in found]
         if missing:
@@ -134,7 +139,7 @@ class CachedTransactor(Locks):
         return found
 
     def _known_without_cache(self, key: str) -> Snapshot | None:
-        """Returns the later of the uncached write and the value that was read from etcd."""
+        """Returns the last value that this process wrote or read for `key`, whichever is newer, or None."""
         written = self._uncached_writes.known(key)
         read = self._live_reads.get(key)
         if read is not None and (written is None or read[0] > written[0]):
@@ -142,6 +147,6 @@ class CachedTransactor(Locks):
         return written[1] if written is not None else None
 
     def forget(self) -> None:
-        """Drops all known values, because they may be from before a restore of etcd."""
+        """Discards all remembered values, because they may predate a restore of etcd."""
         self._uncached_writes.clear()
         self._live_reads.clear()

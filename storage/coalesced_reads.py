@@ -1,8 +1,8 @@
-"""Linearizable reads that share requests.
+"""Lets concurrent linearizable reads share one request to etcd.
 
-A linearizable read must not be answered by a request that was sent before the reader asked. So
-readers that arrive while a request is in flight gather, and the next request answers all of them.
-There is one request at a time, however many readers there are, and each waits for at most two.
+A linearizable read must not be answered by a request that was sent before the read began. Readers that arrive
+while a request is in flight therefore wait, and the next request answers all of them. However many readers
+there are, only one request is in flight at a time, and each reader waits for at most two requests.
 """
 
 import asyncio
@@ -15,17 +15,17 @@ Answer = TypeVar("Answer")
 
 
 class _SharedRequest(Generic[Answer]):
-    """The keys that one request reads, and its outcome, which is None until it has ended."""
+    """A request that several readers share: the keys to read, and the outcome, which is None until it finishes."""
 
     def __init__(self) -> None:
         self.keys: set[str] = set()
         self.outcome: Answer | Unavailable | None = None
         self.ended: asyncio.Event | None = None
-        """Exists while a reader sends the request or waits to send it."""
+        """Signals that the attempt to send has ended. It is None unless a reader is sending or waiting to send."""
 
 
 class CoalescedReads(Generic[Answer]):
-    """Gathers concurrent reads into calls of `send(keys)`, which raises Unavailable if it fails."""
+    """Combines concurrent reads into shared calls to `send(keys)`, which must raise Unavailable if it fails."""
 
     def __init__(self, send: Callable[[Collection[str]], Awaitable[Answer]]) -> None:
         self._send = send
@@ -33,9 +33,10 @@ class CoalescedReads(Generic[Answer]):
         self._in_flight = asyncio.Lock()
 
     async def read(self, keys: Collection[str] = ()) -> Answer:
-        """Returns the answer to a request for `keys` and other readers' keys. Raises Unavailable.
+        """Reads `keys`, and returns the response, which may also cover other readers' keys. Raises
+        Unavailable.
 
-        If the reader that sent a request is cancelled, another one sends it again.
+        If the reader that sent a shared request is cancelled, another reader sends it again.
         """
         request = self._next
         request.keys.update(keys)
@@ -44,7 +45,8 @@ class CoalescedReads(Generic[Answer]):
                 return await self._lead(request)
             await request.ended.wait()
         if isinstance(request.outcome, Unavailable):
-            # A new exception for each reader: raised twice, one collects both tracebacks.
+            # Each reader gets its own exception, because one that is raised twice accumulates both
+            # tracebacks.
             raise type(request.outcome)(str(request.outcome)) from request.outcome
         return request.outcome
 

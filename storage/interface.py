@@ -1,7 +1,8 @@
-"""The interfaces of storage: reads, lists and watches of records, and the backend below them.
+"""The interfaces for reading from storage: `Reader` serves gets, lists and watches, and `Backend` accesses
+etcd.
 
-Writes go through `apis.meta.storage.transactor.Transactor`, which `storage.cached_transactor`
-implements.
+Writes use a separate interface, `apis.meta.storage.transactor.Transactor`, which is implemented in
+`storage.cached_transactor`.
 """
 
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping, Sequence
@@ -16,8 +17,11 @@ from apis.meta.values import Object, valueclass
 
 @valueclass
 class Facts:
-    """The values of an object that selectors and indexes use, like the result of GetAttrs in
-    Kubernetes. `generation` is 0 if the object has none."""
+    """The labels, fields and index values of an object, extracted so that selectors and indexes can use them.
+
+    This corresponds to the result of GetAttrs in Kubernetes. `generation` is 0 if the object has no
+    generation.
+    """
 
     labels: Mapping[str, str] = field(default_factory=dict)
     fields: Mapping[str, str] = field(default_factory=dict)
@@ -26,18 +30,25 @@ class Facts:
 
 
 Extract = Callable[[str, Object], Facts]
-"""Returns the facts of an object, given its key and the object. Never raises for a stored object."""
+"""A function that extracts the `Facts` from an object, given its key and the object. It must not raise for
+any stored object.
+"""
 
 Predicate = Callable[[Facts], bool]
-"""A compiled label and field selector."""
+"""A compiled label and field selector, which returns whether an object with the given `Facts` matches."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class HiddenIndex:
-    """An index of the hidden records under `prefix`; see `Reader.by_hidden_index`. Declare it as a constant.
+    """The definition of an index over the hidden records under `prefix`, for use with
+    `Reader.by_hidden_index`.
 
-    `values` returns the values under which a record is found. Hidden records can change thousands of times a second,
-    so it is only called if the result of `source` has changed, which must be cheap. Neither function may raise.
+    Hidden records are internal records, such as ledgers, that API clients never see. Declare each index as a
+    constant.
+
+    `values` returns the index values under which a record can be found. Hidden records can change thousands
+    of times per second, so `values` is only called again when the result of `source` has changed. `source`
+    must therefore be cheap. Neither function may raise an exception.
     """
 
     prefix: str
@@ -47,13 +58,16 @@ class HiddenIndex:
 
 @dataclass(slots=True)
 class Event:
-    """One change of one key, as watchers of the whole prefix see it.
+    """A change to a single key, before any watcher's selector has been applied.
 
-    `record` is the new value; for a removal the last value, with the version of the removal.
-    `previous_facts` are those before the change (None for a new key), `facts` those after it (None
-    for a removal): a watcher with a selector derives ADDED, MODIFIED or DELETED from both.
-    `previous_record` is the value before the change, None for a new key. If the object leaves a
-    watcher's selection, the watcher gets this value.
+    `record` is the new value. For a deletion, it is the last value, with the resourceVersion of the deletion.
+
+    `previous_facts` describes the object before the change (None for a new key), and `facts` describes it
+    after the change (None for a deletion). A watcher with a selector compares the two to choose between
+    ADDED, MODIFIED and DELETED.
+
+    `previous_record` is the value before the change, or None for a new key. A watcher receives this value if
+    the object stops matching its selector.
     """
 
     record: Record
@@ -67,23 +81,23 @@ class Event:
 
     @property
     def shown_bytes(self) -> int:
-        """The size of the largest value that a watcher can get for this event."""
+        """The size of the largest value that a watcher can receive for this event."""
         size = len(self.record.body)
         previous = self.previous_record
         return size if previous is None else max(size, len(previous.body))
 
 
 EventFilter = Callable[[Event], bool]
-"""Decides whether a watch gets an event."""
+"""A function that decides whether an event is delivered to a watch."""
 
 
 @valueclass
 class ListOptions:
-    """The options of a list.
+    """The options of a list request.
 
-    If `resource_version` is None the list is linearizable, and if it is 0 any cached state will do.
-    Other versions are interpreted by `match`: "", "NotOlderThan" or "Exact". A `limit` of 0 means no
-    limit.
+    If `resource_version` is None, the list is linearizable. If it is 0, any cached state is acceptable. For
+    other versions, `match` says how to interpret them: "", "NotOlderThan" or "Exact". A `limit` of 0 means
+    that there is no limit.
     """
 
     resource_version: int | None = None
@@ -95,10 +109,10 @@ class ListOptions:
 
 @dataclass(slots=True, weakref_slot=True)
 class Page:
-    """A page of records in key order. `continue_token` is empty on the last; `remaining` is None if
-    unknown.
+    """One page of a list result, with its records in key order.
 
-    Several lists of one version may share a page.
+    `continue_token` is empty on the last page. `remaining` is the number of records after this page, or None
+    if it is unknown. Several list requests for the same version may share one Page object.
     """
 
     records: Sequence[Record]
@@ -108,19 +122,19 @@ class Page:
 
 
 class StorageError(Exception):
-    """A read that failed."""
+    """The base class for errors that occur while reading from storage."""
 
 
 class Expired(StorageError):
-    """The version is compacted, or is from before etcd was restored. Clients get a 410."""
+    """The requested version has been compacted, or predates a restore of etcd. Clients receive HTTP 410."""
 
 
 class UnreadableRecord(StorageError, Unavailable):
-    """A stored value that this release does not understand. As with Unavailable, nothing was written."""
+    """This release can't decode a stored value. As with any Unavailable error, nothing was written."""
 
 
 class TooLargeResourceVersion(StorageError):
-    """The requested version is in the future. Clients get a 504 with Retry-After."""
+    """The requested version is in the future. Clients receive HTTP 504 with a Retry-After header."""
 
     def __init__(self, requested: int, current: int) -> None:
         super().__init__(f"Too large resource version: {requested}, current: {current}")
@@ -129,39 +143,42 @@ class TooLargeResourceVersion(StorageError):
 
 
 class BadContinueToken(StorageError):
-    """The continue token was not made by this server."""
+    """The continue token was not issued by this server."""
 
 
 class Subscription(Protocol):
-    """A running watch: events in version order, each exactly once."""
+    """An open watch. It delivers each event exactly once, in version order."""
 
     async def next(self, timeout_seconds: float) -> Sequence[Event]:
-        """Returns the next events, or none if the time is up first.
+        """Returns the next events, or an empty sequence if none arrive before the timeout.
 
-        Raises Expired (what comes next is compacted, or of another history of etcd), Unavailable (the
-        client has to resume, here later or on another replica).
+        Raises Expired if the next events have been compacted or etcd has been restored. Raises Unavailable if
+        the client has to resume the watch, either on this replica later or on another replica.
         """
         ...
 
     @property
     def progress(self) -> int:
-        """The version up to which every matching event was returned."""
+        """The version up to which all matching events have been returned."""
         ...
 
 
 class Reader(Protocol):
-    """Gets, lists and watches, from the watch cache if it is new enough."""
+    """Serves gets, lists and watches. It answers from the watch cache whenever the cache is recent enough."""
 
     async def get(self, key: str, *, resource_version: int | None = None) -> Record | None:
-        """Returns the record of a key, or None. Raises TooLargeResourceVersion and Unavailable.
+        """Returns the record stored under `key`, or None if the key doesn't exist.
 
-        If `resource_version` is None the read is linearizable. Otherwise the result is not older than
-        that version, so 0 accepts any cached state.
+        If `resource_version` is None, the read is linearizable. Otherwise the result is at least as recent as
+        that version, so 0 accepts any cached state. Raises TooLargeResourceVersion or Unavailable.
         """
         ...
 
     async def list(self, prefix: str, options: ListOptions) -> Page:
-        """Returns a page. Raises Expired, TooLargeResourceVersion, BadContinueToken and Unavailable."""
+        """Returns one page of the records under `prefix`.
+
+        Raises Expired, TooLargeResourceVersion, BadContinueToken or Unavailable.
+        """
         ...
 
     def watch(
@@ -172,33 +189,37 @@ class Reader(Protocol):
         *,
         spec_changes_only: bool = False,
     ) -> AbstractAsyncContextManager[Subscription]:
-        """Opens a watch of every event after version `since`, or from now on if it is 0.
+        """Opens a watch that delivers every event after version `since`, or all future events if `since` is
+        0.
 
-        With `spec_changes_only`, it leaves out updates that keep an object's generation.
+        If `spec_changes_only` is set, updates that don't change an object's generation are skipped.
 
-        Raises on entry: TooLargeResourceVersion, Unavailable. If the version is compacted, `next`
-        raises Expired. Leaving the block ends the watch.
+        Entering the context manager can raise TooLargeResourceVersion or Unavailable, and leaving it ends the
+        watch. If `since` has been compacted, the subscription's `next` method raises Expired.
         """
         ...
 
     def cached(self, prefix: str, *, not_older_than: int = 0) -> Sequence[Record] | None:
-        """Returns the cache's records under a prefix, in key order; None if the cache is not loaded,
-        or is older than the version `not_older_than`."""
+        """Returns the cached records under `prefix`, in key order.
+
+        Returns None if the cache isn't loaded, or is older than the version `not_older_than`.
+        """
         ...
 
     def by_index(
         self, resource: str, index: str, value: str, *, limit: int = 0
     ) -> Sequence[Record]:
-        """Returns at most `limit` of the cache's records with an index value, in key order.
+        """Returns up to `limit` cached records that have the given value in an index, in key order.
 
-        They may be stale: use them for messages and reports, never for decisions.
+        The records may be stale, so use them for messages and reports, but never for decisions.
         """
         ...
 
     def by_hidden_index(self, index: HiddenIndex, value: str) -> Sequence[Record]:
-        """Returns the cache's hidden records with an index value, in key order. They may be stale.
+        """Returns the cached hidden records that have the given value in `index`, in key order.
 
-        The first call with an index builds it, and the cache keeps it up to date from then on.
+        The records may be stale. An index is built when it is first used, and is kept up to date from then
+        on.
         """
         ...
 
@@ -207,20 +228,21 @@ class Reader(Protocol):
         ...
 
     async def current_version(self) -> int:
-        """Returns etcd's current list version, after giving the cache a moment to reach it."""
+        """Returns the resourceVersion of etcd's current state, after briefly waiting for the cache to catch up."""
         ...
 
     @property
     def synced(self) -> bool:
-        """Returns whether the cache is loaded and kept up to date."""
+        """Whether the cache is loaded and is being kept up to date."""
         ...
 
 
 @valueclass
 class RawPage:
-    """The result of a range read at one revision.
+    """The result of reading a range of keys from etcd at a single revision.
 
-    `more` is true if the limit left keys out. `count` is the number of keys, including those.
+    `more` is true if some keys were omitted because of the limit. `count` is the total number of keys in the
+    range, including the omitted ones.
     """
 
     records: Sequence[Record]
@@ -231,7 +253,7 @@ class RawPage:
 
 @valueclass
 class RawEvent:
-    """One etcd event; `record` is None for a delete."""
+    """A single event from an etcd watch. `record` is None if the key was deleted."""
 
     key: str
     record: Record | None
@@ -241,7 +263,7 @@ class RawEvent:
 
 @valueclass
 class HistoryEvent:
-    """An event of etcd's history, and the value before it, or None."""
+    """A past etcd event, together with the key's previous value, which is None if the key didn't exist."""
 
     event: RawEvent
     before: Record | None
@@ -256,14 +278,16 @@ class Restores(Protocol):
 
 
 class Backend(Protocol):
-    """The reads of etcd, implemented by `storage.etcd.store`. Keys are relative to the server's
-    prefix."""
+    """The interface for reading from etcd, which is implemented in `storage.etcd.store`.
+
+    All keys are relative to the server's etcd prefix.
+    """
 
     @property
     def restores(self) -> Restores: ...
 
     async def read(self, keys: Collection[str]) -> tuple[int, dict[str, Snapshot]]:
-        """Returns the current revision and all `keys` at it, linearizably. Raises Unavailable."""
+        """Reads `keys` linearizably, and returns the current revision and their values. Raises Unavailable."""
         ...
 
     async def range(
@@ -275,38 +299,40 @@ class Backend(Protocol):
         limit: int = 0,
         revision: int = 0,
     ) -> RawPage:
-        """Returns the keys under `prefix` in order: at a past revision, or linearizably if `revision`
-        is 0.
+        """Returns the records under `prefix` in key order.
 
-        `start_after` and `end_before` narrow the range, and are not part of it. etcd counts the whole range whatever
-        the `limit`, so read a long one with `storage.paging.read_pages`.
+        They are read at the given past `revision`, or linearizably if `revision` is 0. `start_after` and
+        `end_before` are exclusive bounds that narrow the range. etcd counts all keys in the range regardless
+        of `limit`, so use `storage.paging.read_pages` to read a long range.
 
-        Raises Expired (compacted), TooLargeResourceVersion (future), Unavailable.
+        Raises Expired if the revision has been compacted, TooLargeResourceVersion if it is in the future, or
+        Unavailable.
         """
         ...
 
     async def current_revision(self) -> int:
-        """Returns etcd's revision, linearizably. Concurrent callers share one request. Raises
-        Unavailable."""
+        """Reads etcd's current revision linearizably. Concurrent callers share one request. Raises Unavailable."""
         ...
 
     def events(self, after_revision: int) -> AsyncIterator[tuple[int, Sequence[RawEvent]]]:
-        """Yields each revision after `after_revision` with all its events under the prefix.
+        """Watches the server's prefix, and yields each revision after `after_revision` together with its
+        events.
 
-        A revision without events reports progress. Ends with Unavailable, after which the caller
-        resumes, or with Expired if the events are compacted or etcd was restored.
+        A revision without events is a progress notification. The iteration ends by raising Unavailable, after
+        which the caller can resume, or by raising Expired if the events have been compacted or etcd has been
+        restored.
         """
         ...
 
     def history(
         self, after_revision: int, until_revision: int
     ) -> AsyncGenerator[tuple[int, Sequence[HistoryEvent]], None]:
-        """Yields past revisions with their events and the values before them.
+        """Yields past revisions with their events, including the previous value of each changed key.
 
-        etcd must have reached `until_revision`. That revision or a later one is delivered, and then
-        the caller closes the generator (`aclosing`).
+        etcd must already have reached `until_revision`. The generator eventually yields that revision or a
+        later one, and the caller must then close it (see `aclosing`).
 
-        Raises Expired if an event or a value before it is compacted, UnreadableRecord and
+        Raises Expired if an event or a previous value has been compacted. Can also raise UnreadableRecord or
         Unavailable.
         """
         ...

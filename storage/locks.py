@@ -1,19 +1,18 @@
-"""Locks on keys for the writers of this process.
+"""In-process locks on storage keys, which keep concurrent writers from conflicting with each other.
 
-Between replicas, etcd's compares decide. Inside one process a failed compare would be self-inflicted,
-so a writer locks keys before it reads them: exclusively those that it writes, and shared those that it
-only guards. `apis.meta.storage.transactor.Transactor` describes the two ways to lock, and the order
-that prevents deadlocks.
+Conflicts between replicas are detected by the compares in etcd transactions. Within one process, such
+conflicts are avoidable, so a writer locks keys before it reads them. It takes an exclusive lock on the keys
+that it writes, and a shared lock on the keys that it only guards (requires to be unchanged).
+`apis.meta.storage.transactor.Transactor` describes the two ways to lock, and the lock order that prevents
+deadlocks.
 
-No starvation
-    `try_lock` fails for a key that a task waits for in `lock_object`. So the key's locks run out, and
-    the task that releases the last one passes the key directly to the first waiter. Fairness among
-    batches is up to their scheduler (`admission.quota`): a batch that has waited too long queues for
-    its keys with `lock_object`.
+*No starvation.* While a task is waiting for a key in `lock_object`, `try_lock` fails for that key. The
+existing locks on the key therefore drain, and the task that releases the last one hands the key directly to
+the first waiter. Fairness among admission batches is the job of their scheduler (`admission.quota`): a batch
+that has waited too long queues for its keys with `lock_object`.
 
-Cancellation
-    A task that is cancelled while it waits leaves the queue. If it was already given the key but has
-    not run yet, the key goes to the next waiter. Either way nothing stays locked.
+*Cancellation.* A task that is cancelled while it is waiting leaves the queue. If it has already been handed
+the key but hasn't run yet, the key goes to the next waiter. In both cases, nothing stays locked.
 """
 
 import asyncio
@@ -26,10 +25,13 @@ Ticket = TypeVar("Ticket")
 
 
 class LockTable(Generic[Ticket]):
-    """The rules of locking, without asyncio. A ticket stands for a waiter, and is only compared.
+    """Tracks which keys are locked and who is waiting for them, independently of asyncio.
 
-    Invariants: no key is locked both exclusively and shared. A key with waiters is locked. Share
-    counts are positive, and queues are not empty.
+    A ticket is an opaque value that identifies a waiter. The table maintains these invariants:
+
+    * No key is locked both exclusively and in shared mode.
+    * A key that has waiters is locked.
+    * Every count of shared locks is positive, and no queue is empty.
     """
 
     def __init__(self) -> None:
@@ -38,19 +40,21 @@ class LockTable(Generic[Ticket]):
         self._waiting: dict[str, deque[Ticket]] = {}
 
     def hold(self, key: str) -> bool:
-        """Locks `key` exclusively if it is free, and returns whether it was."""
+        """Locks `key` exclusively if it is free. Returns whether the lock was acquired."""
         if key in self._exclusive or key in self._shared:
             return False
         self._exclusive.add(key)
         return True
 
     def wait(self, key: str, ticket: Ticket) -> None:
-        """Queues for a key for which `hold` returned False."""
+        """Adds a waiter to the queue for `key`. Call this only after `hold` has returned False."""
         self._waiting.setdefault(key, deque()).append(ticket)
 
     def withdraw(self, key: str, ticket: Ticket) -> bool:
-        """Removes a ticket from the queue, if it is there. Returns whether that lets `try_lock` share
-        the key."""
+        """Removes a waiter from the queue for `key`, if it is still queued.
+
+        Returns True if, as a result, `try_lock` can now take a shared lock on the key.
+        """
         queue = self._waiting.get(key)
         if queue is None or ticket not in queue:
             return False
@@ -61,7 +65,7 @@ class LockTable(Generic[Ticket]):
         return key in self._shared
 
     def try_lock(self, exclusive: Collection[str], shared: Collection[str]) -> bool:
-        """Locks all keys or none. The collections must be disjoint and free of duplicates."""
+        """Locks either all of the keys or none. The two collections must be disjoint and contain no duplicates."""
         held = self._exclusive
         shares = self._shared
         waiting = self._waiting
@@ -77,7 +81,7 @@ class LockTable(Generic[Ticket]):
     def release(
         self, exclusive: Collection[str], shared: Collection[str]
     ) -> list[tuple[str, Ticket]]:
-        """Releases keys, and returns the waiters that now hold one of them."""
+        """Releases the keys, and returns a (key, ticket) pair for each key that was handed to a waiter."""
         served: list[tuple[str, Ticket]] = []
         for key in exclusive:
             if key in self._waiting:
@@ -147,7 +151,7 @@ class Locks:
             self.release((key,), ())
 
     def try_lock(self, exclusive: Collection[str], shared: Collection[str]) -> BatchLock | None:
-        """Locks all keys or none. A key that is in both collections is locked exclusively."""
+        """Locks either all of the keys or none. A key that appears in both collections is locked exclusively."""
         exclusive = frozenset(exclusive)
         shared = frozenset(shared) - exclusive
         if not self.table.try_lock(exclusive, shared):
@@ -158,7 +162,7 @@ class Locks:
         self._listeners.append(listener)
 
     async def _wait(self, key: str) -> None:
-        """Queues for `key`, and returns once the caller holds it."""
+        """Waits in the queue for `key`, and returns once the caller holds the lock."""
         waiter: Waiter = asyncio.get_running_loop().create_future()
         self.table.wait(key, waiter)
         try:
@@ -175,14 +179,15 @@ class Locks:
         while served:
             key, waiter = served.pop()
             if waiter.cancelled():
-                # Its task was cancelled but has not run yet. It will find that it left the queue.
+                # The waiting task was cancelled but hasn't run yet. When it does, it is no longer in the
+                # queue.
                 served += self.table.release((key,), ())
             else:
                 waiter.set_result(None)
         self._announce()
 
     def _announce(self) -> None:
-        """Calls the listeners once per iteration of the event loop, however many keys were released."""
+        """Schedules a call to the release listeners, at most once per iteration of the event loop."""
         if self._listeners and not self._announced:
             self._announced = True
             asyncio.get_running_loop().call_soon(self._call_listeners)

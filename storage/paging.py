@@ -1,13 +1,15 @@
-"""Reads long ranges in pages, with bounded memory and in about linear time.
+"""Reads long key ranges from etcd page by page, with bounded memory and in roughly linear time.
 
-**Memory.** etcd limits a range only by its number of keys, and decoding an answer takes about ten times the memory of
-its records. So the number of keys in a page follows the size of the records that were read last.
+**Memory.** etcd can limit a response only by the number of keys, and decoding a response takes about ten
+times as much memory as the records in it. The number of keys per page is therefore adapted to the size of the
+records in the previous page.
 
-**Time.** Whatever the limit, etcd counts all keys up to the end of the range that it is asked for. If every request
-reached to the end of a long range, reading it would take quadratic time. So requests get a nearer end. Keys are paths,
-and when a whole page shares a prefix, more keys with that prefix usually follow. The reader finishes that prefix
-before it returns to the wider range, like a walk through a directory tree. etcd then counts a wide range about twice for
-each branch instead of once for each page, and a range has at most one branch for each character that can come next.
+**Time.** Regardless of the limit, etcd counts all keys up to the end of the requested range. If every request
+extended to the end of a long range, reading that range would take quadratic time, so requests use a closer
+end key where possible. Keys are paths, and when all keys in a page share a prefix, more keys with that prefix
+usually follow. The reader finishes that prefix before it returns to the wider range, much like a walk through
+a directory tree. As a result, etcd counts a wide range about twice per branch instead of once per page, and a
+range has at most one branch for each possible next character.
 """
 
 from collections.abc import AsyncIterator, Sequence
@@ -18,7 +20,7 @@ from apis.meta.storage.record import Record
 from storage.interface import Backend
 
 FIRST_PAGE_KEYS: Final = 16
-"""The number of keys in the first range request, which shows how large the records are."""
+"""The number of keys in the first range request. Its response shows how large the records are."""
 
 MAX_PAGE_KEYS: Final = 200
 """The default maximum number of keys in one range request."""
@@ -31,7 +33,7 @@ _SHORT_RANGE_PAGES: Final = 10
 
 
 def next_page_keys(records: Sequence[Record], max_keys: int) -> int:
-    """Returns how many keys to request after a page of `records`, if all are as large as its largest."""
+    """Returns how many keys to request next, assuming that all records are as large as the largest in `records`."""
     largest = max(len(record.body) for record in records)
     return max(1, min(max_keys, PAGE_BYTES // max(largest, 1)))
 
@@ -44,12 +46,13 @@ async def read_pages(
     end_before: str = "",
     max_keys: int = MAX_PAGE_KEYS,
 ) -> AsyncIterator[Sequence[Record]]:
-    """Yields the records under a prefix in key order, in pages that are never empty.
+    """Yields the records under `prefix` in key order, one non-empty page at a time.
 
-    If `end_before` is given, keys from there on are neither read nor counted. No page has more than `max_keys` records,
-    which bounds the memory if large records suddenly follow small ones. Raises the errors of `Backend.range`.
+    If `end_before` is given, that key and all later ones are neither read nor counted. A page contains at
+    most `max_keys` records, which bounds the memory use when large records suddenly follow small ones. Raises
+    the same errors as `Backend.range`.
     """
-    ends = [end_before]  # of the ranges that are being read, from the widest to the narrowest
+    ends = [end_before]  # the end keys of the nested ranges being read, widest first
     start_after = ""
     limit = min(FIRST_PAGE_KEYS, max_keys)
     while ends:

@@ -1,18 +1,19 @@
-"""Detects that etcd was restored from a backup. Every such check is here (decision 16).
+"""Detects that etcd has been restored from a backup. All checks for this are in this module (decision 16).
 
-A restored etcd hands out the same revisions again, with other contents. There are three signs:
+A restored etcd issues the same revision numbers again, but with different contents. There are three signs of
+a restore:
 
-1. *Another cluster ID.* But `etcdctl snapshot restore` computes the ID from the peers' addresses, so it
-   may stay the same.
-2. *An older revision* than one that was seen before, from a linearizable read. But while other replicas
-   write, etcd soon passes every revision that this process has seen.
-3. *Another write ID* for a key and revision. Each value has the random ID of the Txn that stored it, so
-   two histories that agree on one write also agree on everything before it. Therefore each Txn
-   compares the write ID of its newest guard, and a watch that resumes first checks the last write that
-   the cache has received.
+1. *A different cluster ID.* However, `etcdctl snapshot restore` computes the ID from the peer addresses, so
+   the ID may stay the same.
+2. *An older revision.* A linearizable read returns a revision below one that was seen earlier. However, if
+   other replicas keep writing, etcd soon passes every revision that this process has seen.
+3. *A different write ID* for the same key and revision. Each stored value contains the random ID of the etcd
+   transaction (Txn) that stored it, so two histories that agree on one write also agree on everything before
+   it. Each Txn therefore compares the write ID of the most recently written key that it guards, and before a
+   watch resumes, it checks the last write that the cache received.
 
-In each case the watch cache has to be loaded again. The checks of watches raise Expired, to which the
-reflector reacts by itself. The checks of reads and commits call `RestoreDetector.on_restore`.
+In each case, the watch cache has to be reloaded. The checks for watches raise Expired, which makes the
+reflector reload it. The checks for reads and commits call `RestoreDetector.on_restore`.
 """
 
 from collections.abc import Awaitable, Callable, Mapping
@@ -25,11 +26,11 @@ from storage.interface import Expired
 RESTORED: Final = "etcd's history has changed: it was restored"
 
 _MAX_KEYS: Final = 20_000
-"""About 450 bytes each."""
+"""The maximum number of keys whose last write is remembered. Each takes about 450 bytes."""
 
 
 class SeenWrite(NamedTuple):
-    """The write that gave a key its value. An absent key has revision 0 and an empty ID."""
+    """Identifies the write that gave a key its value. For a missing key, the revision is 0 and the ID is empty."""
 
     key: str
     revision: int
@@ -37,24 +38,27 @@ class SeenWrite(NamedTuple):
 
 
 ReadWriteId = Callable[[str, int], Awaitable[bytes]]
-"""Returns the write ID that a key had at a revision; empty if the key or the revision does not exist.
-Raises Expired if the revision is compacted."""
+"""A function that returns the write ID that a key had at a given revision.
+
+The result is empty if the key or the revision doesn't exist. Raises Expired if the revision has been
+compacted.
+"""
 
 
 def check_cluster(seen: str, answering: str) -> None:
-    """Raises Expired if the cluster that answers is not the one that was seen before."""
+    """Raises Expired if the ID of the responding etcd cluster differs from the ID that was seen before."""
     if seen and answering != seen:
         raise Expired(f"another etcd cluster answers: {answering}, not {seen}")
 
 
 def check_revision(seen: int, current: int) -> None:
-    """Raises Expired if `current`, from a linearizable read, is older than a revision seen before it."""
+    """Raises Expired if etcd's revision has gone backwards. `current` must come from a linearizable read."""
     if current < seen:
         raise Expired(f"etcd is at revision {current}, before {seen}")
 
 
 class RestoreDetector:
-    """Remembers recent writes, and compares etcd's answers with what was seen before."""
+    """Detects a restore of etcd by remembering recent writes and comparing them with etcd's responses."""
 
     def __init__(self) -> None:
         self.on_restore: Callable[[], None] = lambda: None
@@ -62,24 +66,27 @@ class RestoreDetector:
         self._last_cached: SeenWrite | None = None
 
     def learn(self, write: SeenWrite, *, is_cached: bool = False) -> None:
-        """Remembers a write that was read or made. `is_cached`: it goes into the watch cache."""
+        """Remembers a write that this process has read or made. Set `is_cached` if it goes into the watch cache."""
         if write.write_id:
             self._writes[write.key] = write
         if is_cached and (self._last_cached is None or write.revision > self._last_cached.revision):
             self._last_cached = write
 
     def begin_load(self) -> None:
-        """Forgets the cache's last write, because the cache is about to be loaded."""
+        """Forgets the last write that the cache received, because the cache is about to be loaded from scratch."""
         self._last_cached = None
 
     def newest_write(self, guards: Mapping[str, int]) -> SeenWrite | None:
-        """Returns the write that a Txn should compare: the newest known one among its guards."""
+        """Returns the newest known write to any of the guarded keys. The etcd transaction verifies its write ID."""
         known = (self._writes.get(key) for key in guards)
         guarded = (write for write in known if write and write.revision == guards[write.key])
         return max(guarded, key=lambda write: write.revision, default=None)
 
     def read_shows_restore(self, seen: int, current: int) -> bool:
-        """Reports whether `current`, from a linearizable read, is older than a revision seen before it."""
+        """Returns whether etcd's revision has gone backwards, and calls `on_restore` if it has.
+
+        `current` must come from a linearizable read that began after `seen` was observed.
+        """
         return self._report(current < seen)
 
     def guards_show_restore(
@@ -89,9 +96,10 @@ class RestoreDetector:
         found: Mapping[str, SeenWrite],
         current: int,
     ) -> bool:
-        """Reports whether a Txn's compares failed because of a restore.
+        """Returns whether a transaction failed because etcd was restored, and calls `on_restore` if it was.
 
-        `compared`: its `newest_write`. `found`: its guarded keys, as read at revision `current`.
+        `compared` is the write that `newest_write` chose for the transaction. `found` contains its guarded
+        keys, as read at revision `current`.
         """
         went_back = any(at > current or 0 < found[key].revision < at for key, at in guards.items())
         if went_back or compared is None:
@@ -100,9 +108,11 @@ class RestoreDetector:
         return self._report(write.revision == compared.revision and write != compared)
 
     async def check_resume(self, after_revision: int, read: ReadWriteId) -> None:
-        """Checks the cache's last write before its watch resumes. Raises Expired and Unavailable."""
+        """Checks that etcd wasn't restored, before the cache's watch resumes. Raises Expired or Unavailable."""
         if self._last_cached is not None and self._last_cached.revision > after_revision:
-            self._last_cached = None  # the watch starts earlier, and delivers its own last write
+            self._last_cached = (
+                None  # the watch starts earlier and will deliver the last write again
+            )
         try:
             await self.check_history(read)
         except Expired:
@@ -110,14 +120,17 @@ class RestoreDetector:
             raise
 
     async def check_history(self, read: ReadWriteId) -> None:
-        """Raises Expired if etcd does not have the cache's last write, and Unavailable."""
+        """Raises Expired if etcd's history doesn't contain the last write that the cache received.
+
+        Raises Unavailable if etcd can't be reached.
+        """
         write = self._last_cached
         if write is None:
             return
         try:
             write_id = await read(write.key, write.revision)
         except Expired:
-            return  # compacted: the watch itself finds out whether it starts too late
+            return  # compacted; the watch itself detects whether its start revision is too old
         if write_id != write.write_id:
             raise Expired(f"revision {write.revision} has other contents: etcd was restored")
 

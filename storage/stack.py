@@ -1,4 +1,4 @@
-"""Wires the watch cache, its reader and the transactor on a backend."""
+"""Assembles the watch cache, the reader and the transactor on top of a storage backend."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -17,7 +17,7 @@ from storage.uncached_writes import MAX_ENTRIES, UncachedWrites
 
 @dataclass(frozen=True, slots=True)
 class CacheLimits:
-    """The numbers of events kept per resource, of events queued per watch, and of uncached writes."""
+    """Size limits for the cache: events kept per resource, events queued per watch, and uncached writes."""
 
     window_events: int = WINDOW_EVENTS
     queue_events: int = QUEUE_EVENTS
@@ -30,7 +30,7 @@ DEFAULT_SETTINGS = ReflectorSettings()
 
 @dataclass(frozen=True, slots=True)
 class Stack:
-    """The parts of storage above the backend. They work while `reflector.run()` is running."""
+    """The storage components that sit on top of the backend. They work only while `reflector.run()` is running."""
 
     reader: Reader
     transactor: Transactor
@@ -52,7 +52,7 @@ def build(
     settings: ReflectorSettings = DEFAULT_SETTINGS,
     timeouts: ReadTimeouts = READ_TIMEOUTS,
 ) -> Stack:
-    """Creates and connects the parts, and starts nothing. `extracts` is keyed by resource prefix."""
+    """Creates and connects the storage components without starting them. `extracts` is keyed by resource prefix."""
     cache = WatchCache(extracts, window=limits.window_events)
     fanout = Fanout(cache, queue_events=limits.queue_events)
 

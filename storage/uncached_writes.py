@@ -1,12 +1,12 @@
-"""Writes that this process knows of and its watch cache has not received yet.
+"""Remembers writes that this process knows about, but that its watch cache hasn't received yet.
 
-The cache learns of a write when etcd's watch delivers it, some milliseconds after the commit. Until
-then this process's writers would see values that they have replaced themselves. So what was
-written, deleted, or read from etcd is kept here until the cache has passed it.
+The cache learns about a write when the etcd watch delivers it, a few milliseconds after the commit. Until
+then, the writers in this process would see values that they have already replaced. Values that were written,
+deleted or read from etcd are therefore kept here until the cache has caught up with them.
 
-An entry is valid at its revision, and the cache at its own; the later one wins. An entry that the
-cache has passed is dropped. A deleted key has an entry without a record (a tombstone), at the
-revision of its deletion.
+Each entry is valid at a certain revision, and so is the cache. Whichever revision is later wins, and an entry
+is dropped once the cache has reached its revision. A deleted key has an entry without a record (a tombstone)
+at the revision of its deletion.
 """
 
 from collections import OrderedDict
@@ -15,22 +15,23 @@ from collections.abc import Callable
 from apis.meta.storage.transaction import Snapshot
 
 MAX_ENTRIES = 10_000
-"""The oldest entries are dropped first. That is harmless: a transaction's guards detect stale
-values."""
+"""The maximum number of entries. Beyond it, the oldest are dropped, which is harmless because a transaction's
+guards detect stale values.
+"""
 
 
 class UncachedWrites:
-    """The latest known value of each key, with a revision at which it is valid."""
+    """Values that are newer than the watch cache. Each is stored with a revision at which it is valid."""
 
     def __init__(self, cached_revision: Callable[[], int], bound: int = MAX_ENTRIES) -> None:
         """Keeps at most `bound` entries. `cached_revision` returns the revision of the watch cache."""
         self._cached_revision = cached_revision
         self._bound = bound
-        # In the order in which they were learned.
+        # The entries are ordered by the time at which they were added.
         self._entries: OrderedDict[str, tuple[int, Snapshot]] = OrderedDict()
 
     def learn(self, revision: int, snapshot: Snapshot) -> None:
-        """Remembers the value that a key has at `revision`, unless a later one is known."""
+        """Remembers the value that a key has at `revision`, unless a later value is already known."""
         entries = self._entries
         known = entries.pop(snapshot.key, None)
         if known is not None and known[0] > revision:
@@ -42,18 +43,20 @@ class UncachedWrites:
             entries.popitem(last=False)
 
     def later_than_cache(self, key: str) -> Snapshot | None:
-        """Returns the value of `key`, or None if the cache is at least as new."""
+        """Returns the remembered value of `key` if it is newer than the watch cache, and None otherwise."""
         known = self._entries.get(key)
         if known is None or known[0] <= self._cached_revision():
             return None
         return known[1]
 
     def known(self, key: str) -> tuple[int, Snapshot] | None:
-        """Returns the revision and value of `key`, for use while the cache is not loaded."""
+        """Returns the remembered revision and value of `key`. This is for use while the cache isn't loaded."""
         return self._entries.get(key)
 
     def drop_passed(self) -> None:
-        """Drops the oldest entries, up to the first that the cache has not passed."""
+        """Drops entries that the watch cache has caught up with, from the oldest up to the first that is
+        still needed.
+        """
         passed = self._cached_revision()
         entries = self._entries
         while entries:
@@ -63,7 +66,7 @@ class UncachedWrites:
             del entries[key]
 
     def clear(self) -> None:
-        """Drops everything, because the revisions may be from before a restore of etcd."""
+        """Drops all entries, because their revisions may predate a restore of etcd."""
         self._entries.clear()
 
     def __len__(self) -> int:

@@ -1,1 +1,1 @@
-"""The watch cache: the state of every key and recent events, kept up to date by one etcd watch."""
+"""The watch cache. It stores the value of every key and the recent events, and is updated by a single etcd watch."""

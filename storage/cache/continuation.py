@@ -1,8 +1,9 @@
 """Encodes and decodes the continue tokens of paginated lists.
 
-A token is base64 (URL alphabet, no padding) of the JSON `{"v": 1, "rv": version, "start": rest}`:
-the version of all pages, and the last key of the page, without the list's prefix. It holds no
-secret and grants nothing: whatever `start` says, only keys below the request's own prefix are read.
+A token is the JSON `{"v": 1, "rv": version, "start": rest}` in unpadded, URL-safe base64. `rv` is the
+resourceVersion that all pages share, and `start` is the last key of the previous page, without the list's
+prefix. A token isn't secret and grants no access, because only keys under the request's own prefix are read,
+regardless of `start`.
 """
 
 import binascii
@@ -16,12 +17,12 @@ from storage.interface import BadContinueToken
 
 FORMAT = 1
 LONGEST = 2048
-"""In characters. Names and namespaces have at most 253 each."""
+"""The maximum length of a token, in characters. Names and namespaces have at most 253 characters each."""
 
 
 @dataclass(frozen=True, slots=True)
 class Continuation:
-    """The position in a paginated list: after the key `start_after`, at `version`."""
+    """The point at which a paginated list continues: after the key `start_after`, in the state at `version`."""
 
     version: int
     start_after: str
@@ -34,12 +35,12 @@ def write_token(prefix: str, continuation: Continuation) -> str:
 
 
 def token_after(prefix: str, version: int, records: Sequence[Record]) -> str:
-    """Returns the token of the page that follows `records`."""
+    """Returns the continue token for the page that follows `records`."""
     return write_token(prefix, Continuation(version, records[-1].key))
 
 
 def read_token(prefix: str, token: str) -> Continuation:
-    """Decodes a token. Raises BadContinueToken for any that `write_token` does not produce."""
+    """Decodes a continue token. Raises BadContinueToken unless `write_token` could have produced it."""
     if len(token) > LONGEST:
         raise BadContinueToken("continue key is too long")
     try:
@@ -51,7 +52,8 @@ def read_token(prefix: str, token: str) -> Continuation:
         case {"v": int(form), "rv": int(version), "start": str(start)} if (
             form == FORMAT and version > 0 and start and len(fields) == len(("v", "rv", "start"))
         ):
-            # int(): JSON's true matches, too; written again, it gives another token.
+            # JSON's true also matches int. After int(), it encodes differently, so the check below rejects
+            # it.
             continuation = Continuation(int(version), prefix + start)
         case _:
             raise BadContinueToken("continue key is not valid")

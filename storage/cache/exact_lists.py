@@ -1,9 +1,9 @@
-"""Lists at an exact version, which may lie inside a transaction.
+"""Serves lists at an exact resourceVersion, which may point into the middle of an etcd transaction.
 
-etcd stores whole revisions. A version is a position in one: the state at it includes the revision's
-events up to this position, and none after it. So the later events are undone on the state at the
-revision. Otherwise a list would have objects that are newer than its version, and a watch from that
-version would deliver them again.
+etcd only stores whole revisions, but a resourceVersion identifies a position within a revision. The state at
+that version includes the revision's events up to that position, and none of the later ones. To get that
+state, this module reads the whole revision and undoes the later events. Otherwise a list would contain
+objects that are newer than its version, and a watch from that version would deliver them again.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -33,9 +33,10 @@ class ExactLists:
         self._synced = synced
 
     async def page(self, prefix: str, options: ListOptions, at: Continuation) -> Page:
-        """Returns a page of the state at exactly `at.version`, which is also the page's version.
+        """Returns a page of the list as it was at exactly `at.version`, which also becomes the page's
+        version.
 
-        Raises Expired, TooLargeResourceVersion, Unavailable.
+        Raises Expired, TooLargeResourceVersion or Unavailable.
         """
         version = at.version
         revision = revision_of(at.version)
@@ -74,8 +75,10 @@ class ExactLists:
 def values_before(
     events: Iterable[Event], prefix: str, version: int
 ) -> Mapping[str, Record | None]:
-    """Returns the previous value, or None, of each key under `prefix` that was changed after
-    `version` but in the same revision."""
+    """Finds the keys under `prefix` that changed after `version` but within the same etcd revision.
+
+    Returns the previous value of each of these keys, or None if the key didn't exist.
+    """
     revision = revision_of(version)
     return {
         event.record.key: event.previous_record
@@ -87,7 +90,7 @@ def values_before(
 
 
 def undo(records: Sequence[Record], before: Mapping[str, Record | None]) -> list[Record]:
-    """Returns `records`, in key order, with the keys in `before` set back to their values there."""
+    """Returns `records` in key order, with each key in `before` reverted to the value given there."""
     kept = [record for record in records if record.key not in before]
     restored = [record for record in before.values() if record is not None]
     return sorted([*kept, *restored], key=lambda record: record.key)

@@ -1,16 +1,18 @@
-"""Hands events to the open watches of the cache.
+"""Distributes the watch cache's events to the open watches.
 
-A watcher joins at a version. Events of the window after that version are its backlog, later ones go into
-its queue. Joining is synchronous, and so are applying and publishing a revision (by
-`storage.cache.reflector`), so there is neither a gap nor an overlap between the two.
+A watcher joins at a certain version. Any later events that are already in the cache's *window* of recent
+events become its backlog, and new events go into its queue. Joining is synchronous, and so is applying and
+publishing a revision (in `storage.cache.reflector`), so there is neither a gap nor an overlap between the
+backlog and the queue.
 
-An event is offered to the watchers of its resource and to those of its namespace: two look-ups, however
-many others watch elsewhere. Selectors are applied when the event is offered, so a queue holds only
-what its watcher will get.
+An event is offered to the watchers of its resource and to the watchers of its namespace. This takes two
+lookups, no matter how many other watchers there are. Selectors are applied when the event is offered, so a
+queue contains only events that its watcher will receive.
 
-A queue that would exceed its bound takes no more. `next` returns what is in it, then raises QueueFull; the
-window or etcd's history has the rest. Queues hold only references to events that the window holds too, so a
-full one costs a few kilobytes. If the window drops a queue's oldest event, the queue is emptied and counts as full.
+A queue that reaches its size limit accepts no more events. `next` returns the queued events and then raises
+QueueFull, and the remaining events are available from the window or from etcd's history. Queues only
+reference events that are also in the window, so a full queue costs just a few kilobytes. If the window drops
+a queue's oldest event, the queue is emptied and treated as full.
 """
 
 import asyncio
@@ -25,16 +27,21 @@ from storage.interface import Event, EventFilter, Expired, StorageError
 QUEUE_EVENTS = 1_000
 HAND_OUT_EVENTS = 500
 HAND_OUT_BYTES = 64 * 1024
-"""`next` returns at most this much, but at least one event. It bounds how long the caller encodes, and how
-much a connection has to buffer."""
+"""The limits on how much one call to `next` returns, although a single event is always allowed.
+
+They bound the time that the caller spends encoding, and the amount that a connection has to buffer.
+"""
 
 
 class QueueFull(Exception):
-    """The watcher's queue has overflowed, or the window has dropped waiting events. It has to leave."""
+    """The watcher has fallen too far behind, and must leave the fan-out.
+
+    Either its queue has overflowed, or the cache has dropped events that the watcher hadn't read yet.
+    """
 
 
 class CacheWatcher:
-    """One subscription's queue. `next` is called by one task at a time."""
+    """The queue of events for one watch. Only one task at a time may call `next`."""
 
     def __init__(
         self,
@@ -72,20 +79,22 @@ class CacheWatcher:
 
     @property
     def idle(self) -> bool:
-        """Returns whether `next` would have to wait."""
+        """Whether `next` would have to wait for an event."""
         return not self._backlog and not self._queue and self._failure is None
 
     @property
     def progress(self) -> int:
         """The version up to which `next` has returned every event."""
         if waiting := self._backlog or self._queue:
-            # Not `_reached`: it is older than an earlier result if the selector has excluded events since.
+            # `_reached` could be lower than an earlier result, if the selector has filtered out events since.
             return waiting[0].resource_version - 1
         return max(self._reached, self._cache.version) if self.idle else self._reached
 
     def offer(self, event: Event) -> None:
-        """Queues an event if it matches. It must be under the watcher's prefix, and later than all
-        before it."""
+        """Queues an event if it matches the watcher's filter.
+
+        The event must be under the watcher's prefix, and must be newer than all previously offered events.
+        """
         if self._failure is not None or event.record.resource_version <= self._joined_at:
             return
         if self._wanted is not None and not self._wanted(event):
@@ -97,13 +106,17 @@ class CacheWatcher:
         self._wake()
 
     def release(self, floor: int) -> None:
-        """Drops the waiting events if the window, which starts after `floor`, no longer has them all."""
+        """Fails the watcher if it is still holding events that the cache has dropped, so that they can be
+        freed.
+
+        `floor` is the version after which the cache still has all events.
+        """
         waiting = self._backlog or self._queue
         if waiting and waiting[0].resource_version <= floor:
             self.fail(QueueFull("the window has dropped events that were waiting"))
 
     def fail(self, failure: StorageError | Unavailable | QueueFull) -> None:
-        """Ends the watcher now, and drops the events that are waiting."""
+        """Ends the watcher immediately with `failure`, and discards its queued events."""
         self._reached = self.progress
         self._failure = failure
         self._backlog.clear()
@@ -126,7 +139,7 @@ class CacheWatcher:
 
 
 class Fanout:
-    """All watchers of one cache."""
+    """Keeps track of all watchers of a watch cache, and distributes new events to them."""
 
     def __init__(self, cache: WatchCache, *, queue_events: int = QUEUE_EVENTS) -> None:
         self._cache = cache
@@ -135,10 +148,10 @@ class Fanout:
         self._floors = cache.floors()
 
     def join(self, prefix: str, since: int, wanted: EventFilter | None) -> CacheWatcher:
-        """Adds a watcher of a resource's or namespace's `prefix`, from version `since`. End it with
-        `leave`.
+        """Adds a watcher for the events after version `since`. Call `leave` to remove it again.
 
-        `since` may be later than the cache: events up to it are skipped. Raises Expired.
+        `prefix` is the key prefix of a resource, or of a resource in one namespace. `since` may be ahead of
+        the cache, in which case the events up to that version are skipped. Raises Expired.
         """
         backlog = self._cache.events_after(prefix, since, wanted)
         if backlog is None:
@@ -160,7 +173,9 @@ class Fanout:
             del self._watchers[prefix]
 
     def publish(self, events: Iterable[Event]) -> None:
-        """Offers the events of a revision. Call it in the same step in which the cache applies them."""
+        """Offers a revision's events to the watchers. Call this right after the cache applies them, without
+        awaiting.
+        """
         if not self._watchers:
             return
         for event in events:
@@ -183,13 +198,11 @@ class Fanout:
                 watcher.release(floor)
 
     def expire_all(self) -> None:
-        """Ends all watchers with Expired: the cache is rebuilt, and the events in between are
-        unknown."""
+        """Ends all watchers with Expired, because the cache is being rebuilt and may have missed events."""
         self._fail_all(Expired("the watch cache was rebuilt"))
 
     def stop(self, why: str = "the watch cache has stopped") -> None:
-        """Ends all watchers with Unavailable. No event is lost: they can resume here later, or
-        elsewhere."""
+        """Ends all watchers with Unavailable. No events are lost, because clients can resume later or elsewhere."""
         self._fail_all(Unavailable(why))
 
     def _fail_all(self, failure: StorageError | Unavailable) -> None:

@@ -1,12 +1,12 @@
-"""Decides whether the watch cache is new enough to answer a read.
+"""Decides whether the watch cache is recent enough to serve a read.
 
-    requested resourceVersion    the cache answers if
+    requested resourceVersion    the cache serves the read if
     none (linearizable)          it reaches etcd's current revision within 100 ms
-    not older than a version     it has reached that version; it waits 3 s for one in the future
+    not older than a version     it has reached that version (the read waits up to 3 s for a future one)
     0 (any)                      it is loaded
 
-The 100 ms are for an etcd with other tenants: their writes move its revision, but the cache only
-receives events of its own keys.
+The 100 ms limit matters when etcd is shared with other tenants. Their writes advance etcd's revision, but the
+cache only receives events for its own keys.
 """
 
 from dataclasses import dataclass
@@ -19,10 +19,10 @@ from storage.versioner import list_version, revision_of
 
 @dataclass(frozen=True, slots=True)
 class ReadTimeouts:
-    """The times that reads wait for the watch cache.
+    """How long reads wait for the watch cache.
 
-    `catch_up_seconds`: for the cache to reach etcd's revision. `future_seconds`: for a version that
-    etcd has not reached, and for the first load.
+    `catch_up_seconds` is the time allowed for the cache to reach etcd's current revision. `future_seconds` is
+    the time allowed for a version that etcd hasn't reached yet, and for the initial load of the cache.
     """
 
     catch_up_seconds: float = 0.1
@@ -42,10 +42,10 @@ class Freshness:
         self._timeouts = timeouts
 
     async def revision_to_read(self, resource_version: int | None) -> int | None:
-        """Returns None if the cache may answer; otherwise the revision to read from etcd, 0 for the
-        newest.
+        """Decides whether a read is served from the cache or from etcd.
 
-        Raises TooLargeResourceVersion and Unavailable.
+        Returns None if the cache can serve it. Otherwise returns the revision to read from etcd, where 0
+        means the newest. Raises TooLargeResourceVersion or Unavailable.
         """
         if not self._reflector.synced:
             return 0
@@ -66,7 +66,7 @@ class Freshness:
         return revision if resource_version is None else 0
 
     async def current_revision(self) -> int:
-        """Returns etcd's revision, after giving the cache a moment to reach it. Raises Unavailable."""
+        """Returns etcd's current revision, after briefly waiting for the cache to catch up. Raises Unavailable."""
         revision = await self._backend.current_revision()
         await self._reflector.wait_for_revision(revision, self._timeouts.catch_up_seconds)
         return revision
@@ -76,9 +76,9 @@ class Freshness:
         return await self._reflector.wait_until_synced(self._timeouts.future_seconds)
 
     async def wait_for_future(self, version: int) -> None:
-        """Waits for a version that etcd has not reached. Raises TooLargeResourceVersion.
+        """Waits for a version that etcd hasn't reached yet, and raises TooLargeResourceVersion on timeout.
 
-        The client may have it from another replica's etcd member, or from before a restore.
+        The client may have received that version through another replica's etcd member, or before a restore.
         """
         if not await self._reflector.wait_for_revision(
             revision_of(version), self._timeouts.future_seconds
@@ -87,6 +87,6 @@ class Freshness:
 
 
 def check_reached(resource_version: int | None, revision: int) -> None:
-    """Checks that what was read at `revision` is new enough. Raises TooLargeResourceVersion."""
+    """Raises TooLargeResourceVersion if data that was read at `revision` is older than `resource_version`."""
     if resource_version and revision < revision_of(resource_version):
         raise TooLargeResourceVersion(resource_version, list_version(revision))

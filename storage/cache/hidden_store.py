@@ -1,7 +1,8 @@
-"""The hidden records of the watch cache, in key order and by index.
+"""Stores and indexes the watch cache's hidden records, which are internal records that API clients never see.
 
-Hidden records belong to no declared kind, so nothing announces their indexes in advance. An index is built when it is
-first used, and then follows every change. A replica that never uses an index pays nothing for it.
+Hidden records don't belong to a declared kind, so their indexes aren't known in advance. An index is built
+when it is first used, and is updated on every change from then on. A replica that never uses an index pays
+nothing for it.
 """
 
 from collections.abc import Iterator, Mapping
@@ -51,7 +52,7 @@ class HiddenStore:
         return (self._records[key] for key in keys)
 
     def by_index(self, index: HiddenIndex, value: str) -> list[Record]:
-        """Returns the records with an index value, in key order. Builds the index if it is new."""
+        """Returns the records that have `value` in `index`, in key order. Builds the index on first use."""
         keys = self._indexes.get(index)
         if keys is None:
             keys = self._indexes[index] = {}

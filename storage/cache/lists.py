@@ -1,4 +1,4 @@
-"""Builds the pages of lists, from the watch cache or from etcd, and counts them."""
+"""Builds the pages of list results from the watch cache or from etcd, and records metrics about them."""
 
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
@@ -14,14 +14,20 @@ from storage.paging import FIRST_PAGE_KEYS, next_page_keys
 from storage.versioner import list_version
 
 YIELD_OBJECTS = 256
-"""The number of objects that a selector is evaluated on before other tasks get to run."""
+"""The number of objects that are tested against a selector before yielding to other tasks."""
 
 PAGE_KEYS = 100
-"""The maximum number of keys in one range request. It bounds the page in which large records follow small ones,
-which a project can arrange by the names of its objects."""
+"""The maximum number of keys in one range request.
+
+It bounds the size of a response when large records follow small ones, which a user can arrange by choosing
+object names.
+"""
 
 CONCURRENT_RANGES = 4
-"""etcd's answers are decoded as a whole, which takes about ten times the memory of their records."""
+"""The maximum number of concurrent range requests.
+
+Each response is decoded as a whole, which takes about ten times as much memory as the records in it.
+"""
 
 _LABELS = ("group", "resource")
 _STORAGE_LISTS = metrics.counter(
@@ -63,12 +69,12 @@ class CachedLists:
     def __init__(self, cache: WatchCache) -> None:
         self._cache = cache
         self._whole: WeakValueDictionary[str, Page] = WeakValueDictionary()
-        """The latest page without options of each prefix, for as long as a request uses it."""
+        """The latest complete, unfiltered list for each prefix. It is kept for as long as a request is using it."""
 
     async def page(self, prefix: str, options: ListOptions, start_after: str) -> Page:
-        """Returns a page at the cache's present version.
+        """Returns a page of a list at the cache's current version.
 
-        The selector is evaluated on a copy of the entries, since the cache may change meanwhile.
+        The selector is evaluated on a copy of the entries, because the cache may change in the meantime.
         """
         version = self._cache.version
         if not (options.limit or options.predicate or start_after):
@@ -111,8 +117,10 @@ class EtcdLists:
     async def page(
         self, prefix: str, options: ListOptions, start_after: str, revision: int
     ) -> Page:
-        """Returns a page at `revision`, or at the newest if it is 0. Raises the errors of
-        `Backend.range`."""
+        """Reads a page of a list from etcd at `revision`, or at the newest revision if it is 0.
+
+        Raises the same errors as `Backend.range`.
+        """
         limit = options.limit
         predicate = options.predicate
         found: list[Record] = []
@@ -143,7 +151,10 @@ class EtcdLists:
     async def select(
         self, prefix: str, options: ListOptions, records: Sequence[Record], version: int
     ) -> Page:
-        """Returns the first page of `records`, which must reach to the end of the list."""
+        """Applies the selector and limit to `records`, and returns the first page.
+
+        `records` must contain all remaining records of the list.
+        """
         found: list[Record] = []
         seen = await self._select(found, records, options)
         if seen == len(records):
@@ -154,7 +165,7 @@ class EtcdLists:
     async def _select(
         self, found: list[Record], records: Iterable[Record], options: ListOptions
     ) -> int:
-        """Appends matching records to `found`, up to the limit. Returns how many records it has read."""
+        """Appends matching records to `found` until the limit is reached. Returns the number of records examined."""
         limit = options.limit
         predicate = options.predicate
         seen = 0
@@ -169,7 +180,9 @@ class EtcdLists:
         return seen
 
     def _interned(self, record: Record) -> Record:
-        """Returns the cache's instance of an equal record, so that lists share what has not changed."""
+        """Returns the cached instance of `record` if it is identical, so that lists share unchanged records
+        in memory.
+        """
         cached = self._cache.record(record.key)
         if cached is None or cached.mod_revision != record.mod_revision:
             return record
@@ -181,7 +194,10 @@ class EtcdLists:
 
 
 def _count_cached_list(prefix: str, page: Page, fetched: int) -> Page:
-    """Counts a page from the watch cache, which has no indexes, and returns it."""
+    """Records the metrics for a page that was served from the watch cache, and returns the page.
+
+    The `index` label is always empty, because lists don't use indexes.
+    """
     labels = group_resource_of(prefix)
     _CACHE_LISTS.labels(*labels, "").inc()
     _CACHE_LIST_FETCHED.labels(*labels, "").inc(fetched)
@@ -190,7 +206,7 @@ def _count_cached_list(prefix: str, page: Page, fetched: int) -> Page:
 
 
 def _count_etcd_list(prefix: str, page: Page, fetched: int, evaluated: int) -> Page:
-    """Counts a page from etcd and returns it."""
+    """Records the metrics for a page that was served from etcd, and returns the page."""
     labels = group_resource_of(prefix)
     _STORAGE_LISTS.labels(*labels).inc()
     _STORAGE_LIST_FETCHED.labels(*labels).inc(fetched)

@@ -1,8 +1,8 @@
 """Serves gets, lists and watches.
 
-They are answered from the watch cache if that is new enough (`freshness`), else from etcd. Lists at
-an exact version, and their further pages, are in `exact_lists`. A watch may start at a version that
-etcd has reached and the cache has not.
+Reads are served from the watch cache if it is recent enough (see `freshness`), and from etcd otherwise. Lists
+at an exact version, and all pages after the first, are handled in `exact_lists`. A watch may start at a
+version that etcd has reached but the cache hasn't.
 """
 
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -113,7 +113,7 @@ class CacheReader:
         try:
             return await self._exact_lists.page(prefix, options, continuation)
         except (Expired, TooLargeResourceVersion) as error:
-            # Too large: the token is from before a restore of etcd.
+            # If the version is too large, the token predates a restore of etcd.
             raise Expired(
                 "The provided continue parameter is too old to display a consistent list result. "
                 "You can start a new list without the continue parameter."
@@ -138,7 +138,7 @@ class CacheReader:
     async def _resume(
         self, prefix: str, since: int, wanted: EventFilter | None
     ) -> CacheSubscription:
-        """Starts a watch after `since`, once etcd has reached that version."""
+        """Starts a watch for the events after version `since`, first waiting for etcd to reach that version."""
         if not await self._freshness.wait_until_synced():
             raise Unavailable("the watch cache has not been loaded")
         revision = revision_of(since)
@@ -149,7 +149,8 @@ class CacheReader:
             current = await self._backend.current_revision()
             if current < revision:
                 await self._freshness.wait_for_future(since)
-        # No await from here on: the cache must not move between this check and the start.
+        # Don't await after this point. The cache must not change between the checks and the start of the
+        # watch.
         return CacheSubscription(
             cache=self._cache,
             fanout=self._fanout,
@@ -166,5 +167,8 @@ class CacheReader:
 
 
 def _is_exact(options: ListOptions) -> bool:
-    """Returns whether a list is exact. As in kube-apiserver, so is one with a limit and no match."""
+    """Returns whether a list must be served at exactly the requested resourceVersion.
+
+    As in kube-apiserver, this is also the case if the request has a limit but no resourceVersionMatch.
+    """
     return options.match == "Exact" or (options.match == "" and options.limit > 0)

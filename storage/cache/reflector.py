@@ -1,23 +1,24 @@
-"""Keeps the watch cache equal to etcd: a list at one revision, then the events of every revision.
+"""Keeps the watch cache in sync with etcd, by listing all keys at one revision and then applying every later
+event.
 
     pending ---- loaded -----> ready ---- run() ends ---> stopped
        ^                         |
        +--- events were lost, ---+
             or etcd was restored
 
-*pending*: the cache holds nothing that may be served. *ready*: it holds the state at
-`cache.revision`, which may be out of date while etcd is away. *stopped*: it is no longer updated.
+In the *pending* state, the cache contains nothing that may be served. In the *ready* state, it contains the
+data as of `cache.revision`, which may be out of date while etcd is unreachable. In the *stopped* state, it is
+no longer updated.
 
-If the event stream is interrupted:
+If the event stream is interrupted, the reaction depends on the cause:
 
-    silence                      check etcd's revision, resume: a watch can die silently
-    Expired                      events were lost (compacted), or etcd was restored: load again;
-                                 all watches get Expired
-    the check finds an older     etcd was restored: as above
-    revision than the cache's
-    an unreadable value          *pending* until it has been corrected, since no event may be skipped;
-                                 watches end, so that clients turn to other replicas
-    any other error, or the end  pause (with back-off), check etcd's revision, resume
+* *The stream is silent.* A watch can die silently, so the reflector checks etcd's revision and resumes.
+* *The stream raises Expired.* Events were lost to compaction, or etcd was restored. The cache is reloaded,
+  and all client watches end with Expired.
+* *etcd's revision is older than the cache's.* etcd was restored, which is handled in the same way.
+* *A value is unreadable.* No event may be skipped, so the cache stays *pending* until the value has been
+  corrected. Client watches end, so that the clients move to other replicas.
+* *Any other error occurs, or the stream ends.* The reflector backs off, checks etcd's revision and resumes.
 """
 
 import asyncio
@@ -54,11 +55,13 @@ class ReflectorState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ReflectorSettings:
-    """Sizes and times of the reflector.
+    """Batch sizes and timeouts for the reflector.
 
-    `page_keys`: most keys per request of the initial list. `slice_events`, `slice_bytes`: how much is
-    applied before other tasks run, so that the queues of watches do not overflow. `silence_seconds`:
-    how long the watch may be silent before it is checked. The delays are the pauses after failures.
+    * `page_keys` is the maximum number of keys per request during the initial list.
+    * `slice_events` and `slice_bytes` limit how much is applied before yielding to other tasks, so that the
+      queues of client watches don't overflow.
+    * `silence_seconds` is how long the etcd watch may be silent before it is checked.
+    * The two delays are the bounds of the backoff after failures.
     """
 
     page_keys: int = MAX_PAGE_KEYS
@@ -70,7 +73,7 @@ class ReflectorSettings:
 
 
 class Reflector:
-    """Feeds `cache` and `fanout` from etcd, for as long as `run` is running."""
+    """Updates `cache` and `fanout` with the changes in etcd, for as long as `run` is running."""
 
     def __init__(
         self,
@@ -83,11 +86,11 @@ class Reflector:
         on_applied: Callable[[], None] = lambda: None,
         on_reloaded: Callable[[], None] = lambda: None,
     ) -> None:
-        """Starts nothing.
+        """Creates the reflector without starting it.
 
-        `jitter` returns a number in [0, 1). `on_applied` is called after every revision.
-        `on_reloaded` is called before the cache is replaced, since earlier revisions may be of
-        another history.
+        `jitter` must return a number in [0, 1). `on_applied` is called after every revision. `on_reloaded` is
+        called before the cache's contents are replaced, because anything known about earlier revisions may
+        predate a restore of etcd.
         """
         self._backend = backend
         self._cache = cache
@@ -106,16 +109,19 @@ class Reflector:
         self.loads = 0
         """The number of times that the cache was loaded, including the first time."""
         self.filled = asyncio.Event()
-        """Set when the cache is *ready* for the first time."""
+        """An event that is set when the cache becomes ready for the first time."""
         self.fault = ""
-        """The error of the unreadable value that keeps the cache *pending*; otherwise empty."""
+        """The error message if an unreadable value is keeping the cache from becoming ready. Otherwise it is empty."""
 
     @property
     def synced(self) -> bool:
         return self.state is ReflectorState.READY
 
     def has_reloaded(self, seconds: float) -> bool:
-        """Reports whether the cache is being replaced, or was replaced within the last `seconds`, as after a restore."""
+        """Returns whether the cache is being reloaded, or was reloaded in the last `seconds`.
+
+        This happens after a restore of etcd, for example. The initial load doesn't count.
+        """
         is_reloading = self.loads > 0 and self._must_load
         return is_reloading or asyncio.get_running_loop().time() < self._reloaded_at + seconds
 
@@ -159,8 +165,7 @@ class Reflector:
             self._watchdog.reschedule(asyncio.get_running_loop().time())
 
     async def wait_for_revision(self, revision: int, timeout_seconds: float) -> bool:
-        """Waits until the cache is loaded and has reached `revision`. Returns False if it does not in
-        time."""
+        """Waits until the cache is loaded and has reached `revision`. Returns False on timeout."""
         if self.synced and self._cache.revision >= revision:
             return True
         if self.state is ReflectorState.STOPPED or timeout_seconds <= 0:
@@ -177,8 +182,10 @@ class Reflector:
         return await self.wait_for_revision(0, timeout_seconds)
 
     async def _session(self) -> bool:
-        """Loads or checks the cache, then follows etcd. Returns whether to start again without a
-        pause."""
+        """Loads or verifies the cache, and then applies events until the etcd watch ends.
+
+        Returns True if the next session should start immediately, without a backoff.
+        """
         if self._must_load:
             await self._load()
         else:
@@ -190,7 +197,7 @@ class Reflector:
         self.state = ReflectorState.PENDING
 
     async def _load(self) -> None:
-        """Loads the present state. Earlier events are read from etcd's history on demand (`replay`)."""
+        """Loads etcd's current state into the cache. Earlier events are read on demand (see `replay`)."""
         revision = await self._backend.current_revision()
         snapshot = self._cache.new_snapshot()
         max_keys = self._settings.page_keys
@@ -217,8 +224,7 @@ class Reflector:
                 await asyncio.sleep(0)
 
     async def _follow(self) -> bool:
-        """Applies events until the stream ends (returns False) or is silent for too long (returns
-        True)."""
+        """Applies events from the etcd watch. Returns True if it was silent for too long, and False if it ended."""
         monotonic = asyncio.get_running_loop().time
         silence_seconds = self._settings.silence_seconds
         stream = self._backend.events(self._cache.revision)
@@ -234,7 +240,8 @@ class Reflector:
                     if applied >= self._settings.slice_events or size >= self._settings.slice_bytes:
                         applied = size = 0
                         await asyncio.sleep(0)
-                    # Not for every revision, which would cost a timer each, nor after `force_relist`.
+                    # Resetting the timer for every revision would be costly, and must not undo
+                    # `force_relist`.
                     if monotonic() > renewed + silence_seconds / 4 and not self._must_load:
                         renewed = monotonic()
                         self._watchdog.reschedule(renewed + silence_seconds)
@@ -247,7 +254,7 @@ class Reflector:
         return False
 
     def _apply(self, revision: int, raw_events: Sequence[RawEvent]) -> None:
-        """Applies and publishes a revision in one step, so that no task sees the cache in between."""
+        """Applies and publishes a revision synchronously, so that no other task can see an intermediate state."""
         self._backoff.reset()
         self._fanout.publish(self._cache.apply(revision, raw_events))
         self._advanced()

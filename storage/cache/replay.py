@@ -1,36 +1,37 @@
-"""Reads events that the watch cache's windows no longer have from etcd's history.
+"""Reads events from etcd's history when they are no longer in the watch cache.
 
-A window starts empty when the cache is loaded, and later drops its oldest events. etcd keeps every
-revision until it is compacted, and a watch may be refused as "too old" only for compacted versions.
-So a watch that resumes before its window gets its events from here until it has reached the window
-(`subscription`).
+The cache keeps a *window* of recent events for each resource. A window starts out empty when the cache is
+loaded, and later drops its oldest events. But etcd keeps every revision until it is compacted, and a watch
+may be refused as "too old" only if its version has been compacted. So a watch that resumes from before the
+window gets its events from this module until it has caught up with the window (see `subscription`).
 
-They are read on demand, and not when the cache is loaded, so that loading stays short, and a watch
-may resume as far back as etcd's compaction allows.
+The events are read on demand rather than when the cache is loaded. This keeps loading fast, and lets a watch
+resume from as far back as etcd's compaction allows.
 
-*What is read.* An etcd watch of the whole prefix from a past revision, with the value before each
-change, since selectors are evaluated on both. It includes hidden keys: a delete's position is its
-index among all events of its revision. etcd silently omits a value before a change that is
-compacted. This cannot happen to an event that a watch needs, as long as the client's version V is
-not compacted: the event is later than V, so the value before it existed at V or later. (If V lies
-inside a revision, the revision before it is needed, too.) So a missing value means that V has been
-compacted meanwhile, and the watch gets Expired.
+*The etcd watch.* Events are read by watching the whole prefix from a past revision. The watch includes the
+previous value of each changed key, because selectors are evaluated on both the old and the new value. It also
+includes hidden keys, because the position of a delete is its index among all events of its revision.
 
-*Segments.* Events are read in segments of consecutive revisions, of at most SEGMENT_EVENTS or
-SEGMENT_BYTES plus one revision. A watch keeps no segment. It takes some events, and asks again with
-the version that it has reached. So a slow client costs only the events that it was given, however
-far back it is. The last segments are cached, up to CACHE_BYTES, until CACHE_SECONDS after their
-last use.
+etcd silently omits a previous value that has been compacted. As long as the client's version V hasn't been
+compacted, this can't affect an event that the client needs: the event is later than V, so its previous value
+existed at V or later. (If V is in the middle of a revision, the revision before it is needed too.) A missing
+value therefore means that V has been compacted in the meantime, and the watch ends with Expired.
 
-*Sharing.* After a server has started, all its clients resume at once, from similar versions. Only
-one segment is read at a time, and a watch that waited first checks whether the segment just read
-has what it needs. Segments start at multiples of ALIGNED_REVISIONS if possible, and end where the
-next cached one starts, so watches at slightly different versions use the same ones. N watches
-therefore read the history once, and share its events.
+*Segments.* Events are read in segments of consecutive revisions. A segment exceeds SEGMENT_EVENTS or
+SEGMENT_BYTES by at most one revision. A watch doesn't keep a segment. It takes some events, and then asks
+again with the version that it has reached. A slow client therefore only costs the memory of the events that
+it was given, however far behind it is. Recent segments are cached, up to CACHE_BYTES in total, and until
+CACHE_SECONDS after the last use.
 
-*Restores.* When the cache is loaded again, etcd may have been restored, or events may be missing.
-Then all segments are dropped, and the watches that used them end with Expired. A watch also gets
-Expired if an event cannot be decoded by this release, since no event may be skipped.
+*Sharing.* After a server starts, all of its clients resume at once, from similar versions. Only one segment
+is read at a time, and a watch that had to wait first checks whether the segment that was just read contains
+its events. Where possible, segments start at multiples of ALIGNED_REVISIONS and end where the next cached
+segment starts, so watches at slightly different versions use the same segments. As a result, the history is
+read only once for any number of watches, and they share its events.
+
+*Restores.* When the cache is reloaded, etcd may have been restored, or events may be missing. All segments
+are then dropped, and the watches that were using them end with Expired. A watch also ends with Expired if
+this release can't decode an event, because no event may be skipped.
 """
 
 import asyncio
@@ -64,23 +65,23 @@ CACHE_BYTES: Final = 32 * 1024 * 1024
 CACHE_SECONDS: Final = 30.0
 ALIGNED_REVISIONS: Final = 128
 RETRY_SECONDS: Final = 1.0
-"""The pause after a failed read. It applies to all watches, since many may be waiting."""
+"""How long to wait after a failed read. The delay is shared by all watches, because many may be waiting."""
 
 _MIN_SEGMENT_BYTES = 64 * 1024
-"""The size of an empty segment, which bounds the number of cached ones."""
+"""The size that is assumed for an empty segment. This limits the number of cached segments."""
 _EVENT_BYTES = 1_000
-"""The size of an event without its values: facts, and the Python objects."""
+"""The estimated memory overhead of an event, for its `Facts` and Python objects, excluding the stored values."""
 
 
 @dataclass(frozen=True, slots=True)
 class Segment:
-    """All events of registered resources after revision `after`, up to revision `until`."""
+    """A slice of etcd's history: all events for API objects after revision `after`, up to revision `until`."""
 
     after: int
     until: int
     events: Sequence[Event]
     size: int
-    """Estimated bytes."""
+    """The estimated memory use of the segment, in bytes."""
 
     def later(self, version: int) -> Sequence[Event]:
         """Returns the events after `version`."""
@@ -89,7 +90,7 @@ class Segment:
 
 
 def start_of(version: int) -> int:
-    """Returns the revision after which a watch from `version` needs events."""
+    """Returns the etcd revision after which the history must be read for a watch that resumes at `version`."""
     revision = revision_of(version)
     return revision if position_of(version) == LAST_POSITION else max(revision - 1, 0)
 
@@ -101,14 +102,14 @@ class Replay:
         self._backend = backend
         self._extracts = extracts
         self._reading = asyncio.Lock()
-        # By (after, until). An oversized segment evicts all others.
+        # Segments are keyed by (after, until). An oversized segment evicts all others.
         self._segments: LRUCache[tuple[int, int], Segment] = LRUCache(
             CACHE_BYTES, lambda segment: min(segment.size, CACHE_BYTES)
         )
         self._expiry: asyncio.TimerHandle | None = None
         self._retry_at = 0.0
         self.generation = 0
-        """Changes with each call of `forget`: events from before and after it must not be mixed."""
+        """A counter that `forget` increments. Events from different generations must not be mixed."""
 
     def forget(self) -> None:
         """Drops all segments, because the watch cache is being loaded again."""
@@ -116,10 +117,10 @@ class Replay:
         self._segments.clear()
 
     async def segment(self, version: int, until: int, *, is_next: bool = False) -> Segment:
-        """Returns a segment with the events that follow `version`. Raises Expired and Unavailable.
+        """Returns a segment that contains the events right after `version`. Raises Expired or Unavailable.
 
-        A new segment ends at revision `until` at the latest, which must be later than `version`.
-        `is_next` says that the caller's previous segment ended at `version`.
+        If a new segment has to be read, it ends no later than revision `until`, which must be after
+        `version`. Set `is_next` if the caller's previous segment ended at `version`.
         """
         start = start_of(version)
         found = self._covering(start)
@@ -141,7 +142,11 @@ class Replay:
         return self._segments[span] if span else None
 
     async def _read(self, aligned: int, start: int, until: int) -> Segment:
-        """Reads a segment from `aligned`, or from `start` if that one does not reach `start`."""
+        """Reads a segment that covers the events after revision `start`.
+
+        It first tries to begin at the earlier revision `aligned`, so that other watches can share the
+        segment.
+        """
         loop = asyncio.get_running_loop()
         if loop.time() < self._retry_at:
             raise Unavailable("etcd's history could not be read a moment ago")
@@ -161,7 +166,7 @@ class Replay:
 
     async def _read_from(self, after: int, until: int) -> Segment:
         generation = self.generation
-        # End where a cached segment starts. One that starts here does not reach far enough.
+        # Stop where the next cached segment starts. A cached segment that starts at `after` is too short.
         until = min([until, *(start for start, _ in self._segments if start > after)])
         builder = _SegmentBuilder(self._extracts)
         reached = after
@@ -186,7 +191,10 @@ class Replay:
 
 @dataclass(slots=True)
 class _SegmentBuilder:
-    """Decodes events. The facts after one change of a key are reused as those before the next."""
+    """Decodes past events into a segment.
+
+    The `Facts` that are extracted for a key's new value are reused as the previous facts of its next event.
+    """
 
     extracts: Mapping[str, Extract]
     events: list[Event] = field(default_factory=list)

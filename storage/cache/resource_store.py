@@ -1,6 +1,6 @@
-"""The objects of one resource, in key order and by index.
+"""Stores the cached objects of one resource in key order, and maintains their indexes.
 
-Entries are replaced, never changed, so a copied list of them stays valid.
+Entries are replaced rather than modified, so a copied list of entries stays valid.
 """
 
 from collections.abc import Iterable
@@ -15,7 +15,7 @@ from storage.interface import Extract, Facts
 
 @valueclass
 class CachedObject:
-    """A stored object and its decoded facts."""
+    """A stored object, together with the labels, fields and index values that were extracted from it."""
 
     record: Record
     facts: Facts
@@ -34,7 +34,7 @@ class ResourceStore:
         return self.extract(record.key, record.object())
 
     def put(self, entry: CachedObject) -> Facts | None:
-        """Stores an entry. Returns the key's previous facts, or None for a new key."""
+        """Stores an entry. Returns the `Facts` of the entry that it replaces, or None if the key is new."""
         key = entry.record.key
         before = self.entries.get(key)
         self.entries[key] = entry
@@ -60,9 +60,8 @@ class ResourceStore:
             self._index(key, entry.facts)
 
     def under(self, prefix: str, start_after: str = "") -> list[CachedObject]:
-        """Returns the entries under `prefix`, which ends in a slash, that follow the key
-        `start_after`."""
-        # "0" is the character after the slash, and NUL the smallest one.
+        """Returns the entries under `prefix` whose keys come after `start_after`. `prefix` must end with a slash."""
+        # "0" is the character after the slash, and NUL is the smallest character.
         start = start_after + "\0" if start_after else prefix
         keys = self.entries.irange(start, prefix[:-1] + "0", inclusive=(True, False))
         return [self.entries[key] for key in keys]
@@ -71,9 +70,10 @@ class ResourceStore:
         return len(self.entries)
 
     def by_index(self, index: str, value: str, *, limit: int = 0) -> list[Record]:
-        """Returns the records with an index value, in key order.
+        """Returns the records that have the given value in an index, in key order.
 
-        With a limit it returns arbitrary ones, in a time that does not depend on how many there are.
+        With a `limit`, it returns an arbitrary subset, so that the time taken doesn't depend on the number of
+        matches.
         """
         keys = self._indexes.get(index, {}).get(value, ())
         some = islice(keys, limit) if limit else keys
@@ -94,7 +94,7 @@ class ResourceStore:
             for value in values:
                 keys = by_value.get(value)
                 if keys is None:
-                    continue  # the object names the value twice
+                    continue  # the object lists this value twice
                 keys.discard(key)
                 if not keys:
                     del by_value[value]

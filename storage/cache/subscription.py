@@ -1,19 +1,22 @@
-"""Serves one watch: first the past events since its version, then new ones as they happen.
+"""Serves one client watch, by first delivering the past events since its version, and then new events as they
+occur.
 
-    behind the window    events come from etcd's history (`replay`)
-    in the window        events come from the window, some at a time
-    near its end         a watcher of the fan-out queues new events
-    the queue is full    behind again, before the first event that was not returned
+The source of the events depends on how far the watch is behind the cache's *window* of recent events:
 
-The state of a watch is one version, `progress`: every matching event up to it has been delivered,
-and none after it. Whatever delivers the events next starts after `progress`. Reading the window's last
-events and joining the fan-out happen without an `await`, so no event is missed or repeated.
+    before the window     events are read from etcd's history (see `replay`)
+    within the window     events are read from the window, a few at a time
+    near its end          the watch joins the fan-out, which queues new events for it
+    the queue overflows   the watch falls behind again, to just before its first undelivered event
 
-A watch that catches up has no queue, and costs only the events that `next` has just returned. So a client
-that is too slow for its queue is not disconnected, unlike in kube-apiserver: it falls behind, and gets
-the rest from the window or the history.
+The entire state of a watch is one version, `progress`. Every matching event up to that version has been
+delivered, and no later one has. Whichever source is used next starts after `progress`. There is no `await`
+between reading the window's last events and joining the fan-out, so no event is missed or repeated.
 
-While etcd is unavailable a watch that needs its history waits silently, like any other watch.
+A watch that is catching up has no queue, and only uses memory for the events that `next` has just returned.
+So unlike in kube-apiserver, a client that is too slow for its queue isn't disconnected. It falls behind, and
+gets the remaining events from the window or from etcd's history.
+
+While etcd is unavailable, a watch that needs the history waits silently, like any other watch.
 """
 
 import asyncio
@@ -29,15 +32,20 @@ from storage.interface import Event, EventFilter, Expired
 from storage.versioner import list_version, revision_of
 
 HAND_OUT_EVENTS: Final = 128
-"""`next` returns at least one past event, but at most this many and at most HAND_OUT_BYTES. A client that
-does not read keeps that much in memory."""
+"""The maximum number of past events that one call to `next` returns.
+
+The result is also limited to HAND_OUT_BYTES, but contains at least one event. A client that stops reading
+keeps this much in memory.
+"""
 
 JOIN_EVENTS: Final = 16
-"""A watch joins the fan-out if at most this many events are left. They are filtered without yielding."""
+"""A watch switches to live events once it is at most this many events behind. These remaining events are
+filtered without yielding to other tasks.
+"""
 
 
 class CacheSubscription:
-    """Implements `storage.interface.Subscription`. End it with `close`."""
+    """Implements `storage.interface.Subscription`. Call `close` to end the watch."""
 
     def __init__(
         self,
@@ -50,8 +58,10 @@ class CacheSubscription:
         wanted: EventFilter | None,
         check_synced: Callable[[], None],
     ) -> None:
-        """Starts after version `since`. `check_synced` raises Unavailable while the cache must not be
-        served."""
+        """Starts a watch for the events after version `since`.
+
+        `check_synced` must raise Unavailable whenever the cache isn't fit to be served.
+        """
         self._cache = cache
         self._fanout = fanout
         self._replay = replay
@@ -94,7 +104,7 @@ class CacheSubscription:
         self._continue_after(self._reached)
 
     def _continue_after(self, version: int) -> None:
-        """Leaves the fan-out, to start again from the window."""
+        """Stops receiving live events, so that the watch catches up again from `version`."""
         if self._watcher is not None:
             self._fanout.leave(self._prefix, self._watcher)
             self._watcher = None
@@ -102,9 +112,9 @@ class CacheSubscription:
         self._has_replayed = False
 
     async def _catch_up(self) -> Sequence[Event]:
-        """Returns past events, or none once the watch has joined the fan-out."""
+        """Returns the next past events, or an empty sequence once the watch has switched to live events."""
         while not self._join_if_near():
-            # Before anything is taken, so that a cancelled call loses no events.
+            # Yield before taking any events, so that a cancelled call doesn't lose them.
             await asyncio.sleep(0)
             self._check_history()
             near = self._cache.later(self._prefix, self._reached, HAND_OUT_EVENTS)
@@ -117,8 +127,9 @@ class CacheSubscription:
         return ()
 
     def _join_if_near(self) -> bool:
-        """Joins the fan-out if the watch is near the end of the window. Returns whether it has
-        joined."""
+        """Switches to live events from the fan-out if the watch has nearly caught up. Returns whether it is
+        now live.
+        """
         if self._watcher is not None:
             return True
         self._check_history()
@@ -130,13 +141,15 @@ class CacheSubscription:
         return True
 
     def _check_history(self) -> None:
-        """Raises Expired if the cache was rebuilt. Called after every wait, so that two histories
-        never mix."""
+        """Raises Expired if the cache has been rebuilt.
+
+        This is called after every wait, so that events from before and after a restore are never mixed.
+        """
         if self._generation != self._replay.generation:
             raise Expired("the watch cache was rebuilt")
 
     async def _replayed(self) -> tuple[Sequence[Event], int]:
-        """Returns events from before the window, and the version up to which they are complete."""
+        """Reads the next events from etcd's history. Returns them with the version up to which they are complete."""
         until = revision_of(self._cache.floor(self._prefix))
         while True:
             try:
@@ -151,9 +164,10 @@ class CacheSubscription:
                 return segment.later(self._reached), list_version(segment.until)
 
     async def _selected(self, found: Sequence[Event], end: int) -> Sequence[Event]:
-        """Returns as many matching events as one `next` may, and advances `progress`.
+        """Returns the matching events in `found`, up to the limits for one call to `next`, and advances
+        `progress`.
 
-        `found` must be complete up to the version `end`.
+        `found` must contain all events up to the version `end`.
         """
         events: list[Event] = []
         size = 0

@@ -1,13 +1,14 @@
-"""The state of every key under the prefix, and recent events. Pure: no asyncio, no clock.
+"""The data structure of the watch cache: the value of every key, and recent events. It uses no asyncio or
+clock.
 
-The reflector feeds it whole revisions in order: first a list at one revision (`load`), then the
-events of each revision (`apply`). After each call it holds the state at `revision`, and `Window`
-has every event after its floor. So a watch that resumes at any version between the two misses
-nothing.
+The reflector feeds it whole revisions in order: first a list at one revision (`load`), and then the events of
+each later revision (`apply`). After each call, the cache contains the state at `revision`, and each
+resource's `Window` contains every event after a version called its *floor*. A watch that resumes at any
+version between the floor and `revision` therefore misses nothing.
 
-Objects of registered resources are listed, indexed and sent to watches. All other keys (ledgers,
-the server's own keys, resources of another release of the server) are hidden: they are kept since
-writers need their newest value, but never sent to watches. Keys under `UNCACHED` are not kept at all.
+Objects of registered resources can be listed, indexed and watched. All other keys are *hidden*, such as
+ledgers, the server's own keys, and resources of another release of the server. They are cached because
+writers need their newest values, but are never sent to watches. Keys under `UNCACHED` aren't cached at all.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -23,11 +24,13 @@ from storage.interface import Event, EventFilter, Extract, Facts, HiddenIndex, P
 from storage.versioner import list_version
 
 WINDOW_EVENTS = 10_000
-"""The number of events kept per resource, unless they are large."""
+"""The number of recent events that are kept per resource. Fewer are kept if they are large."""
 
 BYTES_PER_EVENT = 8 * 1024
-"""All windows together hold at most `window` times this many bytes. An ordinary write takes
-less, with the events of its quota."""
+"""The memory budget per event. All windows together use at most `window` times this many bytes.
+
+An ordinary write needs less than this, even including the events for its quota.
+"""
 
 _MIN_WINDOW_BYTES = 1024 * 1024
 
@@ -36,10 +39,13 @@ _BYTES_OF = attrgetter("bytes")
 
 
 class WatchCache:
-    """The objects, hidden keys and event windows at `revision`, which is 0 until the first load."""
+    """An in-memory copy of the stored objects and hidden keys, along with the recent events of each resource.
+
+    It reflects etcd at `revision`, which is 0 until the cache is first loaded.
+    """
 
     def __init__(self, extracts: Mapping[str, Extract], *, window: int = WINDOW_EVENTS) -> None:
-        """Creates an empty cache of the resources in `extracts`, which is keyed by resource prefix."""
+        """Creates an empty cache for the resources in `extracts`, which is keyed by resource prefix."""
         self._extracts = extracts
         self._prefixes = {group_resource_of(prefix)[1]: prefix for prefix in extracts}
         self._window_size = window
@@ -49,16 +55,16 @@ class WatchCache:
         self._stores = {prefix: ResourceStore(of) for prefix, of in self._extracts.items()}
         self._windows = {prefix: Window(window, 0) for prefix in self._extracts}
 
-    # --- feeding -------------------------------------------------------------------------
+    # --- updates -------------------------------------------------------------------------
 
     def load(self, revision: int, records: Iterable[Record]) -> None:
-        """Replaces everything with the state at `revision`. The windows start empty."""
+        """Replaces the cache's contents with `records`, the state at `revision`, and discards all recent events."""
         snapshot = self.new_snapshot()
         snapshot.add(records)
         self.replace(revision, snapshot)
 
     def replace(self, revision: int, snapshot: "SnapshotBuilder") -> None:
-        """Like `load`, but with records that were added page by page."""
+        """Like `load`, but takes the records from a `SnapshotBuilder` that was filled page by page."""
         self._stores, hidden = snapshot.build()
         self._hidden = HiddenStore(hidden)
         floor = list_version(revision)
@@ -69,9 +75,10 @@ class WatchCache:
         return SnapshotBuilder(self._extracts)
 
     def apply(self, revision: int, raw_events: Sequence[RawEvent]) -> list[Event]:
-        """Advances to `revision` by applying all its events, and returns those of objects.
+        """Advances the cache to `revision` by applying its events, and returns the events that concern API
+        objects.
 
-        A revision that was applied before is ignored: a resumed watch may deliver it again.
+        A revision that has already been applied is ignored, because a resumed watch may deliver it again.
         """
         if revision <= self.revision:
             return []
@@ -117,15 +124,15 @@ class WatchCache:
         previous_record = last.record if last is not None else None
         return Event(raw.record, facts, previous_facts, previous_record)
 
-    # --- asking --------------------------------------------------------------------------
+    # --- queries -------------------------------------------------------------------------
 
     @property
     def version(self) -> int:
-        """The version of a list of the present state."""
+        """The resourceVersion of a list that is served from the cache's current state."""
         return list_version(self.revision)
 
     def record(self, key: str) -> Record | None:
-        """Returns the value of any key, hidden ones included."""
+        """Returns the cached record for `key`, or None. This also works for hidden keys."""
         store = self._stores.get(resource_prefix_of(key))
         if store is None:
             return self._hidden.get(key)
@@ -133,9 +140,9 @@ class WatchCache:
         return entry.record if entry is not None else None
 
     def entries(self, prefix: str, start_after: str = "") -> list[CachedObject]:
-        """Returns a new list of the objects under a resource's or namespace's prefix, in key order.
+        """Returns a new list of the objects under the prefix of a resource or namespace, in key order.
 
-        Under any other prefix it returns the hidden keys, without facts.
+        For any other prefix, it returns the hidden records under that prefix, with empty `Facts`.
         """
         store = self._stores.get(resource_prefix_of(prefix))
         if store is not None:
@@ -157,8 +164,7 @@ class WatchCache:
     def events_after(
         self, prefix: str, since: int, wanted: EventFilter | None = None
     ) -> list[Event] | None:
-        """Returns the events under `prefix` after version `since`; None if the window has dropped
-        some."""
+        """Returns the events under `prefix` after version `since`, or None if some have already been dropped."""
         window = self._windows.get(resource_prefix_of(prefix))
         if window is None:
             return []
@@ -168,13 +174,15 @@ class WatchCache:
         return [event for event in events if concerns(event, prefix, wanted)]
 
     def later(self, prefix: str, since: int, most: int) -> list[Event] | None:
-        """Returns the first `most` events after version `since` of the whole resource that `prefix`
-        belongs to; None if the window has dropped some."""
+        """Returns up to `most` events after version `since`, or None if some have already been dropped.
+
+        The events cover the whole resource that `prefix` belongs to, even if `prefix` selects one namespace.
+        """
         window = self._windows.get(resource_prefix_of(prefix))
         return window.after(since, most) if window is not None else []
 
     def floor(self, prefix: str) -> int:
-        """Returns the version after which the window has all events under `prefix`."""
+        """Returns the version after which the cache still has all events under `prefix`."""
         window = self._windows.get(resource_prefix_of(prefix))
         return window.floor if window is not None else 0
 
@@ -187,27 +195,27 @@ class WatchCache:
         return {prefix: len(store) for prefix, store in self._stores.items()}
 
     def event_counts(self) -> dict[str, int]:
-        """Returns the number of events in the window, by resource prefix."""
+        """Returns the number of cached events by resource prefix."""
         return {prefix: len(window) for prefix, window in self._windows.items()}
 
 
 def deletion(raw: RawEvent, last: Record, facts: Facts) -> Event:
-    """Returns the event of a delete: the last value, at the version of the delete."""
+    """Builds the event for a deletion. It carries the object's last value, with the version of the deletion."""
     record = replace(last, mod_revision=raw.mod_revision, position=raw.position)
     return Event(record, None, facts, last)
 
 
 def concerns(event: Event, prefix: str, wanted: EventFilter | None) -> bool:
-    """Returns whether a watch of `prefix` gets `event`."""
+    """Returns whether `event` should be delivered to a watch on `prefix` with the filter `wanted`."""
     return event.record.key.startswith(prefix) and (wanted is None or wanted(event))
 
 
 def event_filter(
     predicate: Predicate | None, *, spec_changes_only: bool = False
 ) -> EventFilter | None:
-    """Returns the filter for a watch's events, or None if it gets them all.
+    """Returns the function that selects the events for a watch, or None if the watch receives all events.
 
-    A watch always learns when an object starts or stops matching its selector.
+    A watch is always notified when an object starts or stops matching its selector.
     """
     if predicate is None and not spec_changes_only:
         return None
@@ -225,7 +233,7 @@ def event_filter(
 
 
 class SnapshotBuilder:
-    """A new state, to which records are added page by page, so that other tasks run in between."""
+    """Collects new contents for the watch cache page by page, so that other tasks can run between the pages."""
 
     def __init__(self, extracts: Mapping[str, Extract]) -> None:
         self._stores = {prefix: ResourceStore(extract) for prefix, extract in extracts.items()}

@@ -1,6 +1,6 @@
-"""The recent events of one resource, from which watches resume, and estimates of their memory.
+"""Keeps the recent events of a resource so that watches can resume, and estimates how much memory events use.
 
-Whatever keeps events is bounded in bytes, since one object may have a megabyte.
+Every collection of events is limited in bytes, because a single object can be as large as a megabyte.
 """
 
 from bisect import bisect_right
@@ -10,13 +10,13 @@ from apis.meta.storage.record import Record
 from storage.interface import Event, Facts
 
 _LABEL_BYTES: Final = 150
-"""The memory of a decoded label, about five times its JSON."""
+"""The estimated memory use of a decoded label, which is about five times the size of its JSON."""
 _HEADER_ENTRY_BYTES: Final = 450
-"""The memory of a decoded entry of a header. Records share only short headers."""
+"""The estimated memory use of a decoded header entry. Only short headers are shared between records."""
 
 
 def value_bytes(record: Record | None, facts: Facts | None) -> int:
-    """Estimates the memory of a value with its facts; 0 if there is none."""
+    """Estimates the memory use of a record and its `Facts` in bytes. Returns 0 if either is None."""
     if record is None or facts is None:
         return 0
     entries = record.header.entry_count()
@@ -24,8 +24,11 @@ def value_bytes(record: Record | None, facts: Facts | None) -> int:
 
 
 def event_bytes(event: Event) -> int:
-    """Estimates the memory of an event by its larger value. It shares the other with a neighbouring
-    event."""
+    """Estimates the memory use of an event in bytes.
+
+    Only the larger of its old and new values is counted, because the other is shared with a neighbouring
+    event.
+    """
     return max(
         value_bytes(event.record, event.facts),
         value_bytes(event.previous_record, event.previous_facts),
@@ -33,17 +36,18 @@ def event_bytes(event: Event) -> int:
 
 
 class Window:
-    """Keeps at least the last `size` events, in version order, unless it is shrunk.
+    """The recent events of one resource, in version order. It keeps at least `size` events, unless it is
+    shrunk.
 
-    It has every event after the version `floor`, which is that of the newest dropped event, or of the
-    list with which the cache was loaded. `bytes` is the estimated memory of its events.
+    The window contains every event after the version `floor`. That is the version of the newest dropped
+    event, or the version at which the cache was loaded. `bytes` is the estimated memory use of the events.
     """
 
     __slots__ = ("_event_bytes", "_events", "_size", "_slack", "_versions", "bytes", "floor")
 
     def __init__(self, size: int, floor: int) -> None:
         self._size = size
-        # Dropping from the front of a list moves the rest, so it is done once per `_slack` events.
+        # Deleting from the front of a list moves all other items, so it is only done every `_slack` events.
         self._slack = max(size // 4, 16)
         self._events: list[Event] = []
         self._versions: list[int] = []
@@ -52,7 +56,7 @@ class Window:
         self.floor = floor
 
     def append(self, event: Event) -> None:
-        """Adds an event, which must be later than all in the window."""
+        """Adds an event, which must be newer than all events in the window."""
         self._events.append(event)
         self._versions.append(event.record.resource_version)
         self._event_bytes.append(event_bytes(event))
@@ -71,7 +75,7 @@ class Window:
         del self._events[:count], self._versions[:count], self._event_bytes[:count]
 
     def after(self, version: int, most: int | None = None) -> list[Event] | None:
-        """Returns the first `most` events after `version`, or all; None if some of them were dropped."""
+        """Returns the events after `version`, up to `most` if given. Returns None if some have already been dropped."""
         if version < self.floor:
             return None
         start = bisect_right(self._versions, version)

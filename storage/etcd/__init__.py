@@ -1,1 +1,1 @@
-"""Records in etcd: reads, events, group commit, compaction, leases, and the embedded etcd."""
+"""The etcd backend: reads, watches, group commit, compaction, leases and the embedded etcd."""

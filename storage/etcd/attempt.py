@@ -1,4 +1,7 @@
-"""Sends one group and finds out its outcome. `group_commit` explains the protocol."""
+"""Sends a group of transactions to etcd as a single Txn, and determines whether it was applied.
+
+The protocol is explained in `group_commit`.
+"""
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
@@ -29,14 +32,14 @@ _LONGEST_PAUSE_SECONDS = 1.0
 
 
 class Epoch:
-    """A key that every Txn of one commit queue compares.
+    """A fencing key that every etcd Txn from one commit queue compares, so that old Txns can be invalidated.
 
-    Putting the key begins a new epoch, in which no earlier Txn can be applied, wherever in the
-    network a copy of it still is. The key is absent until then, and is never deleted: that would
-    admit the Txns that compared it as absent. It costs about 150 bytes for each queue that ever
-    wrote.
+    Writing the key begins a new epoch. From then on, no earlier Txn can be applied, even if a copy of it is
+    still somewhere in the network. The key doesn't exist until it is first written. It is never deleted,
+    because that would revalidate the Txns that expected it to be absent. This costs about 150 bytes for each
+    queue that has ever written.
 
-    `name` is the full key in base64. `revision` is its mod_revision, 0 while it is absent.
+    `name` is the full key in base64. `revision` is its mod_revision, or 0 while the key doesn't exist.
     """
 
     def __init__(self, store: EtcdStore, owner: str) -> None:
@@ -46,10 +49,10 @@ class Epoch:
         self.revision = 0
 
     async def bump(self, timeout_seconds: float) -> int:
-        """Begins a new epoch and returns its revision. After Unanswered or Unavailable, try again.
+        """Begins a new epoch and returns its revision. If it raises Unanswered or Unavailable, call it again.
 
-        A lost answer is harmless: two bumps do no more than one, and the next Txn, which compares
-        an old revision, fails and reads the new one.
+        A lost response is harmless. Bumping twice has the same effect as bumping once, and if the next Txn
+        compares an outdated revision, it fails and reads the new one.
         """
         put = b'{"key":"%b","value":"%b"}' % (self.name, wire.b64(records.EMPTY))
         answer = await self._store.client.call("/kv/put", put, timeout_seconds=timeout_seconds)
@@ -59,8 +62,11 @@ class Epoch:
 
 @dataclass(frozen=True, slots=True)
 class CommitTimeouts:
-    """The timeouts of commits: `attempt_seconds` for one request, `deadline_seconds` for waiting to
-    be sent and for finding out an outcome."""
+    """The timeouts that apply to commits.
+
+    `attempt_seconds` limits a single request to etcd. `deadline_seconds` limits how long a transaction waits
+    to be sent, and how long the server tries to determine its outcome.
+    """
 
     attempt_seconds: float
     deadline_seconds: float
@@ -69,24 +75,27 @@ class CommitTimeouts:
 
 @dataclass(slots=True)
 class CommitStatistics:
-    """Totals of one group commit since its start, and the present length of its queues."""
+    """The counters of a `GroupCommit` since it started, and the current length of its queues."""
 
     transactions: int = 0
-    """Txns sent to etcd, one for each group."""
+    """The number of Txns sent to etcd. There is one for each group of transactions."""
     operations: int = 0
-    """Puts and deletes in those Txns."""
+    """The number of puts and deletes in the Txns that were sent."""
     failed_compares: int = 0
     lost_answers: int = 0
     committed: int = 0
-    """Members of groups that were applied."""
+    """The number of individual transactions that were applied."""
     conflicts: int = 0
-    """Members that were refused because one of their guards had changed."""
+    """The number of individual transactions that failed because a guarded key had changed."""
     waiting: int = 0
 
 
 class Attempt:
-    """One sending of a group. While it finds out the outcome, it calls `on_pause` before each pause,
-    so that waiting transactions still time out."""
+    """A single attempt to commit a group of transactions to etcd.
+
+    If the outcome is unclear, the attempt keeps trying to determine it. It calls `on_pause` before each pause
+    between these tries, so that queued transactions can still time out.
+    """
 
     def __init__(
         self,
@@ -107,17 +116,21 @@ class Attempt:
         self._timeouts = timeouts
         self._on_pause = on_pause
         self._not_applied_until = 0
-        """The Txn was not applied at this revision or before. It advances as events are read."""
+        """A revision up to which the Txn is known not to have been applied. It advances as events are read."""
         self._inapplicable_after = 0
-        """After this revision the Txn cannot be applied: a new epoch began, or a value that it
-        replaces was replaced. 0 if not known yet."""
+        """The revision after which the Txn can no longer be applied, or 0 if that isn't known yet.
+
+        At this revision, either a new epoch began, or a value that the Txn would replace was overwritten.
+        """
         self._give_up_at = timeouts.monotonic() + timeouts.deadline_seconds
         self._known_write = store.restores.newest_write(group.guards)
 
     async def run(self) -> Sequence[Pending]:
-        """Gives the members their outcomes, and returns those that have to be sent again.
+        """Sends the group, sets the outcome of each transaction, and returns the ones that must be sent
+        again.
 
-        Raises TooLarge if etcd refuses the request for its size; no member has an outcome then.
+        Raises TooLarge if etcd rejects the request because of its size. In that case, no outcome has been
+        set.
         """
         try:
             return await self._handle(await self._send())
@@ -136,9 +149,9 @@ class Attempt:
         fail(self._group.members, OutcomeUnknown, f"etcd's answer was lost: {error}")
 
     async def _send(self) -> wire.Message:
-        """Sends the Txn once and returns the answer. Raises Unanswered and etcd's errors."""
+        """Sends the Txn once and returns etcd's response. Raises Unanswered, or the error that etcd reports."""
         if not self._store.newest_revision:
-            # Once per process: the events since revision 0 are compacted.
+            # This happens once per process. Searching from revision 0 would fail, because it is compacted.
             await self._store.current_revision()
         self._not_applied_until = max(self._store.newest_revision, *self._group.guards.values())
         write_id_compares: Sequence[bytes] = ()
@@ -158,7 +171,7 @@ class Attempt:
         )
 
     async def _handle(self, answer: wire.Message) -> Sequence[Pending]:
-        """Turns etcd's answer into outcomes. Raises Unavailable."""
+        """Sets the transactions' outcomes from etcd's response, and returns the ones to resend. Raises Unavailable."""
         revision = self._store.observe(answer)
         if answer.get("succeeded"):
             if self._group.bumps_epoch:
@@ -183,7 +196,7 @@ class Attempt:
             self._succeed(applied_at)
             return ()
         inapplicable_after = state.inapplicable_after()
-        # If that was so before the Txn was sent, no copy was applied, and no search is needed.
+        # If the Txn was already inapplicable when it was sent, no copy was applied and no search is needed.
         if inapplicable_after is None or 0 < inapplicable_after <= self._not_applied_until:
             return self._raise_conflicts(state.moved, revision)
         self._inapplicable_after = inapplicable_after
@@ -202,9 +215,10 @@ class Attempt:
     def _raise_conflicts(
         self, found: Mapping[str, wire.Message], revision: int
     ) -> Sequence[Pending]:
-        """Fails the members whose guards have moved with a TransactionConflict, and returns the others.
+        """Fails each transaction whose guarded keys have changed with a TransactionConflict, and returns the
+        others.
 
-        `found` has the guards that have moved, as read at `revision`.
+        `found` contains the changed keys, as read at `revision`.
         """
         moved = {key: self._store.snapshot(key, answer) for key, answer in found.items()}
         again = []
@@ -224,10 +238,10 @@ class Attempt:
         error: TransactionError | StorageError,
         if_not_applied: Callable[[], Sequence[Pending]] | None = None,
     ) -> Sequence[Pending]:
-        """Finds out whether the Txn was applied, and returns the members that have to be sent again.
+        """Determines whether the Txn was applied, and returns the transactions that must be sent again.
 
-        If it was not applied and no longer can be, these are all members, or the result of
-        `if_not_applied`.
+        If the Txn wasn't applied and no longer can be, this returns the result of `if_not_applied`, or all of
+        the group's transactions if that isn't given.
         """
         backoff = Backoff(_FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
         pause_seconds = backoff.next() if if_not_applied is None else 0.0
@@ -254,10 +268,11 @@ class Attempt:
         return ()
 
     async def _search_history(self) -> int:
-        """Makes the Txn inapplicable, then looks for it in etcd's events. Returns its revision, or 0.
+        """Ensures that the Txn can no longer be applied, and then searches etcd's events for it.
 
-        When called again, it continues where it stopped. Raises Unanswered and Unavailable, and
-        Expired if the events are compacted: then the outcome cannot be known.
+        Returns the revision at which it was applied, or 0 if it wasn't. A repeated call continues where the
+        previous one stopped. Raises Unanswered or Unavailable. Raises Expired if the events have been
+        compacted, in which case the outcome can't be determined.
         """
         seconds = self._timeouts.attempt_seconds
         if not self._inapplicable_after:
@@ -278,7 +293,7 @@ class Attempt:
         raise Unavailable("etcd's events ended")
 
     def _is_of_this_txn(self, revision: RawRevision) -> bool:
-        """Returns whether this Txn made a revision. All its puts have one ID, so the first one tells."""
+        """Returns whether this Txn created `revision`. All of its puts carry the same ID, so checking one is enough."""
         _, events = revision
         for event in events:
             if event.get("type") != "DELETE":
@@ -286,11 +301,12 @@ class Attempt:
         return False
 
     async def _handle_no_space(self, full: NoSpace, *, outstanding: bool) -> None:
-        """Handles "database space exceeded", which etcd also answers to the write that filled the
-        database.
+        """Determines the Txn's outcome after etcd has responded with "database space exceeded".
 
-        `outstanding` says that this was the answer to a bump of the epoch, and the Txn's own answer
-        was lost. Then a Txn that is not found now may still be applied.
+        etcd also returns this error for the write that filled the database, even though that write was
+        applied. `outstanding` means that the error was the response to bumping the epoch, and that the
+        response to the Txn itself was lost. In that case, a Txn that isn't found now may still be applied
+        later.
         """
         self._store.space_alarm.raised()
         try:

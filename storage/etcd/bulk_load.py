@@ -1,14 +1,15 @@
 """Fills an empty store with records, for `quotaapi import`.
 
-The records don't fit into one etcd transaction, and a partly filled store is inconsistent: a server that started on it
-would "repair" every ledger whose objects haven't arrived yet. So the load first writes a marker whose value is
-deliberately not a record. A server that finds a value which it can't read doesn't become ready and changes nothing. The
-marker is removed only after the last record has been written.
+The records don't fit into one etcd transaction, and a partly filled store is inconsistent: a server that
+started on it would "repair" every ledger whose objects haven't arrived yet. So the load first writes a marker
+whose value is deliberately not a valid record. A server that finds an unreadable value doesn't become ready
+and changes nothing. The marker is removed only after the last record has been written.
 
-The marker contains an ID of the data. If a load is interrupted, running it again with the same data continues safely,
-because it writes the same records to the same keys.
+The marker contains an ID that identifies the data. If a load is interrupted, it is safe to run it again with
+the same data, because it writes the same records to the same keys.
 
-At the end, etcd's history is compacted. Otherwise a watch or a verification could read the inconsistent revisions.
+At the end, etcd's history is compacted. Otherwise a watch or a verification could read the inconsistent
+revisions.
 """
 
 import secrets
@@ -21,7 +22,9 @@ from storage.etcd import records, wire
 from storage.etcd.store import EtcdStore
 
 MARKER: Final = INTERNAL + "import-has-not-finished"
-"""A server that refuses to start logs this key, so its name explains the problem."""
+"""The key that marks an import in progress. A server that refuses to start logs it, so its name explains the
+problem.
+"""
 
 _MAX_PUTS: Final = 100
 _MAX_BYTES: Final = 512 * 1024
@@ -29,14 +32,14 @@ _MAX_BYTES: Final = 512 * 1024
 
 
 class CannotLoad(Exception):
-    """The store is not in a state that allows the load."""
+    """The records can't be loaded, because the store isn't empty or another program is writing to it."""
 
 
 async def load(store: EtcdStore, data: Iterable[Record], data_id: str) -> int:
-    """Writes records in the given order, and returns the first revision at which the store is complete.
+    """Writes the records in the given order, and returns the first revision at which the store is complete.
 
-    The store must contain nothing but internal keys, or else an interrupted load with the same `data_id`.
-    Raises CannotLoad, StorageError and TransactionError.
+    Apart from internal keys, the store must either be empty or contain an interrupted load with the same
+    `data_id`. Raises CannotLoad, StorageError or TransactionError.
     """
     marker = f"importing {data_id}".encode()
     await _begin(store, marker)
@@ -85,7 +88,10 @@ async def _begin(store: EtcdStore, marker: bytes) -> None:
 
 
 def _batches(data: Iterable[Record]) -> Iterator[list[tuple[str, bytes]]]:
-    """Groups records into transactions. Each becomes its key, and the part of its value after the write ID."""
+    """Splits records into batches that each fit into one transaction.
+
+    Each record is represented by its key and the part of its encoded value that follows the write ID.
+    """
     batch: list[tuple[str, bytes]] = []
     size = 0
     for record in data:

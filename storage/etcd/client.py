@@ -1,7 +1,7 @@
-"""A client of etcd's JSON gateway: calls and streams, with failover between endpoints.
+"""A client for etcd's JSON gateway. It supports single calls and streams, and fails over between endpoints.
 
-A write is sent at most once. aiohttp repeats a request whose keep-alive connection broke only if the
-method is idempotent, and every request here is a POST. Redirects are not followed.
+A write is sent at most once. When a keep-alive connection breaks, aiohttp retries the request only if its
+method is idempotent, and every call here is a POST. Redirects are not followed.
 """
 
 import asyncio
@@ -46,19 +46,19 @@ class ClientStatistics:
     calls: int
     failures: int
     endpoints_aside: int
-    """The number of endpoints that are avoided because they failed."""
+    """The number of endpoints that are currently being avoided because they failed."""
 
 
 def tls_context(*, ca_file: str = "", cert_file: str = "", key_file: str = "") -> ssl.SSLContext:
-    """Returns the TLS settings for connections to etcd. Without `ca_file`, the system's CAs are
-    trusted.
+    """Returns the TLS settings for connections to etcd. Without `ca_file`, the system's CAs are trusted.
 
-    Raises OSError, which names the file that cannot be used.
+    If a file can't be used, this raises an OSError that names the file.
     """
     files = ca_file
     try:
         context = ssl.create_default_context(cafile=ca_file or None)
-        # The default since Python 3.13. It refuses certificates that etcd and kube-apiserver accept.
+        # Strict mode, the default since Python 3.13, rejects certificates that etcd and kube-apiserver
+        # accept.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         if cert_file:
             files = f"{cert_file} and {key_file}"
@@ -69,11 +69,10 @@ def tls_context(*, ca_file: str = "", cert_file: str = "", key_file: str = "") -
 
 
 class Client:
-    """A client of one etcd cluster with one or more endpoints. Create and close it inside the event
-    loop.
+    """A client for an etcd cluster with one or more endpoints. Create and close it inside the event loop.
 
-    `unix:///path` names a socket, which must be the only endpoint. An endpoint that failed is
-    avoided for `avoid_seconds` as long as there are others.
+    An endpoint of the form `unix:///path` is a Unix socket, and must be the only endpoint. After an endpoint
+    fails, the client prefers the other endpoints for `avoid_seconds`.
     """
 
     def __init__(
@@ -86,7 +85,10 @@ class Client:
         avoid_seconds: float = 5.0,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
-        """Opens no connection yet. Raises OSError if a socket's path is too long and cannot be linked."""
+        """Creates the client without connecting.
+
+        Raises OSError if a socket's path is too long and a shorter symbolic link to it can't be created.
+        """
         if not endpoints:
             raise ValueError("at least one etcd endpoint is needed")
         self._timeout_seconds = timeout_seconds
@@ -127,10 +129,10 @@ class Client:
     async def call(
         self, method: str, body: bytes, *, timeout_seconds: float | None = None
     ) -> wire.Message:
-        """Sends a request that may write.
+        """Sends a request that may modify data, so it is never sent twice.
 
-        Another endpoint is tried only if no connection could be opened. Raises Unanswered,
-        Unavailable, and the errors of `response_error`.
+        Another endpoint is tried only if no connection could be opened. Raises Unanswered, Unavailable, or
+        one of the errors that `response_error` returns.
         """
         error = Unavailable("no etcd endpoint")
         for endpoint in self._by_preference():
@@ -143,18 +145,18 @@ class Client:
     async def read(
         self, method: str, body: bytes, *, timeout_seconds: float | None = None
     ) -> wire.Message:
-        """Sends a request that only reads. If it gets no answer, the next endpoint is tried.
+        """Sends a read-only request. If an endpoint doesn't respond, the next one is tried.
 
-        Raises Unavailable, and the errors of `response_error`.
+        Raises Unavailable, or one of the errors that `response_error` returns.
         """
         return await self._first_answer(
             lambda endpoint: self._request(endpoint, method, body, timeout_seconds)
         )
 
     async def metrics(self) -> str:
-        """Returns the page `/metrics` of the preferred endpoint. Raises Unavailable.
+        """Fetches `/metrics` from the preferred endpoint and returns the text. Raises Unavailable.
 
-        A failure does not count against the endpoint, since a proxy may hide only this path.
+        A failure doesn't mark the endpoint as unhealthy, because a proxy may be blocking just this path.
         """
         url = f"{self._by_preference()[0].url}/metrics"
         plain = {"Accept-Encoding": "identity"}  # the session does not decompress
@@ -179,15 +181,17 @@ class Client:
             stream.close()
 
     async def _first_answer(self, ask: Callable[[_Endpoint], Awaitable[_T]]) -> _T:
-        """Returns the result of `ask` for the first endpoint that answers. Raises Unavailable and
-        etcd's errors."""
+        """Calls `ask` for each endpoint until one responds, and returns that result.
+
+        Raises Unavailable if none responds, or the error that etcd reports.
+        """
         error: Exception | None = None
         for endpoint in self._by_preference():
             for _ in range(2):
                 try:
                     return await ask(endpoint)
                 except Disconnected as failure:
-                    # Probably an idle connection from before a restart: try again on a new one.
+                    # This was probably an idle connection from before a restart, so retry on a new one.
                     error = failure
                 except (Unanswered, Unreachable) as failure:
                     error = failure
@@ -195,7 +199,7 @@ class Client:
         raise Unavailable(str(error)) from error
 
     def _by_preference(self) -> Sequence[_Endpoint]:
-        """Returns the endpoints in the configured order, with those that failed recently last."""
+        """Returns the endpoints in the configured order, except that recently failed ones come last."""
         if len(self._endpoints) == 1:
             return self._endpoints
         instant = self._monotonic()
@@ -210,7 +214,7 @@ class Client:
     async def _request(
         self, endpoint: _Endpoint, method: str, body: bytes, timeout_seconds: float | None
     ) -> wire.Message:
-        """Sends one request to one endpoint. Raises Unreachable, Unanswered, and etcd's errors."""
+        """Sends one request to one endpoint. Raises Unreachable, Unanswered, or the error that etcd reports."""
         with self._exchange(endpoint):
             async with asyncio.timeout(timeout_seconds or self._timeout_seconds):
                 async with await self._post(endpoint, method, body) as response:
@@ -244,7 +248,9 @@ class Client:
 
     @contextmanager
     def _exchange(self, endpoint: _Endpoint) -> Iterator[None]:
-        """Counts a request. If its connection fails, avoids the endpoint and translates the error."""
+        """Wraps a request and counts it. On a connection error, marks the endpoint as failed and translates
+        the error.
+        """
         self._calls += 1
         try:
             yield
@@ -254,7 +260,7 @@ class Client:
 
 
 class Stream:
-    """The messages of a streaming call. Only one task at a time may wait in `next`."""
+    """The response stream of a streaming call to etcd. Only one task at a time may wait in `next`."""
 
     def __init__(
         self, response: aiohttp.ClientResponse, avoid_endpoint: Callable[[], None]
@@ -262,17 +268,19 @@ class Stream:
         self._response = response
         self._buffer = bytearray()
         self.avoid_endpoint = avoid_endpoint
-        """Call it if the stream misbehaves, so that the next one is opened on another endpoint."""
+        """Call this if the stream misbehaves, so that the next stream is opened on another endpoint."""
 
     async def next(self) -> wire.Message:
-        """Returns the next message. A cancelled call loses nothing.
+        """Returns the next message. No data is lost if the call is cancelled.
 
-        Raises Unavailable at the end, and the definite errors of `response_error`.
+        Raises Unavailable when the stream ends. Also raises the errors from `response_error`, except for
+        Unanswered.
         """
         try:
             result: wire.Message = decode_answer(200, await self._line()).get("result", {})
         except Unanswered as error:
-            # A member of etcd 3.5 that stops ends its streams like this. No stream writes anything.
+            # etcd 3.5 ends its streams like this when it stops. Streams never write, so no outcome is in
+            # doubt.
             self.avoid_endpoint()
             raise Unavailable(str(error)) from error
         return result
@@ -282,7 +290,7 @@ class Stream:
         self._response.close()
 
     async def _line(self) -> bytearray:
-        # Not aiohttp's readline: when it is cancelled, it loses the part of the line that it has read.
+        # aiohttp's readline isn't used, because it loses a partly read line when it is cancelled.
         searched = 0
         while (end := self._buffer.find(b"\n", searched)) < 0:
             searched = len(self._buffer)

@@ -1,12 +1,13 @@
-"""Makes etcd delete revisions that are older than an interval.
+"""Periodically compacts etcd, which deletes the revisions that are older than the compaction interval.
 
-Without it the database grows until etcd refuses writes. As in kube-apiserver, one replica does it,
-agreed on by a key that all replicas compare and swap. A replica that has known the key's revision
-for an interval, and still finds it unchanged, writes the key and compacts to its previous revision,
-which is then at least an interval old. The others see the new revision and start waiting again.
+Without compaction, the database grows until etcd refuses writes. As in kube-apiserver, only one replica
+compacts in each interval, and the replicas coordinate through a compare-and-swap on a shared key. If a
+replica finds that the key's revision hasn't changed for a whole interval, it writes the key and compacts to
+the key's previous revision, which is at least one interval old. The other replicas see the new revision and
+start waiting again.
 
-The key lies under the server's prefix. So a live watch has delivered every event up to the
-compacted revision, even if other tenants of the etcd make almost all revisions.
+The key is under the server's prefix. A live watch has therefore delivered every event up to the compacted
+revision, even if almost all revisions come from other tenants of the same etcd.
 """
 
 import asyncio
@@ -33,7 +34,7 @@ Commit = Callable[[Transaction], Awaitable[Committed]]
 
 
 class Compaction:
-    """One replica's part in compaction. Its `run` lasts as long as the server."""
+    """Compacts etcd periodically, in coordination with the other replicas. `run` runs for the server's lifetime."""
 
     def __init__(
         self,
@@ -48,9 +49,9 @@ class Compaction:
         self._interval_seconds = interval_seconds
         self._sleep = sleep
         self._known: int | None = None
-        """The key's revision an interval ago; 0 if it was absent."""
+        """The revision that the compaction key had one interval ago, or 0 if the key didn't exist."""
         self.compacted_revision = 0
-        """The revision to which this replica compacted last."""
+        """The revision to which this replica last compacted etcd."""
 
     async def run(self) -> None:
         """Tries to compact once per interval, until cancelled. Failures are logged."""
@@ -63,7 +64,10 @@ class Compaction:
             await self._sleep(self._interval_seconds)
 
     async def compact_if_due(self) -> None:
-        """Compacts, unless another replica has done so since the last call. Raises storage's errors."""
+        """Compacts etcd, unless another replica has done so since the last call.
+
+        Raises TransactionError or StorageError.
+        """
         if self._known is None:
             _, found = await self._store.read([COMPACTION_KEY])
             self._known = found[COMPACTION_KEY].mod_revision

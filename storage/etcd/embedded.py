@@ -1,14 +1,15 @@
-"""The embedded etcd: a child process of the server, with its own data directory.
+"""Runs the embedded etcd, which is a child process of the server with its own data directory.
 
-It opens no port. Its unix sockets are in a directory that only its user may enter. A loopback port would be
-open to every user of the machine, and mutual TLS costs etcd 40 % more CPU for each transaction.
+The embedded etcd opens no TCP port. It listens on Unix sockets in a directory that only its own user can
+access. A loopback port would be open to every user on the machine, and mutual TLS costs etcd 40% more CPU per
+transaction.
 
-Two files in that directory are locked with flock(2). The server holds `lock`, which keeps a second
-server out. etcd itself holds `etcd.pid`, so the process ID in that file is valid exactly as long as
-the file is locked.
+Two files in that directory are locked with flock(2). The server locks `lock`, which keeps a second server
+out. etcd itself locks `etcd.pid`, so the process ID in that file is valid for exactly as long as the file is
+locked.
 
-On Linux the kernel kills etcd when the server dies. On other systems etcd outlives a server that is
-killed, until the next server on that directory ends it.
+On Linux, the kernel kills etcd when the server dies. On other systems, etcd outlives a server that was
+killed, until the next server that uses the directory stops it.
 """
 
 import asyncio
@@ -34,8 +35,8 @@ QUOTA_BACKEND_BYTES = 4 << 30
 
 _PID_FILE = "etcd.pid"
 
-# Prepares the child and then executes etcd. It is a program of its own, because code between fork
-# and exec is unsafe in a process with threads.
+# Prepares the child process and then executes etcd. This is a separate program, because running code between
+# fork and exec is unsafe in a process with threads.
 _LAUNCHER = """
 import fcntl, os, sys
 parent, pid_file, *command = sys.argv[1:]
@@ -52,7 +53,7 @@ if sys.platform == "linux":
 if os.getppid() == int(parent):
     os.execv(command[0], command)
 """
-# etcd 3.4 and 3.5 expect `name:port` in every URL, even in that of a socket.
+# etcd 3.4 and 3.5 expect `name:port` in every URL, even in the URL of a socket.
 _CLIENT_SOCKET = "client.sock:0"
 _PEER_SOCKET = "peer.sock:0"
 _START_SECONDS = 30.0
@@ -62,20 +63,20 @@ _FIRST_PAUSE_SECONDS = 0.1
 _LONGEST_PAUSE_SECONDS = 5.0
 _POLL_SECONDS = 0.02
 _SETTLED_SECONDS = 60.0
-"""After a child has run for this long, the pauses between restarts start short again."""
+"""Once etcd has been running for this long, the backoff between restarts is reset."""
 
 _log = logging.getLogger(__name__)
 
 
 def running_endpoint(directory: Path) -> str | None:
-    """Returns the endpoint of the embedded etcd that runs on this directory, or None."""
+    """Returns the endpoint of the embedded etcd that is running in `directory`, or None if there isn't one."""
     return _endpoint(directory.absolute()) if _is_locked(directory / _PID_FILE) else None
 
 
 class EmbeddedEtcd:
-    """An etcd in a child process. Call `start`, keep `run` running in a task, and finally call `stop`.
+    """Runs etcd as a child process. Call `start`, then run `run` in a task, and finally call `stop`.
 
-    The endpoint stays the same when a crashed child is restarted.
+    The endpoint stays the same when etcd is restarted after a crash.
     """
 
     def __init__(
@@ -99,7 +100,7 @@ class EmbeddedEtcd:
 
     @property
     def pid(self) -> int | None:
-        """The child's process ID while it runs."""
+        """The process ID of etcd, or None if it isn't running."""
         process = self._process
         return process.pid if process is not None and process.returncode is None else None
 
@@ -108,7 +109,7 @@ class EmbeddedEtcd:
         return self._directory / "etcd.log"
 
     async def start(self) -> None:
-        """Starts etcd and waits until it serves. Raises EmbeddedEtcdError, and then leaves no process."""
+        """Starts etcd and waits until it is ready. On failure, stops the process and raises EmbeddedEtcdError."""
         self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._directory.chmod(0o700)
         self._lock = self._acquire_lock()
@@ -127,7 +128,7 @@ class EmbeddedEtcd:
             raise
 
     async def run(self) -> None:
-        """Restarts etcd whenever it ends, until `stop`. Cancelling this leaves etcd running."""
+        """Restarts etcd whenever it exits, until `stop` is called. Cancelling this task leaves etcd running."""
         backoff = Backoff(_FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
         while True:
             started = time.monotonic()
@@ -143,7 +144,7 @@ class EmbeddedEtcd:
             await self._launch()
 
     async def stop(self) -> None:
-        """Ends etcd with SIGTERM, and after `stop_seconds` with SIGKILL. May be called again."""
+        """Stops etcd with SIGTERM, followed by SIGKILL after `stop_seconds`. It is safe to call this repeatedly."""
         self._stopping = True
         process = self._process
         if process is not None and process.returncode is None:
@@ -164,13 +165,13 @@ class EmbeddedEtcd:
         return self._stopping
 
     async def _end_orphan(self) -> None:
-        """Ends the etcd of a server that was killed, if it still runs."""
+        """Kills an etcd process that was left running by a server that was killed, if there is one."""
         pid_file = self._directory / _PID_FILE
-        # The kernel may be ending it already.
+        # The kernel may already be killing it.
         if await _is_released(pid_file, within_seconds=1.0):
             return
         _log.warning("stopping the etcd that a killed server left running on %s", self._directory)
-        with suppress(ValueError, OSError):  # it has ended meanwhile, or the error below applies
+        with suppress(ValueError, OSError):  # it has already exited, or the error below is raised
             os.killpg(int(pid_file.read_text()), SIGKILL)
         if not await _is_released(pid_file, within_seconds=_START_SECONDS):
             raise EmbeddedEtcdError(f"the etcd whose process ID is in {pid_file} does not exit")
@@ -185,7 +186,8 @@ class EmbeddedEtcd:
         return lock
 
     def _arguments(self) -> list[str]:
-        # Relative to etcd's working directory, because a socket's path is limited to about 100 bytes.
+        # The paths are relative to etcd's working directory, because socket paths are limited to about 100
+        # bytes.
         client = f"unix://{_CLIENT_SOCKET}"
         peer = f"unix://{_PEER_SOCKET}"
         return [
@@ -200,7 +202,8 @@ class EmbeddedEtcd:
             "--auto-compaction-retention=0",
             # etcd keeps this many entries in memory, and each is a whole group of writes.
             "--snapshot-count=2000",
-            # Without other members to wait for, it leads 0.2 s after a restart instead of 1.5 s.
+            # There are no other members to wait for. With these, etcd is leader 0.2 s after a restart, not
+            # 1.5 s.
             "--heartbeat-interval=20",
             "--election-timeout=200",
             "--log-level=warn",
@@ -208,7 +211,7 @@ class EmbeddedEtcd:
 
     async def _launch(self) -> None:
         environment = {k: v for k, v in self._environment.items() if not k.startswith("ETCD_")}
-        for name in (_CLIENT_SOCKET, _PEER_SOCKET):  # etcd 3.4 fails if a killed one left them
+        for name in (_CLIENT_SOCKET, _PEER_SOCKET):  # etcd 3.4 can't start if stale sockets exist
             (self._directory / name).unlink(missing_ok=True)
         with self.log_path.open("ab") as log:
             self._process = await asyncio.create_subprocess_exec(
@@ -219,12 +222,12 @@ class EmbeddedEtcd:
                 stderr=log,
                 env=environment,
                 cwd=self._directory,
-                # A terminal's Ctrl-C is for the server, which ends etcd last.
+                # Ctrl-C in a terminal should reach only the server, which stops etcd last.
                 start_new_session=True,
             )
 
     async def _wait_until_healthy(self) -> None:
-        """Waits until a linearizable read succeeds, which it does once a leader is elected."""
+        """Waits until a linearizable read succeeds, which shows that etcd has elected a leader."""
         process = self._process
         client = Client([self.endpoint], timeout_seconds=1.0)
         request = wire.encode(wire.range_request(b"\0", keys_only=True))
@@ -242,7 +245,7 @@ class EmbeddedEtcd:
         raise EmbeddedEtcdError(f"etcd exited during startup: {self._log_tail()}")
 
     async def _wait_for_end(self) -> int:
-        """Returns the child's exit code. Meanwhile, truncates its log whenever that is too large."""
+        """Waits for etcd to exit and returns its exit code. Meanwhile, truncates the log whenever it gets too large."""
         process = self._process
         if process is None:
             raise RuntimeError("run() before start()")
@@ -272,7 +275,7 @@ def data_directory(directory: Path) -> Path:
 
 
 def membership_arguments() -> list[str]:
-    """Returns the arguments that make etcd the only member of its cluster. A restore needs them too."""
+    """Returns the command-line flags that make etcd a single-member cluster. Restoring a snapshot needs them too."""
     peer = f"unix://{_PEER_SOCKET}"
     return [
         "--name=quotaapi",
@@ -287,13 +290,13 @@ def _is_locked(path: Path) -> bool:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
         return True
-    except OSError:  # no etcd has run here, or none of this user
+    except OSError:  # etcd has never run here, or it belongs to another user
         pass
     return False
 
 
 async def _is_released(path: Path, *, within_seconds: float) -> bool:
-    """Waits until nobody holds the lock on a file, and reports whether that happened in time."""
+    """Waits until a file is no longer locked. Returns False if it is still locked after the timeout."""
     with suppress(TimeoutError):
         async with asyncio.timeout(within_seconds):
             while _is_locked(path):  # noqa: ASYNC110 -- a lock cannot be awaited

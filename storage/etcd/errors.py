@@ -1,11 +1,11 @@
-"""Classifies failed requests to etcd: either nothing was done, or something may have been.
+"""Classifies failed etcd requests by whether they may have changed any data.
 
-Every failure is one of these:
+Every failure is reported as one of the following:
 
-* An exception of `apis.meta.storage.transaction` or `storage.interface`: etcd gave a definite
-  answer, or was never reached. Nothing was written. (`NoSpace` is the exception: etcd also sends it
-  for the write that filled its database, and that write is applied.)
-* `Unanswered`: the request was sent and no definite answer came. A write may have been applied.
+* An exception from `apis.meta.storage.transaction` or `storage.interface`. etcd either gave a definite
+  response or was never reached, and nothing was written. `NoSpace` is a special case, because etcd also
+  returns it for the write that filled the database, and that write is applied.
+* `Unanswered`. The request was sent, but no definite response arrived, so a write may have been applied.
 """
 
 from collections.abc import Mapping
@@ -21,11 +21,11 @@ from storage.interface import Expired, StorageError
 
 
 class Unanswered(TransactionError):
-    """The request was sent, but got no definite answer. It may or may not have been carried out."""
+    """The request was sent, but no definite response arrived. etcd may or may not have carried it out."""
 
 
 class Disconnected(Unanswered):
-    """The connection ended before the answer."""
+    """The connection was closed before the response arrived."""
 
 
 class TooManyOperations(TooLarge):
@@ -51,7 +51,7 @@ _UNCERTAIN = frozenset(
         GRPCCode.Unavailable,
     }
 )
-"""With these codes a write may have been applied, unless the message says more."""
+"""The gRPC codes after which a write may have been applied, unless the error message is more specific."""
 
 _MEANINGS: Mapping[type[Exception], type[Exception]] = {
     etcd3_errors.ErrCompacted: Expired,
@@ -66,7 +66,10 @@ _TOO_LARGE_FOR_GRPC = "message larger than max"
 
 
 def decode_answer(status: int, data: bytes | bytearray) -> wire.Message:
-    """Decodes a response, or one line of a stream. Raises Unanswered and the errors of `response_error`."""
+    """Decodes a response from etcd, or one line of a stream.
+
+    Raises Unanswered, or one of the errors that `response_error` returns.
+    """
     if status != HTTPStatus.OK:
         raise response_error(status, data)
     try:
@@ -74,7 +77,7 @@ def decode_answer(status: int, data: bytes | bytearray) -> wire.Message:
     except ValueError:
         message = None
     if not isinstance(message, dict):
-        # Also the renewal of a lease, which is a stream, if an error follows its result.
+        # This also happens when a lease renewal, which is a stream, returns a result followed by an error.
         raise Unanswered(f"etcd's answer cannot be read: {_beginning(data)}")
     if "error" in message:
         raise response_error(HTTPStatus.INTERNAL_SERVER_ERROR, wire.encode(message["error"]))
@@ -90,7 +93,7 @@ def response_error(status: int, data: bytes | bytearray) -> Exception:
     except (ValueError, AttributeError, TypeError):
         text = _beginning(data)
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-            # A proxy also answers this if it has passed the request on and lost etcd's answer.
+            # A proxy also returns this status if it forwarded the request and then lost etcd's response.
             return Unanswered(f"a proxy in front of etcd answers {status}: {text}")
         return Unavailable(
             f"not an etcd gateway of version 3.4 or newer; it responded with {status}: {text}"
@@ -110,7 +113,10 @@ def _beginning(data: bytes | bytearray) -> str:
 
 
 def connection_error(url: str, error: Exception) -> TransactionError:
-    """Translates an error of aiohttp. Only if no connection was opened is it certain that nothing was sent."""
+    """Translates an aiohttp error into a storage error.
+
+    The request is only known not to have been sent if no connection could be opened.
+    """
     text = f"etcd at {url}: {describe(error)}"
     if isinstance(error, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError):
         return Unreachable(text)
@@ -120,8 +126,8 @@ def connection_error(url: str, error: Exception) -> TransactionError:
 
 
 def describe(error: Exception) -> str:
-    """Returns the text of a connection error for messages."""
-    if isinstance(error, aiohttp.ClientPayloadError):  # its own text reads like a 400 from etcd
+    """Returns a readable description of a connection error, for use in messages."""
+    if isinstance(error, aiohttp.ClientPayloadError):  # its own message looks like a 400 from etcd
         return "the connection ended in the middle of a response"
     if isinstance(error, TimeoutError):
         return str(error) or "no answer in time"

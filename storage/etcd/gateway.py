@@ -1,7 +1,7 @@
-"""Connects etcd3-py to an endpoint: a URL, `host:port`, or a socket (`unix:///path`).
+"""Connects the etcd3-py library to an endpoint, which is a URL, `host:port`, or a socket (`unix:///path`).
 
-Only the library's `call_rpc` is used, with messages from `wire`. Its modelled calls validate and convert
-every field, which takes several times as long as the request.
+Only the library's low-level `call_rpc` is used, with messages built by `wire`. Its higher-level methods
+validate and convert every field, which takes several times as long as the request itself.
 """
 
 import os
@@ -19,13 +19,14 @@ from etcd3 import AioClient
 UNIX: Final = "unix://"
 _CONNECTIONS: Final = 64
 _MAX_PATH_BYTES: Final = 103
-"""The longest path of a socket on macOS. Linux allows 107."""
+"""The maximum length of a socket path on macOS. Linux allows 107 bytes."""
 
 
 class SocketPath:
-    """A path by which a socket can be reached until `close`, however long its own path is.
+    """Provides a path to a Unix socket that is short enough to connect to. It is valid until `close` is
+    called.
 
-    A path that is too long is replaced with a symbolic link in a private temporary directory.
+    If the socket's own path is too long, a symbolic link in a private temporary directory is used instead.
     """
 
     def __init__(self, socket: Path) -> None:
@@ -43,11 +44,11 @@ class SocketPath:
 
 
 class Gateway(AioClient):  # type: ignore[misc]  # etcd3-py is untyped
-    """etcd3-py's client for one URL, on a session that belongs to the caller.
+    """An etcd3-py client for one URL, which uses an HTTP session that the caller owns.
 
-    The library's constructor is not called. It asks etcd for its version with a blocking request, fails
-    if etcd is down, and accepts a CA only together with a client certificate. These are the attributes
-    that `call_rpc` needs.
+    The library's constructor is deliberately not called, because it fetches etcd's version with a blocking
+    request, fails if etcd is down, and accepts a CA only together with a client certificate. This class sets
+    just the attributes that `call_rpc` needs.
     """
 
     def __init__(self, url: str, session: aiohttp.ClientSession) -> None:
@@ -74,7 +75,7 @@ def new_connector(
 
 
 def normal_url(url: str, has_tls: bool) -> str:
-    """Completes a URL. Like etcdctl, it accepts `host:port` and trailing slashes."""
+    """Turns an etcd endpoint into a full URL. Like etcdctl, it accepts `host:port` and trailing slashes."""
     if url.startswith(UNIX):
         return "http://localhost"  # only for the Host header
     if "://" not in url:

@@ -1,54 +1,56 @@
-"""Group commit: many transactions, one etcd Txn in flight per queue.
+"""Group commit: merges many of the server's transactions into a single etcd transaction, called a Txn.
 
-*Why.* etcd needs one consensus round and one fsync per Txn, and this process about 0.4 ms of CPU per
-request, however much it carries. While a Txn is in flight, further transactions queue; after the
-answer they are sent as one. A single transaction is sent at once; groups grow with the load.
+*Why.* Each Txn costs etcd one consensus round and one fsync, and costs this process about 0.4 ms of CPU, no
+matter how much it contains. So while one Txn is in flight, further transactions wait in a queue, and when the
+response arrives, they are sent together as one *group*. A lone transaction is sent immediately, and groups
+grow with the load.
 
-*What is merged.* `txn_merging.next_group` takes transactions in order of arrival, as far as the limits
-allow. A transaction that shares a key with the group in a way that would fail one of them waits for
-the next group. So a group succeeds exactly if each of its transactions would have succeeded alone,
-and every write has its own position in one revision.
+*Which transactions are merged.* `txn_merging.next_group` takes transactions in order of arrival until a size
+limit is reached. If a transaction shares a key with the group in a way that would make either of them fail,
+it waits for the next group. A group therefore succeeds if and only if each of its transactions would have
+succeeded alone, and every write gets its own position within one revision.
 
-*Large values.* etcd's gateway takes ten times as long for a value of 500 KB as for an ordinary Txn.
-So transactions with a large value have a second queue, with its own Txn in flight and its own epoch.
-There is no order between the queues. As between two replicas, guards detect conflicts.
+*Large values.* etcd's gateway takes ten times as long for a 500 KB value as for an ordinary Txn. Transactions
+with a large value therefore use a second queue, which has its own Txn in flight and its own epoch (see
+below). There is no ordering between the two queues. Conflicts between them are detected in the same way as
+between two replicas, by *guards*: the revisions that a transaction requires its keys to have.
 
-*A failed compare* means that this copy of the Txn was not applied. All guards are then read at one
-revision. Transactions with a guard that has moved get a TransactionConflict with the current values; the
-others are sent again, ahead of the queue. (The Txn's failure branch could read the guards in the
-same request. But etcd decodes and checks this branch of every Txn, which adds a tenth to the time
-of a single write, and a replica that writes alone never needs it.)
+*A failed compare* means that this copy of the Txn was not applied. All guarded keys are then read at one
+revision. Transactions whose guarded keys have changed get a TransactionConflict with the current values, and
+the others are sent again, ahead of the queue. (The Txn's failure branch could read the keys in the same
+request. But etcd decodes and checks that branch for every Txn, which makes a single write 10% slower, and a
+replica that is the only writer never needs it.)
 
-*A duplicated Txn.* A proxy or a library may send a request twice. The second copy always fails its
-compares: either a value that the first copy replaced has a new revision, or, if the group replaces
-no value, the Txn bumps the epoch (`txn_merging.Group.bumps_epoch`). This holds even if the second copy
-arrives after the keys were deleted. If the answer to the second copy is the one that arrives, the
-values read after it have this Txn's ID: it was applied. If these values do not tell
-(`guard_state`), the outcome is found out as after a lost answer.
+*A lost response.* The Txn may or may not have been applied, and it may still be applied later, when a stalled
+connection recovers. Its guards don't make it safe to resend: a key that was created and then deleted is
+absent again, so a late copy would find its guards satisfied. Two copies must never be applicable at the same
+time, so the server proceeds as follows:
 
-*A lost answer.* The Txn may have been applied or not, or may be applied later, when a stalled
-connection recovers. Its guards do not make it safe to send it again: a name that was created and
-deleted is absent as before, so a late copy would still find its guards satisfied. Two copies must
-never be applicable at the same time:
+1. It bumps (rewrites) the *epoch*, a key that every Txn from this queue compares. After that revision,
+   nothing that was sent earlier can be applied.
+2. It reads the events between the last revision that was known before the Txn was sent and the new epoch. If
+   a value contains the Txn's ID, the Txn was applied. Reading the current values wouldn't be enough, because
+   another replica may have overwritten or deleted them.
+3. If the Txn was applied, its transactions succeed. Otherwise they are sent again, ahead of the queue, with a
+   new ID and in the new epoch.
+4. If the first two steps fail, they are retried until the deadline, because etcd may be restarting. After the
+   deadline, or if the events have been compacted, the result is OutcomeUnknown.
 
-1. Bump the *epoch*, a key of this queue that all its Txns compare. After this revision nothing that
-   was sent before can be applied.
-2. Read the events between the last revision known before the Txn was sent and the new epoch. The
-   Txn's ID in their values tells whether it was applied. Current values would not tell: another
-   replica may have overwritten or deleted them.
-3. If it was applied, that is the outcome. If not, its members are sent again, ahead of the queue,
-   with a new ID and in the new epoch.
-4. Repeat both steps until the deadline, since etcd may be restarting. After it, or if the events
-   are compacted, the result is OutcomeUnknown.
+*A duplicated Txn.* A proxy or a library may send a request twice. The second copy always fails its compares.
+Either the first copy replaced a value, which now has a new revision, or the group replaces no value, in which
+case the Txn also bumps the epoch (`txn_merging.Group.bumps_epoch`). This is true even if the second copy
+arrives after the keys have been deleted. If the server receives the response to the second copy, the values
+that it reads afterwards contain this Txn's ID, which shows that it was applied. If those values are
+inconclusive (`guard_state`), the outcome is determined in the same way as after a lost response.
 
-"Database space exceeded" leaves the outcome open, too: etcd also sends it for the write that filled
-the database. But then nothing is in flight any more, and the epoch cannot be bumped, so the written
-keys are read.
+*A full database.* The error "database space exceeded" also leaves the outcome open, because etcd returns it
+for the write that filled the database, too. But in that case nothing is in flight any more, and the epoch
+can't be bumped, so the server reads the written keys instead.
 
-*Overload.* At most `max_waiting` transactions wait; further ones are refused. One that has waited
-for `deadline_seconds`, to be sent or to be sent again, gets Unavailable: nothing was written. A
-cancelled caller withdraws its transaction while it waits. A Txn that was sent is always followed to
-its outcome.
+*Overload.* At most `max_waiting` transactions can wait, and further ones are refused. A transaction that has
+waited `deadline_seconds` to be sent or resent fails with Unavailable, which means that nothing was written.
+If a caller is cancelled, its transaction is withdrawn, provided that it is still waiting. Once a Txn has been
+sent, the server always follows it through to its outcome.
 """
 
 import asyncio
@@ -85,7 +87,7 @@ LARGE_VALUE_BYTES: Final = 64 * 1024
 
 @dataclass(slots=True)
 class _CommitQueue:
-    """Transactions that wait to be sent. At most one Txn of a queue is in flight."""
+    """A queue of transactions that are waiting to be sent. Each queue has at most one etcd Txn in flight."""
 
     epoch: Epoch
     waiting: list[Pending] = field(default_factory=list)
@@ -100,7 +102,7 @@ def _has_large_value(pending: Pending) -> bool:
 
 
 class GroupCommit:
-    """Applies transactions to an `EtcdStore`. `commit` returns only while `run` is running."""
+    """Commits transactions to an `EtcdStore` in groups. `commit` makes progress only while `run` is running."""
 
     def __init__(
         self,
@@ -126,7 +128,7 @@ class GroupCommit:
 
     @property
     def max_operations(self) -> int:
-        """The maximum number of guards, and of writes, in one transaction."""
+        """The maximum number of guards in one transaction, which is also the maximum number of writes."""
         return self._limits.writes
 
     def statistics(self) -> CommitStatistics:
@@ -137,7 +139,7 @@ class GroupCommit:
         return len(self._ordinary.waiting) + len(self._large.waiting)
 
     async def commit(self, transaction: Transaction) -> Committed:
-        """Applies a transaction. Raises TransactionConflict, Unavailable, OutcomeUnknown and TooLarge."""
+        """Applies a transaction. Raises TransactionConflict, Unavailable, OutcomeUnknown or TooLarge."""
         if self._stopped:
             raise Unavailable("the server is stopping")
         if self._waiting() >= self._max_waiting:
@@ -155,8 +157,11 @@ class GroupCommit:
         return await pending.outcome
 
     async def run(self) -> None:
-        """Sends queued transactions until cancelled. Then those that were not sent get Unavailable,
-        and those without an answer OutcomeUnknown."""
+        """Sends queued transactions until it is cancelled.
+
+        On cancellation, unsent transactions fail with Unavailable, and transactions that are still waiting
+        for etcd's response fail with OutcomeUnknown.
+        """
         try:
             async with asyncio.TaskGroup() as tasks:
                 large = self._send_queued(self._large)
@@ -201,11 +206,15 @@ class GroupCommit:
         seconds = self._timeouts.monotonic() - started
         for member in group.members:
             observe_writes(member.transaction, seconds)
-        # Ahead of the queue: conflicts of other members must not make a transaction starve.
+        # Retries go to the front of the queue, so that other transactions' conflicts can't starve them.
         queue.waiting[:0] = again
 
     def _reduce_limits(self, group: Group, error: TooLarge) -> Sequence[Pending]:
-        """Makes groups smaller from now on, because etcd's limits are lower than the configured ones."""
+        """Halves the size of future groups after etcd has rejected one as too large.
+
+        This happens if etcd's limits are lower than the configured ones. Returns the transactions to send
+        again.
+        """
         if len(group.members) == 1:
             fail(group.members, TooLarge, str(error))
             return ()

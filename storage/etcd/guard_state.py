@@ -1,8 +1,10 @@
-"""Infers the outcome of a Txn whose compare failed from its guards and the epoch, as read afterwards.
+"""Infers the outcome of an etcd Txn whose compare failed, from a later read of its guarded keys and the
+epoch.
 
-A failed compare says that the copy of the Txn which etcd answers was not applied. A proxy or a
-library may have sent another copy, which was applied before or arrives later. Then the group is
-applied after all, and its members must not be told that it was not.
+A failed compare only shows that one copy of the Txn wasn't applied, namely the copy that etcd responded to. A
+proxy or a library may have sent another copy, which was applied earlier or will arrive later. In that case
+the transactions do take effect, and their callers must not be told otherwise. See `group_commit` for the
+protocol.
 """
 
 from collections.abc import Mapping, Sequence
@@ -12,9 +14,9 @@ from storage.etcd.txn_merging import Group
 
 
 class GuardState:
-    """etcd's answers to ranges of the epoch and of each guard, all at one revision.
+    """The state of a Txn's guarded keys and its epoch key, all read from etcd at the same revision.
 
-    `moved` has the answers for the guards that do not hold.
+    `moved` contains etcd's responses for the guarded keys that have changed.
     """
 
     def __init__(
@@ -36,8 +38,11 @@ class GuardState:
         }
 
     def applied_at(self, txn_id: bytes) -> int:
-        """Returns the revision of a written key, or of the epoch, that has the Txn's ID; 0 if none
-        has."""
+        """Returns the revision at which the Txn was applied, or 0 if the current values don't show that it
+        was.
+
+        It looks for the Txn's ID in the values of the written keys and the epoch key.
+        """
         guards = zip(self._group.guards, self._ranges, strict=True)
         for found in (self._epoch, *(r for key, r in guards if key in self._group.written)):
             kvs = found.get("kvs")
@@ -48,13 +53,14 @@ class GuardState:
     def inapplicable_after(self) -> int | None:
         """Returns a revision after which no copy of the Txn can be applied.
 
-        A copy may have been applied before it, and all that it wrote may have been overwritten or
-        deleted since; the events up to that revision tell. Returns 0 if a copy may still be applied,
-        so that the epoch has to be bumped first. Returns None if no copy was applied and none can be.
+        A copy may have been applied before that revision, and everything that it wrote may have been
+        overwritten or deleted since, so the caller has to search the events up to that revision. Returns 0 if
+        a copy could still be applied, in which case the epoch has to be bumped first. Returns None if no copy
+        has been applied and none can be.
 
-        A copy cannot be applied once a guarded value has changed, but a key that was guarded as
-        absent can become absent again. No copy was applied if a value that it replaces is unchanged,
-        but a key that is absent may have been created and deleted.
+        Two rules decide this. No copy can be applied once a guarded value has changed, although a key that
+        was guarded as absent can become absent again. And no copy has been applied if a value that it would
+        replace is unchanged, although a key that is absent now may have been created and deleted.
         """
         guards = self._group.guards
         if not self._group.written:
@@ -66,11 +72,11 @@ class GuardState:
             return None
         if not all(key in self.moved for key in values):
             return None
-        # These values were written after any copy that was applied.
+        # If a copy was applied, these values were written after it.
         return max((mod_revision_in(self.moved[key]) for key in values), default=0)
 
 
 def mod_revision_in(found: wire.Message) -> int:
-    """Returns the mod_revision in the answer to a range of one key; 0 if the key is absent."""
+    """Returns the mod_revision from etcd's response to reading a single key, or 0 if the key doesn't exist."""
     kvs = found.get("kvs")
     return wire.number(kvs[0], "mod_revision") if kvs else 0

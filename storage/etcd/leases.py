@@ -1,8 +1,8 @@
-"""etcd leases: a key that exists as long as its owner renews its lease.
+"""etcd leases, which keep a key alive for as long as its owner keeps renewing the lease.
 
-The owner's exclusive rights end by themselves. An owner that was paused may believe in them for
-longer than etcd does. So its writes are guarded by the key's mod_revision: if the key is gone or
-belongs to somebody else, the compare fails.
+The exclusive rights that the key gives its owner expire automatically. An owner that was paused may believe
+that it still has them after etcd has expired the lease. The owner's writes are therefore guarded by the key's
+mod_revision, so that they fail if the key is gone or belongs to somebody else.
 """
 
 from apis.meta.storage.transaction import Unavailable
@@ -14,7 +14,7 @@ _NO_TXN = b"0000000000000000"
 
 
 class EtcdLeases:
-    """A client of etcd's lease API. A lost answer needs no clean-up, since leases expire."""
+    """A client for etcd's lease API. A lost response requires no cleanup, because leases expire on their own."""
 
     def __init__(self, store: EtcdStore, *, timeout_seconds: float = 3.0) -> None:
         self._store = store
@@ -26,24 +26,24 @@ class EtcdLeases:
         return str(answer["ID"])
 
     async def keep_alive(self, lease: str) -> float:
-        """Renews a lease and returns its remaining seconds; 0 if it has ended. Raises Unavailable."""
+        """Renews a lease and returns its time to live in seconds, or 0 if it has expired. Raises Unavailable."""
         answer = await self._call("/lease/keepalive", {"ID": lease})
         return float(wire.number(answer.get("result", {}), "TTL"))
 
     async def revoke(self, lease: str) -> None:
-        """Ends a lease and deletes its keys. Raises Unavailable, also if it has already ended."""
+        """Revokes a lease and deletes its keys. Raises Unavailable on failure, or if the lease has already expired."""
         await self._call("/lease/revoke", {"ID": lease})
 
     async def holder(self, key: str) -> int:
-        """Returns the current mod_revision of `key`; 0 if nobody holds it. Raises Unavailable."""
+        """Returns the mod_revision of `key`, which identifies its holder, or 0 if it has none. Raises Unavailable."""
         _, found = await self._store.read([key])
         return found[key].mod_revision
 
     async def take(self, key: str, lease: str, body: bytes) -> int:
-        """Creates `key` under a lease. Returns its mod_revision, or 0 if somebody else holds it.
+        """Creates `key` and attaches it to a lease. Returns its mod_revision, or 0 if somebody else holds the
+        key.
 
-        Raises Unavailable. The key may have been created all the same, so `lease` must not be used
-        again.
+        If this raises Unavailable, the key may still have been created, so `lease` must not be used again.
         """
         name = wire.b64(self._store.full_key(key))
         value = wire.b64(records.write_id(0, _NO_TXN) + b"}\n" + body)

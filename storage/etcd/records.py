@@ -1,16 +1,17 @@
-"""Encodes and decodes stored values: one line with a JSON header, one line with the object's JSON.
+"""Encodes and decodes stored values. A value has two lines: a JSON header, and the object's JSON.
 
     {"v":5,"p":"007","t":"0123456789abcdef","charge":{...},"count":3,"prices":{...}}
     {"apiVersion":...}
 
-The *write ID*, the first 39 bytes, holds what is known only when an etcd Txn is assembled: `p`, the
-write's position in the Txn, and `t`, the Txn's ID. Its width is fixed and a multiple of 3, so the
-base64 of a value is the base64 of the write ID followed by that of the rest. The rest is encoded
-once, even if the transaction is sent several times.
+The first 39 bytes are the *write ID*. It contains the data that isn't known until an etcd Txn is assembled:
+`p`, the write's position in the Txn, and `t`, the Txn's ID. Its length is fixed and a multiple of 3, so the
+base64 encoding of a value is simply the encoded write ID followed by the encoded remainder. The remainder
+therefore has to be encoded only once, even if the transaction is sent several times.
 
-`v` is the format, one digit. A record in another format, or with a field that this server does not know, is
-refused as a whole: it may hold a charge that would otherwise count as nothing. A server that meets such a record
-stops serving and gives up leadership, so it deletes, recounts and repairs nothing.
+`v` is the format version, a single digit. A record that has a different format, or a field that this server
+doesn't know, is rejected entirely, because it may contain a charge that would otherwise be ignored. A server
+that encounters such a record stops serving and gives up leadership, so it doesn't delete, recount or repair
+anything.
 """
 
 from functools import lru_cache
@@ -20,7 +21,7 @@ from storage.etcd import wire
 from storage.interface import UnreadableRecord
 
 FORMAT = 5
-"""The format of the first release. Before you change anything that is stored, read docs/compatibility.md."""
+"""The storage format of the first release. Before you change anything that is stored, read docs/compatibility.md."""
 
 _START = b'{"v":%d,"p":"' % FORMAT
 _WRITE_ID = _START + b'%03d","t":"%b"'
@@ -28,35 +29,37 @@ _POSITION = slice(12, 15)
 _TXN_ID = slice(22, 38)
 WRITE_ID_BYTES = 39
 _EMPTY_HEADER = b"}"
-"""The end of a header that has nothing but the write ID."""
+"""The end of a header that contains only the write ID."""
 
 _FIELDS = frozenset({"v", "p", "t", *HEADER_FIELDS})
 _LONGEST_SHARED = 2048
-"""In bytes; enough for about thirty machine types. Caching longer headers would take too much memory."""
+"""The size in bytes of the longest header that is cached, which is enough for about thirty machine types.
+Caching longer headers would take too much memory.
+"""
 
 _ZERO_ID = _WRITE_ID % (0, b"0" * 16)
 _EMPTY_REST = _EMPTY_HEADER + b"\n{}"
 EMPTY = _ZERO_ID + _EMPTY_REST
-"""The value for a key whose revision is all that matters."""
+"""A placeholder value for keys of which only the revision matters."""
 
 
 def write_id(position: int, txn_id: bytes) -> bytes:
-    """Returns the first 39 bytes of a value. `txn_id` is 16 hex digits."""
+    """Returns the write ID, which forms the first 39 bytes of a stored value. `txn_id` must be 16 hex digits."""
     return _WRITE_ID % (position, txn_id)
 
 
 def empty(position: int, txn_id: bytes) -> bytes:
-    """Returns `EMPTY` with the write ID of a Txn."""
+    """Returns a placeholder value like `EMPTY`, but with the given position and Txn ID."""
     return write_id(position, txn_id) + _EMPTY_REST
 
 
 def rest(header: Header, body: bytes) -> bytes:
-    """Returns the part of a value that follows its write ID."""
+    """Encodes a record's header and body, leaving out the write ID with which the stored value begins."""
     return b"%b\n%b" % (_header_rest(header), body)
 
 
 def _header_rest(header: Header) -> bytes:
-    """Returns the part of the header's line that follows the write ID."""
+    """Encodes the header line of a stored value, leaving out the write ID with which it begins."""
     if header is NO_HEADER:
         return _EMPTY_HEADER
     fields = header.to_fields()
@@ -64,12 +67,12 @@ def _header_rest(header: Header) -> bytes:
 
 
 def txn_id_of(value: bytes) -> bytes:
-    """Returns the ID of the Txn that stored `value`; empty if it is not a record of this server."""
+    """Returns the ID of the etcd Txn that stored `value`, or empty bytes if the value isn't a valid record."""
     return value[_TXN_ID] if value.startswith(_START) else b""
 
 
 def write_id_of(value: bytes) -> bytes:
-    """Returns the write ID of a stored value without its last quote; empty if it is not a record."""
+    """Returns the write ID of a stored value without its closing quote, or empty bytes if the value isn't a record."""
     return value[: _TXN_ID.stop] if value.startswith(_START) else b""
 
 
@@ -88,7 +91,7 @@ def decode(key: str, mod_revision: int, value: bytes) -> Record:
 
 
 def _header(encoded: bytes) -> Header | None:
-    """Decodes a header. Returns None if it has unknown fields, which writing it again would lose."""
+    """Decodes a header. Returns None if it contains unknown fields, which would be lost if it were written back."""
     may_repeat = len(encoded) <= _LONGEST_SHARED and UNIQUE_HEADER_MARK not in encoded
     return (_shared_header if may_repeat else _decode_header)(encoded)
 
@@ -101,7 +104,7 @@ def _decode_header(encoded: bytes) -> Header | None:
 
 
 _shared_header = lru_cache(maxsize=4096)(_decode_header)
-"""Many objects have equal headers. Sharing one Header saves most of their memory."""
+"""Decodes headers through a cache. Many objects have identical headers, and sharing them saves most of their memory."""
 
 
 def _unreadable(key: str, mod_revision: int, value: bytes) -> UnreadableRecord:

@@ -1,4 +1,4 @@
-"""Times requests to etcd by operation and resource."""
+"""Metrics for the number and duration of etcd requests, by operation and resource."""
 
 import time
 from collections.abc import Awaitable, Iterable
@@ -28,7 +28,7 @@ _DURATION = metrics.histogram(
 
 
 async def timed(operation: str, keys: Iterable[str], reading: Awaitable[T]) -> T:
-    """Awaits a read of some keys or of a prefix, and records its duration for each of them."""
+    """Awaits an etcd read, and records its duration once for each key or prefix in `keys`."""
     started = time.monotonic()
     try:
         return await reading

@@ -1,6 +1,6 @@
-"""Resolves the names of etcd's members, and keeps using their last addresses while DNS is away.
+"""Resolves the host names of etcd's members, and falls back to their last known addresses if DNS is down.
 
-Without this, every new connection would fail during an outage of DNS, although etcd has not moved.
+Without this, every new connection would fail during a DNS outage, even though etcd hasn't moved.
 """
 
 import asyncio
@@ -12,7 +12,7 @@ from aiohttp import ThreadedResolver
 from aiohttp.abc import ResolveResult
 
 _DNS_TIMEOUT_SECONDS: Final = 0.5
-"""How long a connection waits for DNS if it knows an address. It must fit into the connect timeout."""
+"""How long to wait for DNS when an address is already known. It must be shorter than the connect timeout."""
 
 _Name = tuple[str, int, socket.AddressFamily]
 
@@ -20,9 +20,11 @@ _log = logging.getLogger(__name__)
 
 
 class LastKnownResolver(ThreadedResolver):
-    """aiohttp's resolver, with a memory. Create it inside the event loop, and `close` it.
+    """An aiohttp resolver that remembers the last known addresses. Create it inside the event loop, and
+    `close` it.
 
-    A slow lookup goes on in the background, one for each name, and serves later connections.
+    A slow lookup continues in the background, and later connections use its result. There is at most one
+    lookup per name at a time.
     """
 
     def __init__(self) -> None:
@@ -33,7 +35,7 @@ class LastKnownResolver(ThreadedResolver):
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET
     ) -> list[ResolveResult]:
-        """Returns the addresses of `host`. Raises OSError if DNS gives none, and none are known."""
+        """Returns the addresses of `host`. Raises OSError if the lookup fails and no earlier addresses are known."""
         name = (host, port, family)
         lookup = self._lookups.get(name)
         if lookup is None or lookup.done():
@@ -49,12 +51,12 @@ class LastKnownResolver(ThreadedResolver):
             lookup.cancel()
 
     async def _look_up(self, name: _Name) -> OSError | None:
-        """Updates the addresses of a name. Returns the error, since nobody may be waiting for it."""
+        """Refreshes the addresses of a name. An error is returned instead of raised, since nobody may be waiting."""
         try:
             self._known[name] = await super().resolve(*name)
         except OSError as error:
             if error.errno == socket.EAI_NONAME:
-                # DNS works, and says that the member is gone. Its address may be another's by now.
+                # DNS works and says that the name is gone. The old address may belong to another host by now.
                 self._known.pop(name, None)
             elif name in self._known:
                 _log.warning("cannot resolve %s, using its last known address: %s", name[0], error)

@@ -1,7 +1,7 @@
-"""Tracks whether etcd refuses writes because its database has reached its quota.
+"""Tracks whether etcd is refusing writes because its database has reached its size limit.
 
-etcd then raises the alarm NOSPACE and refuses every client's writes, until an operator makes room
-and disarms the alarm. Reads and watches continue.
+When that happens, etcd raises the NOSPACE alarm and refuses writes from all clients until an operator frees
+up space and disarms the alarm. Reads and watches keep working.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ from storage.etcd.client import Client
 from storage.interface import StorageError
 
 WARN_SECONDS: Final = 60.0
-"""The time between two log lines while the alarm lasts."""
+"""The minimum interval between log messages while the alarm is active."""
 _ALARM = "NOSPACE"
 _LIMIT_SECONDS: Final = 60.0
 _LIMIT_METRIC: Final = re.compile(r"^etcd_server_quota_backend_bytes (\d[\d.e+]*)$", re.MULTILINE)
@@ -26,7 +26,7 @@ _log = logging.getLogger(__name__)
 
 
 class SpaceAlarm:
-    """The latest known state of the alarm, learned from refused writes and from etcd's status."""
+    """The last known state of etcd's NOSPACE alarm, based on refused writes and on etcd's status."""
 
     def __init__(self, client: Client, *, monotonic: Callable[[], float] = time.monotonic) -> None:
         self._client = client
@@ -34,12 +34,12 @@ class SpaceAlarm:
         self._warned_at = 0.0
         self.full = False
         self.database_bytes = 0
-        """The size of etcd's database file; 0 if not known yet."""
+        """The size of etcd's database file, or 0 if it isn't known yet."""
         self.limit_bytes = 0
-        """The size at which it is full; 0 if not known."""
+        """The size at which the database is full, or 0 if it isn't known."""
 
     def raised(self) -> None:
-        """Records that etcd has refused a write for lack of space, or reports the alarm."""
+        """Records that etcd is full. Call this when etcd refuses a write for lack of space, or reports the alarm."""
         instant = self._monotonic()
         if not self.full or instant - self._warned_at >= WARN_SECONDS:
             self._warned_at = instant
@@ -52,7 +52,10 @@ class SpaceAlarm:
         self.full = True
 
     async def check(self) -> None:
-        """Reads the alarms of one etcd member, which needs no consensus. A failure changes nothing."""
+        """Updates the state from the status of one etcd member, which works even without a quorum.
+
+        If the request fails, the state is left unchanged.
+        """
         try:
             status = await self._client.read("/maintenance/status", b"{}")
         except (TransactionError, StorageError) as error:
@@ -67,7 +70,10 @@ class SpaceAlarm:
             _log.warning("etcd accepts writes again: its NOSPACE alarm has been disarmed")
 
     async def follow_limit(self) -> None:
-        """Reads the limit from etcd's metrics once a minute, until cancelled. Before 3.6, its status lacks it."""
+        """Reads the database size limit from etcd's metrics once a minute, until cancelled.
+
+        This is needed because etcd's status doesn't include the limit before version 3.6.
+        """
         while True:
             try:
                 if found := _LIMIT_METRIC.search(await self._client.metrics()):

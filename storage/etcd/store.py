@@ -1,4 +1,4 @@
-"""Implements `storage.interface.Backend` on etcd: reads at one revision, ranges, and events."""
+"""Implements `storage.interface.Backend` for etcd: consistent reads of keys, range reads and watches."""
 
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import aclosing, suppress
@@ -19,19 +19,22 @@ from storage.restore_detection import RestoreDetector, SeenWrite
 
 PROGRESS_KEY = INTERNAL + "progress"
 _PAGE_KEYS = 500
-"""The most keys in one answer: about 1 MB of ordinary objects, which is decoded without yielding."""
+"""The maximum number of keys per response. That is about 1 MB of ordinary objects, which is decoded without
+yielding to the event loop.
+"""
 
 
 def seen_write(key: str, answer: wire.Message) -> SeenWrite:
-    """Returns the write in etcd's answer to a range of one key."""
+    """Extracts the revision and write ID of `key` from etcd's response to reading that key."""
     kv = (answer.get("kvs") or [{}])[0]
     return SeenWrite(key, wire.number(kv, "mod_revision"), records.write_id_of(wire.value_of(kv)))
 
 
 class EtcdStore:
-    """The keys under `prefix` in etcd. Keys in arguments and results are relative to it.
+    """Provides access to the keys under `prefix` in etcd. Keys in arguments and results are relative to the
+    prefix.
 
-    `storage.interface.Backend` describes `read`, `range`, `current_revision`, `events` and `history`.
+    `read`, `range`, `current_revision`, `events` and `history` are documented in `storage.interface.Backend`.
     """
 
     def __init__(
@@ -48,13 +51,13 @@ class EtcdStore:
         self._max_operations = max_operations
         self._revision_reads = CoalescedReads(self._read_revision)
         self.cluster_id = ""
-        """The ID of the etcd cluster that answered last; empty before the first answer."""
+        """The ID of the etcd cluster that responded most recently. It is empty before the first response."""
         self.newest_revision = 0
-        """The newest revision in any answer of that cluster."""
+        """The highest revision seen in any response from the current etcd cluster."""
         self.space_alarm = SpaceAlarm(client)
         self.restores = RestoreDetector()
         self._last_delivered = 0
-        """The revision of the last event that `events` has delivered since it was called."""
+        """The revision of the last event that the current call to `events` has delivered."""
 
     def full_key(self, key: str) -> bytes:
         return self.prefix + key.encode()
@@ -63,7 +66,7 @@ class EtcdStore:
         return full[len(self.prefix) :].decode()
 
     def observe(self, answer: wire.Message) -> int:
-        """Remembers the cluster and the revision of an answer, and returns the revision."""
+        """Records the cluster ID and revision from the header of an etcd response, and returns the revision."""
         header = answer.get("header", {})
         revision = wire.number(header, "revision")
         cluster = str(header.get("cluster_id", "0"))
@@ -91,9 +94,10 @@ class EtcdStore:
     async def ranges(
         self, keys: Sequence[str], revision: int = 0
     ) -> tuple[int, Sequence[wire.Message]]:
-        """Returns etcd's revision and its answer to a range of each key. Raises Unavailable.
+        """Reads several keys in one request, and returns etcd's revision and the raw response for each key.
 
-        All keys are read at `revision`, or at the newest one if it is 0. They must fit into one Txn.
+        All keys are read at `revision`, or at the newest revision if it is 0. They must fit into one Txn.
+        Raises Unavailable.
         """
         answer, found = await timed("get", keys, self._read_keys(keys, revision))
         return self.observe(answer), found
@@ -112,12 +116,12 @@ class EtcdStore:
         return answer, [response["response_range"] for response in answer["responses"]]
 
     async def _get(self, key: str, revision: int = 0, **options: object) -> wire.Message:
-        """Sends a RangeRequest that starts at `key`. Revision 0 is the newest."""
+        """Sends a RangeRequest that starts at `key`. A `revision` of 0 means the newest revision."""
         request = wire.range_request(self.full_key(key), revision=str(revision), **options)
         return await self.client.read("/kv/range", wire.encode(request))
 
     def snapshot(self, key: str, answer: wire.Message) -> Snapshot:
-        """Decodes the answer to a range of `key`."""
+        """Decodes etcd's response to reading `key`."""
         kvs = answer.get("kvs")
         return Snapshot(key, self._record(kvs[0]) if kvs else None)
 
@@ -126,7 +130,8 @@ class EtcdStore:
         key = self.relative_key(wire.unb64(kv["key"]))
         revision = wire.number(kv, "mod_revision")
         value = wire.value_of(kv)
-        # Uncached keys are always read anew, so their write IDs would only displace the ones that matter.
+        # Uncached keys are always read from etcd, so remembering their write IDs would only evict useful
+        # ones.
         if is_cached or not key.startswith(UNCACHED):
             write = SeenWrite(key, revision, records.write_id_of(value))
             self.restores.learn(write, is_cached=is_cached)
@@ -185,14 +190,14 @@ class EtcdStore:
         return revision
 
     async def check_not_compacted(self, revision: int) -> None:
-        """Checks that `revision` can still be read. Raises Expired and Unavailable."""
+        """Checks that `revision` can still be read. Raises Expired if it can't, or Unavailable."""
         try:
             await self._get(PROGRESS_KEY, revision, keys_only=True)
         except FutureRevision as error:
             raise Expired(f"etcd is no longer at revision {revision}") from error
 
     async def compact(self, revision: int) -> None:
-        """Deletes the history before `revision`, unless that has been done. Raises Unavailable."""
+        """Deletes etcd's history before `revision`, unless it has already been compacted. Raises Unavailable."""
         try:
             await self.client.call("/kv/compaction", wire.encode({"revision": str(revision)}))
         except Expired:
@@ -221,15 +226,17 @@ class EtcdStore:
         self, after_revision: int, until_revision: int
     ) -> AsyncGenerator[tuple[int, Sequence[HistoryEvent]], None]:
         if self._last_delivered <= until_revision:
-            # No later event under the prefix is known. If only other tenants wrote since, the history
-            # ends in silence. A full etcd refuses this write; then `EtcdWatch` checks the silence.
+            # No later event under the prefix is known. If only other tenants have written since, the watch
+            # would never report reaching `until_revision`, so cause an event. A full etcd refuses this write,
+            # in which case `EtcdWatch` deals with the silence.
             with suppress(TransactionError):
                 await self.write_progress_key()
         async with aclosing(self.raw_events(after_revision, previous=True)) as revisions:
             is_checked = False
             async for revision, raw in revisions:
                 if not is_checked:
-                    # After the stream was opened: a restore would have ended it.
+                    # This is checked after opening the stream, because any later restore would end the
+                    # stream.
                     await self.restores.check_history(self._write_id_at)
                     is_checked = True
                 yield (
@@ -247,7 +254,9 @@ class EtcdStore:
     async def raw_events(
         self, after_revision: int, *, previous: bool = False
     ) -> AsyncGenerator[RawRevision, None]:
-        """Like `events`, but does not decode them. With `previous`, each has the value before it."""
+        """Like `events`, but yields the events undecoded. If `previous` is set, each includes the key's
+        previous value.
+        """
         cluster_id = self.cluster_id
         request = {
             "key": wire.b64(self.prefix).decode(),
@@ -266,12 +275,15 @@ class EtcdStore:
                     yield revision
 
     async def write_progress_key(self) -> int:
-        """Writes a key that every live watch has to deliver, and returns its revision. Raises
-        Unavailable."""
+        """Writes a dummy key, so that every live watch receives an event, and returns the revision of the
+        write.
+
+        Raises Unavailable.
+        """
         return await self.put(PROGRESS_KEY, b"{}")
 
     async def put(self, key: str, body: bytes) -> int:
-        """Writes an internal key without guards, and returns its revision. Raises Unavailable."""
+        """Writes an internal key unconditionally, and returns its revision. Raises Unavailable."""
         value = records.write_id(0, b"0" * 16) + records.rest(NO_HEADER, body)
         put = {"key": wire.b64(self.full_key(key)).decode(), "value": wire.b64(value).decode()}
         try:

@@ -1,7 +1,8 @@
-"""Merges transactions into one etcd Txn, without I/O or a clock.
+"""Merges several transactions into a group that is sent as one etcd Txn. This module does no I/O and uses no
+clock.
 
-The part of a request that does not depend on the group is encoded once, when a transaction arrives.
-Assembling a group only joins bytes.
+Everything that doesn't depend on the group is encoded once, when a transaction arrives, so assembling the
+request for a group only has to concatenate bytes.
 """
 
 from asyncio import Future
@@ -14,16 +15,17 @@ from storage import versioner
 from storage.etcd import records, wire
 
 RESERVED_COMPARES = 3
-"""The compares that a group adds to its guards: the epoch, and two for a write ID
-(`storage.restore_detection`)."""
+"""The number of compares that a Txn needs in addition to its guards: one for the epoch, and two for a write
+ID (see `storage.restore_detection`).
+"""
 _COMPARE_BYTES = 40
 _WRITE_BYTES = 24
-"""The bytes that etcd's encoding adds to a guard and to a write, rounded up."""
+"""The overhead in bytes that etcd's encoding adds to each guard (above) and each write, rounded up."""
 
 
 @dataclass(frozen=True, slots=True)
 class TxnLimits:
-    """The limits of one Txn, from etcd's --max-txn-ops and --max-request-bytes."""
+    """The size limits for one etcd Txn, which follow from etcd's --max-txn-ops and --max-request-bytes."""
 
     operations: int = 128
     request_bytes: int = 1_400 * 1024
@@ -34,13 +36,17 @@ class TxnLimits:
 
     @property
     def writes(self) -> int:
-        """The maximum number of writes. Two positions are reserved, for the epoch and for lists."""
+        """The maximum number of writes per Txn.
+
+        Two of the positions in a revision are reserved: one for the epoch key, and one for the versions of
+        lists.
+        """
         return min(self.guards, POSITIONS - 2)
 
 
 @dataclass(slots=True, eq=False)
 class Pending:
-    """A transaction that waits for its outcome, with its part of the request."""
+    """A transaction that is waiting for its outcome, together with its pre-encoded share of the etcd request."""
 
     transaction: Transaction
     outcome: Future[Committed]
@@ -48,11 +54,11 @@ class Pending:
     written: frozenset[str]
     compares: Mapping[str, bytes]
     writes: Sequence[tuple[bytes, bytes | None]]
-    """The JSON before and after the write ID of each put. A delete has all its JSON first, then None."""
+    """For each put, the JSON before and after its write ID. For each delete, its complete JSON and None."""
     replaces: bool
-    """Whether it puts a key that exists."""
+    """Whether the transaction overwrites an existing key."""
     size: int
-    """An upper bound of the bytes that etcd counts."""
+    """An upper bound on the transaction's size in bytes, as etcd counts it."""
 
 
 def prepare(
@@ -63,7 +69,11 @@ def prepare(
     arrived: float,
     limits: TxnLimits,
 ) -> Pending:
-    """Encodes a transaction. Raises TooLarge, and ValueError if the transaction breaks its contract."""
+    """Encodes a transaction so that it can be added to a group.
+
+    Raises TooLarge if it exceeds the limits, and ValueError if it breaks the rules documented in
+    `Transaction`.
+    """
     guards = transaction.guards
     if len(guards) > limits.guards or len(transaction.writes) > limits.writes:
         raise TooLarge(f"{len(guards)} guards and {len(transaction.writes)} writes")
@@ -101,15 +111,15 @@ def prepare(
 
 
 def compare(name: bytes, revision: int) -> bytes:
-    """Returns the compare of a key, given in base64, with the mod_revision that was read."""
+    """Returns an etcd compare that requires the key `name`, given in base64, to have the given mod_revision."""
     return b'{"key":"%b","target":"MOD","result":"EQUAL","mod_revision":"%d"}' % (name, revision)
 
 
 def compare_write_id(name: bytes, write_id: bytes) -> Sequence[bytes]:
-    """Returns the compares that check that a key's value begins with `write_id`.
+    """Returns the etcd compares that require a key's value to begin with `write_id`.
 
-    etcd only compares whole values, so it takes two: such a value is greater than the write ID, and
-    less than the write ID followed by a byte that JSON never contains.
+    etcd can only compare whole values, so this takes two compares. The value must be greater than the write
+    ID, and less than the write ID followed by a byte that never occurs in JSON.
     """
     return [
         b'{"key":"%b","target":"VALUE","result":"%b","value":"%b"}'
@@ -120,8 +130,11 @@ def compare_write_id(name: bytes, write_id: bytes) -> Sequence[bytes]:
 
 @dataclass(slots=True, eq=False)
 class Group:
-    """Transactions that are sent as one Txn. No member writes a key that another one guards, and they
-    agree on the revisions of shared guards."""
+    """A group of transactions that are sent to etcd as one Txn.
+
+    No transaction in the group writes a key that another one guards. If several of them guard the same key,
+    they all expect the same revision.
+    """
 
     limits: TxnLimits
     members: list[Pending] = field(default_factory=list)
@@ -133,16 +146,19 @@ class Group:
 
     @property
     def bumps_epoch(self) -> bool:
-        """Returns whether the Txn also puts the epoch, after all other writes.
+        """Whether the Txn also writes the epoch key, after all other writes, so that it can't be applied
+        twice.
 
-        A group that replaces a value cannot be applied twice: that value's revision never comes
-        back, and the new value has the Txn's ID. A group that only creates could be applied again
-        after its keys were deleted; one that only deletes leaves no ID.
+        A group that overwrites a value doesn't need this, because the value's old revision never comes back,
+        and the new value contains the Txn's ID. But a group that only creates keys could be applied again
+        after they were deleted, and a group that only deletes keys leaves no ID behind.
         """
         return bool(self.written) and not self.replaces
 
     def fits(self, pending: Pending) -> bool:
-        """Returns whether the limits allow one more transaction. An empty group accepts any."""
+        """Returns whether `pending` can be added without exceeding the limits. An empty group accepts any
+        transaction.
+        """
         return not self.members or (
             len(self.guards) + sum(key not in self.guards for key in pending.compares)
             <= self.limits.guards
@@ -151,8 +167,11 @@ class Group:
         )
 
     def conflicts_with(self, pending: Pending) -> bool:
-        """Returns whether one of the two writes a key that the other guards, or their guards of a key
-        differ."""
+        """Returns whether `pending` conflicts with this group.
+
+        They conflict if one writes a key that the other guards, or if they expect different revisions of the
+        same key.
+        """
         guards = pending.transaction.guards
         if not self.written.isdisjoint(guards):
             return True
@@ -175,7 +194,7 @@ class Group:
         epoch_revision: int,
         write_id_compares: Sequence[bytes] = (),
     ) -> bytes:
-        """Returns the Txn's JSON. It compares the epoch, then `write_id_compares`, then the guards."""
+        """Returns the JSON request for the Txn. It compares the epoch key, `write_id_compares` and then the guards."""
         operations: list[bytes] = []
         for member in self.members:
             for head, rest in member.writes:
@@ -204,7 +223,7 @@ class Group:
         )
 
     def committed(self, revision: int) -> Iterable[tuple[Pending, Committed]]:
-        """Yields each member with its outcome, given that the group was applied at `revision`."""
+        """Yields each of the group's transactions with its result, given that the group was applied at `revision`."""
         position = 0
         for member in self.members:
             stored: dict[str, Record] = {}
@@ -221,9 +240,10 @@ class Group:
 
 
 def next_group(queue: Sequence[Pending], limits: TxnLimits) -> tuple[Group, list[Pending]]:
-    """Splits `queue` into its first group and the rest, both in order.
+    """Takes the next group of transactions from `queue`, and returns it along with the remaining
+    transactions.
 
-    No transaction overtakes another one with which it shares a key.
+    Both keep their order, and a transaction never overtakes another one with which it shares a key.
     """
     group = Group(limits)
     left: list[Pending] = []
@@ -242,7 +262,7 @@ def next_group(queue: Sequence[Pending], limits: TxnLimits) -> tuple[Group, list
 
 
 def fail(members: Iterable[Pending], kind: type[TransactionError], why: str) -> None:
-    """Fails each of `members` that still waits, with an exception of its own."""
+    """Fails every transaction in `members` that has no outcome yet. Each gets its own exception instance."""
     for member in members:
         if not member.outcome.done():
             member.outcome.set_exception(kind(why))

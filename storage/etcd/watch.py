@@ -1,26 +1,26 @@
-"""Reads one etcd watch: groups its events by revision, reports progress, and detects that it has died.
+"""Reads an etcd watch, groups its events by revision, reports progress, and detects when the watch has died.
 
-Silence is normal while nothing happens, but looks the same as a watch that died in a proxy or on a
-member that is cut off. So after `progress_seconds` without a message:
+An idle watch is silent, but so is a watch that has died in a proxy or on a partitioned etcd member. After
+`progress_seconds` without a message, the following steps tell the two apart:
 
-1. Ask etcd for its revision (linearizable). If the watch has delivered up to it, all is well, and
-   this is reported as progress.
-2. Otherwise an event is on its way, or another tenant of this etcd wrote. Wait a fifth of the
-   interval for the event.
-3. Then write a key under the prefix. A live watch must deliver this event, which proves that it
-   delivered every earlier one; its revision is progress. If the event does not arrive within
-   another fifth of the interval, or cannot be written, the watch is closed.
+1. Read etcd's revision linearizably. If the watch has delivered everything up to that revision, it is
+   healthy, and the revision is reported as progress.
+2. Otherwise, either an event is on its way, or another tenant of this etcd has written something. Wait a
+   fifth of the interval for the event.
+3. If nothing arrives, write a *progress key* under the prefix. A live watch must deliver this event, which
+   proves that it has delivered all earlier ones, so its revision counts as progress. If the key can't be
+   written, or its event doesn't arrive within another fifth of the interval, the watch is closed.
 
-The key is written only if others move the revision. A server with an etcd of its own never writes
-it.
+The progress key is only written if other tenants advance the revision, so a server with a dedicated etcd
+never writes it.
 
-A watch that starts at exactly the compacted revision silently misses the deletes of that revision
-(seen with 3.4.23 and 3.5.1). So before the first event is handed on, the revision before the start
-is read, which fails if it is compacted.
+A watch that starts at exactly the compacted revision silently misses the deletes in that revision (observed
+with etcd 3.4.23 and 3.5.1). So before the first event is passed on, the revision before the start is read,
+which fails if that revision has been compacted.
 
-A watch is requested in fragments. Otherwise, if it starts far back, etcd sends a thousand revisions
-as one message: perhaps a hundred megabytes, after seconds of silence, as one line of JSON.
-Fragments arrive in order and may end between any two events. A revision is handed on once it is
+The watch asks etcd to split large responses into fragments. Otherwise, if it starts far in the past, etcd
+sends a thousand revisions in one message, which can be a single 100 MB line of JSON after seconds of silence.
+Fragments arrive in order and may end between any two events. A revision is passed on only once it is
 complete.
 """
 
@@ -35,7 +35,7 @@ from storage.interface import Expired, HistoryEvent, RawEvent
 from storage.restore_detection import check_cluster, check_revision
 
 RawRevision = tuple[int, Sequence[wire.Message]]
-"""A revision and its events as etcd sends them. Without events it reports progress."""
+"""A revision and its undecoded events. A revision without events is a progress notification."""
 
 
 class WatchedStore(Protocol):
@@ -50,7 +50,7 @@ class WatchedStore(Protocol):
 
 
 class EtcdWatch:
-    """A watch that was just requested. One task calls `opened`, then `next` repeatedly."""
+    """The client side of one etcd watch. A single task calls `opened` once, and then `next` repeatedly."""
 
     def __init__(
         self, store: WatchedStore, stream: Stream, after_revision: int, progress_seconds: float
@@ -59,21 +59,21 @@ class EtcdWatch:
         self._stream = stream
         self._after = self._last = after_revision
         self._is_complete = after_revision <= 0
-        """Whether it is certain that no compaction removed events after the watch's start."""
+        """Whether it has been verified that no events after the watch's start were lost to compaction."""
         self._silence_seconds = progress_seconds
         self._grace_seconds = progress_seconds / 5
         self._is_behind = False
-        """Whether etcd's revision is later than the last event; the event may be on its way."""
+        """Whether etcd's revision is ahead of the last delivered event, so that an event may be on its way."""
         self._expected_revision = 0
-        """The revision of the progress key, which the watch has to deliver within the grace period."""
+        """The revision at which the progress key was written. The watch must deliver it within the grace period."""
         self._incomplete: Sequence[wire.Message] = ()
-        """Events of a revision that continues in the next fragment."""
+        """The events received so far for a revision that continues in the next fragment."""
 
     async def opened(self, cluster_id: str) -> None:
-        """Waits for etcd to confirm the watch. `cluster_id` is the cluster that the start revision is
-        from.
+        """Waits for etcd to confirm the watch.
 
-        Raises Expired if another cluster answers, or if etcd is at an older revision.
+        `cluster_id` identifies the cluster that the start revision came from. Raises Expired if a different
+        cluster responds, or if etcd is at an older revision.
         """
         try:
             async with asyncio.timeout(self._silence_seconds):
@@ -85,11 +85,11 @@ class EtcdWatch:
         newest = self._store.observe(message)
         check_cluster(cluster_id, self._store.cluster_id)
         if newest < self._last:
-            # Either this member lags, or etcd was restored: a linearizable read tells.
+            # Either this etcd member is lagging, or etcd was restored. A linearizable read shows which.
             check_revision(self._last, await self._store.current_revision())
 
     async def next(self) -> Sequence[RawRevision]:
-        """Returns the next revisions, if any. A revision without events reports progress."""
+        """Returns the next revisions, if there are any. A revision without events is a progress notification."""
         is_checking = self._is_behind or self._expected_revision
         try:
             async with asyncio.timeout(
@@ -117,14 +117,17 @@ class EtcdWatch:
         return revisions
 
     def _progress(self, revision: int) -> Sequence[RawRevision]:
-        # etcd sends a watch's progress after its events, and only once it has caught up.
+        # etcd sends a progress notification only after the watch's events, once the watch has caught up.
         if revision <= self._last:
             return ()
         self._last = revision
         return ((revision, ()),)
 
     async def _check_silence(self) -> Sequence[RawRevision]:
-        """Takes the next of the module's three steps. Raises Unavailable if the watch is dead."""
+        """Checks whether a silent watch is still alive, and raises Unavailable if it isn't.
+
+        Each call performs the next of the three steps that are described in the module docstring.
+        """
         if self._expected_revision:
             self._stream.avoid_endpoint()
             raise Unavailable(
@@ -134,7 +137,7 @@ class EtcdWatch:
         check_revision(self._last, newest)
         if newest == self._last:
             self._is_behind = False
-            # Nothing was to be delivered, so a compaction cannot have removed anything.
+            # There was nothing to deliver, so no event can have been lost to compaction.
             return ((newest, ()),)
         if self._is_behind:
             self._is_behind = False
@@ -152,7 +155,7 @@ class EtcdWatch:
 
 
 def _by_revision(events: Sequence[wire.Message]) -> list[RawRevision]:
-    """Groups events, which are in order, by their revision."""
+    """Groups events by revision. The events must already be in order."""
     grouped: list[tuple[int, list[wire.Message]]] = []
     for event in events:
         revision = wire.number(event["kv"], "mod_revision")
@@ -165,11 +168,11 @@ def _by_revision(events: Sequence[wire.Message]) -> list[RawRevision]:
 def decode_history_event(
     relative_key: Callable[[bytes], str], raw: wire.Message, index: int
 ) -> HistoryEvent:
-    """Decodes the event at `index` of its revision, with the value before it. Raises Expired and
-    UnreadableRecord.
+    """Decodes a past event together with the key's previous value. `index` is its position in its revision.
 
-    etcd silently omits `prev_kv` if it is compacted. `version` counts the changes of a key since
-    its creation: only the first has no previous value.
+    etcd silently omits `prev_kv` if the previous value has been compacted. This is detected from `version`,
+    which counts the changes to a key since its creation: only version 1 has no previous value. Raises Expired
+    or UnreadableRecord.
     """
     kv = raw["kv"]
     prev_kv = raw.get("prev_kv")

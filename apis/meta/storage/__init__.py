@@ -1,8 +1,9 @@
-"""The types that admission, which decides, and storage, which commits, share.
+"""The types that are shared by admission, which decides on writes, and storage, which commits them.
 
-    record.py        a stored value: the object's JSON, and a header with data of the server
-    transaction.py   guards, writes and outcomes
+    record.py        a stored value, which consists of the object's JSON and a header with server data
+    transaction.py   transactions, with their guards (preconditions), writes and outcomes
     transactor.py    the interface that storage implements and admission uses
 
-A *revision* is etcd's; a *resourceVersion* is `revision * 1000 + position`.
+*Revision* always means an etcd revision. A *resourceVersion* is `revision * 1000 + position`, where the
+position identifies a write within its etcd transaction.
 """

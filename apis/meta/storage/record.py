@@ -1,4 +1,4 @@
-"""Stored values: an object's JSON, and a header with data of the server."""
+"""Stored values. Each consists of an object's JSON and a header with data that only the server sees."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -9,37 +9,46 @@ from apis.meta.encoding.common import shrink_to_fit
 from apis.meta.values import Object, valueclass
 
 POSITIONS = 1000
-"""Resource versions per etcd revision. A transaction must have fewer writes."""
+"""The number of resourceVersions per etcd revision. A transaction must contain fewer writes than this."""
 
 Charge = Mapping[str, str]
-"""Metric name -> canonical quantity, for every metric."""
+"""Maps the name of each metric to a quantity in canonical form."""
 
 Grant = Mapping[str, Any]
-"""What a QuotaRequest grants: `metrics` and optionally `budget` (as Charges), and `days`, all on top of the quota's own."""
+"""The extra quota that a QuotaRequest grants on top of the quota's own limits.
+
+It contains `metrics` and optionally `budget`, both of which are Charges, and `days`.
+"""
 
 Grants = Mapping[str, Grant]
-"""`namespace/name` of a QuotaRequest -> its grant."""
+"""Maps the `namespace/name` of each QuotaRequest to its grant."""
 
 
 class InconsistentRecord(ValueError):
-    """A stored record contradicts others, or only a newer release can make sense of it. Resync repairs ledgers."""
+    """A stored record contradicts other records, or can only be interpreted by a newer release.
+
+    Inconsistent ledgers are repaired by a resync.
+    """
 
 
 @valueclass
 class Header:
-    """Data that is stored with an object and is not part of the API object.
+    """Server-side data that is stored with an object, but isn't part of the API object.
 
-    This is the only type of the generic server that has fields of quotas, since every write reads them and they
-    should be typed. Storage uses only the methods and constants below, so a new field changes no other generic code.
+    This is the only type in the generic server with quota-specific fields, because every write reads them and
+    they should be typed. Storage uses only the methods and constants below, so adding a field doesn't affect
+    any other generic code.
 
-    `charge`: the charge of a charged object; the exact sum for a quota or a ledger. Names that
-    begin with a sign are no metrics, but say what is spent (`admission.quota.spending`).
-    `count`: the number of objects that a ledger counts.
-    `prices`: the price list under which a charged object was admitted. It can be charged again even
-    if its profile no longer lists a type.
-    `grants`: what is granted on top of a quota, in the ledger that its limits apply to.
-    `spending`: the running sums of a budget (`admission.quota.spending`).
-    `books`: the daily spending that is not in the history yet (`admission.quota.books`).
+    * `charge`: for a charged object, the amounts that it counts against quotas. For a quota or a ledger (a
+      record of a quota's usage), the exact sum of the charges. Names that begin with a sign aren't metrics,
+      but describe spending (see `admission.quota.spending`).
+    * `count`: the number of objects that a ledger counts.
+    * `prices`: the price list that applied when a charged object was admitted. With it, the object can be
+      charged again even if its profile no longer lists a type that it uses.
+    * `grants`: the extra quota that has been granted. It is stored in the ledger that the quota's limits
+      apply to.
+    * `spending`: the running totals of a budget (see `admission.quota.spending`).
+    * `books`: daily spending that hasn't been moved to the history yet (see `admission.quota.books`).
     """
 
     charge: Charge | None = None
@@ -50,7 +59,7 @@ class Header:
     books: Mapping[str, Any] | None = None
 
     def to_fields(self) -> dict[str, object]:
-        """Return the fields that are set, for encoding as JSON."""
+        """Returns the fields that are set, as a dict that can be encoded as JSON."""
         fields: dict[str, object] = {}
         if self.charge is not None:
             fields["charge"] = dict(self.charge)
@@ -67,26 +76,26 @@ class Header:
         return fields
 
     def entry_count(self) -> int:
-        """Return the number of prices and grants, from which a cache estimates the header's memory."""
+        """Returns the number of prices and grants. The cache uses this to estimate the header's size in memory."""
         return (sum(map(len, self.prices.values())) if self.prices else 0) + len(self.grants or ())
 
 
 NO_HEADER = Header()
 
 HEADER_FIELDS = ("charge", "count", "prices", "grants", "spending", "books")
-"""The fields of a Header, in the order of its arguments."""
+"""The names of the Header fields, in the order of the constructor's arguments."""
 
 UNIQUE_HEADER_MARK = b'"at":'
-"""An encoded header that contains this states a time, so no other record is likely to have an equal one."""
+"""An encoded header that contains these bytes includes a timestamp, so it is unlikely to equal any other header."""
 
 
 @valueclass
 class Record:
     """The value of a key at one revision. It is immutable and may be shared between tasks.
 
-    `body` is the object's JSON without `resourceVersion`. `metadata` directly follows `apiVersion` and
-    `kind` (see `encode_body`), so that the version can be inserted without decoding. Ledgers that are not
-    API objects have the body `{}`.
+    `body` is the object's JSON without `resourceVersion`. In it, `metadata` directly follows `apiVersion` and
+    `kind` (see `encode_body`), so that the version can be inserted without decoding the JSON. Ledgers that
+    aren't API objects have the body `{}`.
     """
 
     key: str
@@ -100,7 +109,7 @@ class Record:
         return self.mod_revision * POSITIONS + self.position
 
     def object(self) -> Object:
-        """Decode the object, with its resourceVersion. The caller may change the result."""
+        """Decodes the object and adds its resourceVersion. The caller is free to modify the result."""
         decoded: Object = orjson.loads(self.body)
         metadata = decoded.get("metadata")
         if metadata is not None:
@@ -108,11 +117,11 @@ class Record:
         return decoded
 
     def json(self) -> bytes:
-        """Return the object's JSON with its resourceVersion, without decoding."""
+        """Returns the object's JSON with the resourceVersion inserted, without decoding it."""
         return splice_version(self.body, self.resource_version)
 
     def json_parts(self) -> tuple[bytes, memoryview]:
-        """Return `json()` in two parts; the second is a view of `body`, not a copy."""
+        """Returns the same bytes as `json()` in two parts. The second part is a view of `body`, which avoids a copy."""
         at = self.body.index(_METADATA) + len(_METADATA)
         head = b'%b"resourceVersion":"%d",' % (self.body[:at], self.resource_version)
         return head, memoryview(self.body)[at:]
@@ -122,14 +131,15 @@ _METADATA = b'"metadata":{'
 
 
 def splice_version(body: bytes, resource_version: int) -> bytes:
-    """Insert `metadata.resourceVersion` into a `body` made by `encode_body`."""
+    """Inserts `metadata.resourceVersion` into a `body` that was produced by `encode_body`."""
     return body.replace(_METADATA, b'"metadata":{"resourceVersion":"%d",' % resource_version, 1)
 
 
 def encode_body(obj: Object) -> bytes:
-    """Encode an object as the body of a record: apiVersion, kind and metadata first, no version.
+    """Encodes an object for storage, with apiVersion, kind and metadata first, and without the
+    resourceVersion.
 
-    `metadata` must not be empty; a stored object has at least a name.
+    `metadata` must not be empty. This is true of every stored object, because it has at least a name.
     """
     ordered = {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": None, **obj}
     metadata = ordered["metadata"] = obj["metadata"].copy()

@@ -1,7 +1,8 @@
-"""Every write is a transaction with guards, writes and an outcome.
+"""Transactions, through which every write is made, and their possible outcomes.
 
-An admission decision and the write that it allows are one transaction. The guards cover everything on which
-the decision was based; the writes are the objects and their ledgers.
+A transaction consists of guards and writes. A *guard* is a precondition that a key hasn't changed since it
+was read. An admission decision and the write that it allows form one transaction: the guards cover all data
+that the decision was based on, and the writes update the objects and their ledgers.
 """
 
 from collections.abc import Mapping, Sequence
@@ -22,9 +23,10 @@ class Put:
 
 @valueclass
 class Delete:
-    """A write that removes `key`, which must be guarded at a revision at which it exists.
+    """A write that deletes `key`. The transaction must have a guard that requires the key to exist.
 
-    Deleting an absent key causes no etcd event, and positions are counted by events.
+    This is because deleting a missing key produces no etcd event, and the positions in resourceVersions are
+    derived by counting events.
     """
 
     key: str
@@ -35,11 +37,13 @@ Write = Put | Delete
 
 @valueclass
 class Transaction:
-    """Writes that are applied all together or not at all.
+    """A set of writes that are applied atomically, provided that none of the guarded keys has changed.
 
-    `guards` maps keys to the mod_revision that they must have; 0 means that the key must not exist. Every
-    written key must be guarded, and no key may be written twice. Guards do not prevent a transaction from
-    being applied twice, since an absent key can become absent again; `storage.etcd.group_commit` does.
+    `guards` maps each key to the mod_revision that it must have, where 0 means that the key must not exist.
+    Every written key must be guarded, and no key may be written twice.
+
+    Guards alone don't prevent a transaction from being applied twice, because a key that was created can be
+    deleted again. `storage.etcd.group_commit` takes care of that.
     """
 
     guards: Mapping[str, int]
@@ -48,7 +52,7 @@ class Transaction:
 
 @valueclass
 class Snapshot:
-    """A key as it was read. For an absent key, `record` is None and `mod_revision` is 0."""
+    """The result of reading one key. If the key doesn't exist, `record` is None and `mod_revision` is 0."""
 
     key: str
     record: Record | None
@@ -60,10 +64,10 @@ class Snapshot:
 
 @valueclass
 class Committed:
-    """The outcome of a transaction that was applied at `revision`.
+    """The result of a transaction that was successfully applied at `revision`.
 
-    `records`: the stored record for the key of each Put. `deleted`: the resourceVersion of the event
-    for the key of each Delete.
+    `records` maps the key of each Put to the stored record. `deleted` maps the key of each Delete to the
+    resourceVersion of its deletion event.
     """
 
     revision: int
@@ -72,14 +76,14 @@ class Committed:
 
 
 class TransactionError(Exception):
-    """A transaction, or a read of the guarded keys, failed."""
+    """The base class for errors in committing a transaction, or in reading the keys that it depends on."""
 
 
 class TransactionConflict(TransactionError):
-    """A guard did not hold, and nothing was written.
+    """A key that the transaction depends on has changed, so nothing was written.
 
-    `current` has the current values of the guards that did not hold, as of `revision`. `revision` is 0 if
-    the values were not read at one revision.
+    `current` contains the values of the changed keys as of `revision`. `revision` is 0 if the values were not
+    all read at the same revision.
     """
 
     def __init__(self, current: Mapping[str, Snapshot], revision: int) -> None:
@@ -97,7 +101,7 @@ class NoSpace(Unavailable):
 
 
 class OutcomeUnknown(TransactionError):
-    """The response was lost, and the outcome could not be determined in time."""
+    """etcd's response was lost, and it couldn't be determined in time whether the transaction was applied."""
 
 
 class TooLarge(TransactionError):

@@ -1,4 +1,4 @@
-"""The interface through which every writer of this process locks keys, reads them and commits."""
+"""The interface that every writer in this process uses to lock keys, read them and commit transactions."""
 
 from collections.abc import Callable, Collection, Mapping
 from contextlib import AbstractAsyncContextManager
@@ -8,80 +8,82 @@ from apis.meta.storage.transaction import Committed, Snapshot, Transaction
 
 
 class Lock(Protocol):
-    """Keys that no other writer of this process can lock until they are released."""
+    """A lock on a set of keys. No other writer in this process can lock them until it is released."""
 
     def release(self) -> None:
-        """Release the keys. Further calls have no effect."""
+        """Releases the keys. Further calls have no effect."""
         ...
 
 
 class Transactor(Protocol):
-    """Locks, reads and commits for every writer of this process. `storage.cached_transactor` implements it.
+    """Locks keys, reads them and commits transactions on behalf of every writer in this process.
 
-    A writer locks its object (`lock_object`), reads the newest values, decides, and commits. A batch of
-    admissions also locks the other keys on which its decisions depend (`try_lock`).
+    It is implemented in `storage.cached_transactor`. A writer locks its object (`lock_object`), reads the
+    newest values, makes its decision, and commits. An admission batch also locks the other keys that its
+    decisions depend on (`try_lock`).
 
-    *The lock order* is: charged object < binding < profile < quota < ledger, and by key
-    within a kind. A task that holds a key may wait only for keys that come later, and no task waits for
-    a key while it holds the result of `try_lock`. So tasks cannot wait for each other in a cycle. If
-    `try_lock` fails, the batch tries again when keys are released (`on_release`).
+    *The lock order* is charged object < binding < profile < quota < ledger, and by key within each kind. A
+    task that holds a lock may only wait for keys that come later in this order, and no task waits for a key
+    while it holds a lock from `try_lock`. Tasks therefore can't deadlock. If `try_lock` fails, the batch
+    tries again when keys are released (`on_release`).
     """
 
     def lock_object(self, key: str) -> AbstractAsyncContextManager[None]:
-        """Hold `key` exclusively until the block ends. Waiters are served in order.
+        """Locks `key` exclusively for the duration of the block. Waiters get the lock in order of arrival.
 
-        A waiter that is cancelled holds nothing. While a key has waiters, `try_lock` of it fails, so that
-        a busy quota can still be edited.
+        A waiter that is cancelled leaves nothing locked. While a key has waiters, `try_lock` fails for it, so
+        that even a busy quota can still be edited.
         """
         ...
 
     def try_lock(self, exclusive: Collection[str], shared: Collection[str]) -> Lock | None:
-        """Lock all of the keys at once, without waiting. Return None if one is locked or has waiters.
+        """Locks all of the keys at once, without waiting. Returns None if any of them is locked or has
+        waiters.
 
-        Shared locks of a key only exclude exclusive ones.
+        A shared lock conflicts only with exclusive locks on the same key.
         """
         ...
 
     def on_release(self, listener: Callable[[], None]) -> None:
-        """Call `listener` after keys were released, at most once per event-loop iteration."""
+        """Registers `listener` to be called after keys are released, at most once per event loop iteration."""
         ...
 
     def known(self, key: str) -> Snapshot | None:
-        """Return the newest value of `key` that this process knows; None if etcd has to be asked."""
+        """Returns the newest value of `key` that this process knows, or None if it has to be read from etcd."""
         ...
 
     async def newest(self, keys: Collection[str]) -> dict[str, Snapshot]:
-        """Return the newest `known` values, and read the other keys from etcd.
+        """Returns the newest value of each key, and reads it from etcd only if this process doesn't know it.
 
-        Values may be stale; the guards of a transaction detect that. Raises Unavailable.
+        The values may be stale, which a transaction's guards will detect. Raises Unavailable.
         """
         ...
 
     async def read(self, keys: Collection[str]) -> tuple[int, dict[str, Snapshot]]:
-        """Return the values of `keys` at one revision, which is returned with them.
+        """Reads `keys` linearizably at a single revision, and returns that revision and the values.
 
-        The read is linearizable. `newest` then returns these values, or later ones. Raises Unavailable.
+        Afterwards, `newest` returns these values or later ones. Raises Unavailable.
         """
         ...
 
     async def confirm(self, seen: Mapping[str, int]) -> bool:
-        """Check with a linearizable read whether `seen` (key -> mod_revision) is still current.
+        """Checks with a linearizable read that every key in `seen` still has the given mod_revision.
 
-        Call it before refusing a request: no transaction will verify the values on which a refusal is
-        based. If it returns False, evaluate again; `newest` then returns what was just read. Raises
-        Unavailable.
+        Call this before refusing a request, because no transaction will verify the values that the refusal is
+        based on. If it returns False, evaluate the request again; `newest` then returns the values that were
+        just read. Raises Unavailable.
         """
         ...
 
     async def commit(self, transaction: Transaction) -> Committed:
-        """Apply the transaction. Raises TransactionConflict, Unavailable, OutcomeUnknown, TooLarge.
+        """Applies the transaction. Raises TransactionConflict, Unavailable, OutcomeUnknown or TooLarge.
 
-        It must not be cancelled: call it in a task that survives the client's disconnect. After a TransactionConflict,
-        `newest` returns the values in the exception, or newer ones.
+        The call must not be cancelled, so make it from a task that keeps running if the client disconnects.
+        After a TransactionConflict, `newest` returns the values from the exception, or newer ones.
         """
         ...
 
     @property
     def max_operations(self) -> int:
-        """The maximum number of guards, and of writes, in one transaction."""
+        """The maximum number of guards in one transaction, which is also the maximum number of writes."""
         ...
