@@ -1,4 +1,4 @@
-"""Kinds, schemas, quantities, patches and errors: pure data and pure functions.
+"""API kinds, schemas, quantities, patches and errors. This package contains only data and pure functions.
 
-Nothing here does I/O, uses asyncio, or imports another of the project's packages.
+Nothing here does I/O, uses asyncio, or imports any of quotaapi's other packages.
 """

@@ -1,4 +1,4 @@
-"""The API group and version that this project serves: the only place that has the group's name."""
+"""The API group and version that quotaapi serves. This is the only place where the group's name is defined."""
 
 from typing import Final
 

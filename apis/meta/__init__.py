@@ -1,23 +1,23 @@
-"""API machinery that is independent of any kind: the counterpart of k8s.io/apimachinery.
+"""API machinery that is independent of any particular kind. This is the counterpart of k8s.io/apimachinery.
 
-values.py            the JSON object, GroupVersion, and the decorator for value types
-unstructured.py      nested fields of objects of any shape
-backoff.py           delays between attempts
+values.py            the type of JSON objects, GroupVersion, and the decorator for value types
+unstructured.py      access to nested fields in objects of any shape
+backoff.py           delays between retries
 clock.py             the wall clock
 encoding/            JSON and YAML
-field_errors.py      field.Error
-go_format.py         values as Go prints them in messages
-types/               quantities, times, names, selectors
-schema/              structural schemas: pruning, defaulting, validation
+field_errors.py      validation errors, like field.Error
+go_format.py         formatting values in messages as Go does
+types/               quantities, times, names and selectors
+schema/              structural schemas, with pruning, defaulting and validation
 resource.py          the declaration of a kind
 errors.py            StatusError and metav1.Status
-structured_merge/    field sets and types of structured-merge-diff
+structured_merge/    field sets and merge types, like structured-merge-diff
 fieldmanager/        server-side apply and managedFields
-patch/               JSON patch, merge patch, strategic merge patch
-storage/             the records and transactions that storage and admission share
-columns.py           columns that many kinds have
+patch/               JSON patch, merge patch and strategic merge patch
+storage/             the record and transaction types that storage and admission share
+columns.py           table columns that many kinds share
 table.py             Tables for `kubectl get`
-trace.py             timings and audit annotations of the current request
-user.py              the user of a request
+trace.py             timings and audit annotations for the current request
+user.py              the user who made a request
 openapi/             OpenAPI v2 and v3
 """

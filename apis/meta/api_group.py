@@ -10,10 +10,11 @@ from apis.meta.values import GroupVersion
 
 @dataclass(frozen=True, slots=True)
 class Subresource:
-    """A subresource other than /status. It has a kind of its own, in the group of its resource.
+    """Declares a subresource other than /status. It has its own kind, in the same API group as its resource.
 
-    Of its `verbs`, `get` returns this kind. `update` and `patch` take it as the body, and return the resource.
-    `query` has the OpenAPI type and the description of each query parameter of its own.
+    The `get` verb returns an object of this kind. The `update` and `patch` verbs take one as their body, and
+    return the parent resource. `query` maps each query parameter that is specific to the subresource to its
+    OpenAPI type and description.
     """
 
     name: str
@@ -25,10 +26,11 @@ class Subresource:
 
 @dataclass(frozen=True, slots=True)
 class ApiGroup:
-    """The kinds of one group and version, in the order of discovery.
+    """The kinds in one API group and version, in the order in which discovery lists them.
 
-    `subresources` is keyed by plural. So is `tables`, which replaces the declaration of a kind when it is shown as a Table.
-    That lets columns depend on the server's configuration.
+    `subresources` and `tables` are keyed by the resource's plural name. An entry in `tables` replaces the
+    declaration of a kind when it is rendered as a Table, which lets the columns depend on the server's
+    configuration.
     """
 
     resources: Sequence[Resource]

@@ -1,13 +1,13 @@
-"""Exponential back-off, like `wait.Backoff` of apimachinery. It computes the delays; the caller sleeps."""
+"""Exponential backoff, like apimachinery's `wait.Backoff`. It only computes the delays, and the caller sleeps."""
 
 from collections.abc import Callable
 
 
 class Backoff:
-    """Delays that double from `first_seconds` up to `longest_seconds`.
+    """Computes retry delays that start at `first_seconds` and double up to `longest_seconds`.
 
-    If given, `jitter` returns a random number in [0, 1). Each delay is then shortened by up to half, so that the
-    clients of a failed server do not all return at the same moment.
+    If `jitter` is given, it must return a random number in [0, 1). Each delay is then shortened by up to
+    half, so that the clients of a failed server don't all retry at the same moment.
     """
 
     __slots__ = ("_first_seconds", "_jitter", "_longest_seconds", "_next_seconds", "failures")
@@ -24,16 +24,16 @@ class Backoff:
         self._jitter = jitter
         self._next_seconds = first_seconds
         self.failures = 0
-        """Failed attempts since the last `reset`."""
+        """The number of failed attempts since the last `reset`."""
 
     def next(self) -> float:
-        """Records a failed attempt, and returns the seconds to wait before the next one."""
+        """Records a failed attempt, and returns the number of seconds to wait before the next one."""
         self.failures += 1
         seconds = self._next_seconds
         self._next_seconds = min(seconds * 2, self._longest_seconds)
         return seconds if self._jitter is None else seconds * (0.5 + self._jitter() / 2)
 
     def reset(self) -> None:
-        """Records a success: the next delay is the first one again."""
+        """Resets the delay to its initial value. Call this after a successful attempt."""
         self._next_seconds = self._first_seconds
         self.failures = 0

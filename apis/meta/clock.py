@@ -1,4 +1,4 @@
-"""The wall clock. Server, page and plugin get it as an argument, so that tests can move time."""
+"""The wall clock. It is passed to the server, web UI and kubectl plugin as an argument, so tests can control time."""
 
 from collections.abc import Callable
 from datetime import UTC, datetime

@@ -1,4 +1,4 @@
-"""The cells and columns that the tables of many kinds have."""
+"""Table columns and cell functions that many kinds share."""
 
 from collections.abc import Callable
 
@@ -9,7 +9,7 @@ from apis.meta.values import Object
 
 
 def text_cell(*path: str) -> Callable[[Object, Header], object]:
-    """Returns a cell that shows the text or number at `path`, if there is one."""
+    """Returns a function that fills a table cell with the string or integer at `path` in an object, if present."""
 
     def cell(obj: Object, _header: Header) -> object:
         found = at(obj, *path)

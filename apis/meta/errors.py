@@ -1,7 +1,7 @@
-"""API errors as metav1.Status, with kube-apiserver's messages.
+"""API errors in the form of metav1.Status, with the same messages as kube-apiserver.
 
-Client libraries depend on reasons and details (`IsNotFound`, `IsConflict`, `retryAfterSeconds`). Each error
-therefore has one constructor here, and no other module builds a failure Status.
+Client libraries depend on the reasons and details (`IsNotFound`, `IsConflict`, `retryAfterSeconds`). Each
+error therefore has one constructor here, and no other module builds a failure Status.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ Details = Mapping[str, Any]
 MODIFIED = (
     "the object has been modified; please apply your changes to the latest version and try again"
 )
-"""The message of a conflict about an outdated resourceVersion."""
+"""The message for a conflict that is caused by an outdated resourceVersion."""
 
 MAX_CAUSES = 200
-"""The most causes in a Status. The errors in a body of one megabyte could otherwise fill a hundred."""
+"""The maximum number of causes in a Status. Without a limit, a 1 MB request could produce 100 MB of errors."""
 
 
 class StatusError(Exception):
-    """A request that fails with a Status. `message` is also the text of the exception."""
+    """An error that is returned to the client as a metav1.Status. `message` is also the exception's text."""
 
     def __init__(
         self,
@@ -47,7 +47,9 @@ class StatusError(Exception):
         self.warnings: tuple[str, ...] = ()
 
     def warned(self, warnings: Sequence[str]) -> StatusError:
-        """Returns a copy with additional warnings. The original is unchanged, because several requests may share it."""
+        """Returns a copy of the error with additional warnings. The original isn't modified, as requests may
+        share it.
+        """
         copy = StatusError(
             self.code,
             self.reason,
@@ -59,7 +61,7 @@ class StatusError(Exception):
         return copy
 
     def status(self) -> dict[str, Any]:
-        """Returns the metav1.Status."""
+        """Returns the error as a metav1.Status object."""
         status: dict[str, Any] = {
             "kind": "Status",
             "apiVersion": "v1",
@@ -102,7 +104,10 @@ def namespace_not_found(name: str) -> StatusError:
 def no_subresource(
     resource: Resource, name: str, subresource: str, known: Sequence[str]
 ) -> StatusError:
-    """Returns a 404 with the object's details, whether or not the object exists, as kube-apiserver does."""
+    """Returns a 404 error for an unknown subresource.
+
+    As in kube-apiserver, the details identify the object, whether or not it exists.
+    """
     message = f"{resource.group_resource} has no subresource {go_quote(subresource)}"
     has = ", ".join(known) or "none"
     return StatusError(
@@ -111,7 +116,7 @@ def no_subresource(
 
 
 def already_exists(resource: Resource, name: str, *, terminating: bool = False) -> StatusError:
-    """Returns the 409 for a name that is taken. If `terminating`, it says that the object is being deleted."""
+    """Returns a 409 error for a name that is taken. If `terminating` is set, it says the object is being deleted."""
     message = f"{resource.group_resource} {go_quote(name)} already exists"
     if terminating:
         message = f"object is being deleted: {message}"
@@ -126,9 +131,9 @@ def conflict(resource: Resource, name: str, why: str = MODIFIED) -> StatusError:
 def precondition_failed(
     resource: Resource, name: str, *, field: str, wanted: str, found: str
 ) -> StatusError:
-    """Returns the 409 for a precondition on `uid` or `resourceVersion` that does not hold.
+    """Returns a 409 error for a failed `uid` or `resourceVersion` precondition.
 
-    As in kube-apiserver, this conflict names the kind, while all others name the resource.
+    As in kube-apiserver, the message names the kind, whereas all other conflicts name the resource.
     """
     label, change = {
         "uid": ("UID", "deleted and then recreated"),
@@ -144,10 +149,12 @@ def precondition_failed(
 
 
 def invalid(kind: str, group: str, name: str, errors: Sequence[FieldError]) -> StatusError:
-    """Returns a 422 with one cause per error, up to MAX_CAUSES. The message lists equal errors only once.
+    """Returns a 422 error with one cause per field error, up to MAX_CAUSES. The message omits duplicate
+    errors.
 
-    As in kube-apiserver, `kind` is the plural for an update without a resourceVersion, and a kind of `meta.k8s.io`,
-    such as `CreateOptions`, for query parameters.
+    As in kube-apiserver, `kind` isn't always the object's kind. For an update without a resourceVersion, it
+    is the plural resource name. For invalid query parameters, it is a `meta.k8s.io` kind such as
+    `CreateOptions`.
     """
     left_out = len(errors) - MAX_CAUSES
     errors = errors[:MAX_CAUSES]
@@ -171,7 +178,7 @@ def invalid(kind: str, group: str, name: str, errors: Sequence[FieldError]) -> S
 
 
 def unprocessable(why: str) -> StatusError:
-    """Returns the 422 for a well-formed patch that cannot be applied. Unlike kube-apiserver's, it says why."""
+    """Returns a 422 error for a well-formed patch that can't be applied. Unlike kube-apiserver, it says why."""
     return StatusError(422, "Invalid", why, details={})
 
 
@@ -180,13 +187,13 @@ def bad_request(message: str) -> StatusError:
 
 
 def unrecognized(kind: str, why: str) -> StatusError:
-    """Returns the 400 for a body that is not an object of the expected kind."""
+    """Returns a 400 error for a request body that isn't an object of the expected kind."""
     return bad_request(f"the object provided is unrecognized (must be of type {kind}): {why}")
 
 
 @valueclass
 class Cause:
-    """A `metav1.StatusCause`: one reason for an error, in a form that programs can read."""
+    """A `metav1.StatusCause`, which describes one cause of an error in machine-readable form."""
 
     reason: str
     field: str
@@ -196,7 +203,7 @@ class Cause:
 def forbidden(
     resource: Resource, name: str, why: str, *, causes: Sequence[Cause] = ()
 ) -> StatusError:
-    """Returns a 403. `name` is empty for a collection, and for an object without a name."""
+    """Returns a 403 error. `name` is empty for a collection, or for an object that has no name."""
     subject = f"{resource.group_resource} {go_quote(name)}" if name else resource.group_resource
     message = f"{subject} is forbidden: {why}"
     details = _details(resource, name)
@@ -209,14 +216,17 @@ def forbidden(
 
 
 def denied_by_policy(resource: Resource, name: str, why: str, reason: str) -> StatusError:
-    """Returns a denial that is worded like a 403, but has the reason and code of the policy's validation."""
+    """Returns the error for a request that a ValidatingAdmissionPolicy has denied.
+
+    It is worded like a 403, but its reason and status code come from the policy's validation.
+    """
     code = {"Unauthorized": 401, "Forbidden": 403, "RequestEntityTooLarge": 413}.get(reason, 422)
     details = {**_details(resource, name), "causes": [{"message": why}]}
     return StatusError(code, reason, forbidden(resource, name, why).message, details=details)
 
 
 def forbidden_path(why: str) -> StatusError:
-    """Returns the 403 for a non-resource path."""
+    """Returns a 403 error for a non-resource path."""
     return StatusError(403, "Forbidden", f"forbidden: {why}", details={})
 
 
@@ -232,7 +242,7 @@ def method_not_allowed(resource: Resource, verb: str) -> StatusError:
 
 
 def method_not_allowed_here() -> StatusError:
-    """Returns the 405 for a non-resource path."""
+    """Returns a 405 error for a non-resource path."""
     message = "the server does not allow this method on the requested resource"
     return StatusError(405, "MethodNotAllowed", message, details={})
 
@@ -255,12 +265,12 @@ def entity_too_large(message: str) -> StatusError:
 
 
 def expired(message: str) -> StatusError:
-    """Returns the 410 for a compacted resourceVersion or continue token. The client must list again."""
+    """Returns a 410 error for a compacted resourceVersion or continue token, which makes the client list again."""
     return StatusError(410, "Expired", message)
 
 
 def too_large_resource_version(requested: int, current: int) -> StatusError:
-    """Returns the 504 for a version that this server has not reached yet. The client retries."""
+    """Returns a 504 error for a resourceVersion that this server hasn't reached yet. The client will retry."""
     return StatusError(
         504,
         "Timeout",
@@ -275,7 +285,7 @@ def too_large_resource_version(requested: int, current: int) -> StatusError:
 
 
 def server_timeout(resource: Resource, verb: str, seconds: int) -> StatusError:
-    """Returns the 504 for an operation that did not complete, or whose outcome is unknown."""
+    """Returns a 504 error for an operation that didn't complete, or whose outcome is unknown."""
     message = (
         f"The {verb} operation against {resource.group_resource} could not be completed at this "
         "time, please try again."
@@ -289,7 +299,7 @@ def timeout(message: str, seconds: int) -> StatusError:
 
 
 def request_timeout(message: str) -> StatusError:
-    """Returns the 408 for a request that took too long to arrive, and was not processed."""
+    """Returns a 408 error for a request that took too long to arrive and wasn't processed."""
     return StatusError(408, "Timeout", f"Timeout: {message}")
 
 
@@ -298,9 +308,10 @@ def service_unavailable(message: str, seconds: int = 1) -> StatusError:
 
 
 def insufficient_storage(message: str) -> StatusError:
-    """Returns the 507 for a full etcd, for which kube-apiserver has a 500.
+    """Returns a 507 error for when etcd is full. kube-apiserver returns a 500 in this case.
 
-    It has no retryAfterSeconds, because client-go would retry ten times before showing the message.
+    The error has no retryAfterSeconds, because client-go would then retry ten times before showing the
+    message.
     """
     return StatusError(507, "InsufficientStorage", message)
 

@@ -1,4 +1,4 @@
-"""Errors about fields: `field.Error` of apimachinery, and its constructors."""
+"""Validation errors for individual fields, like apimachinery's `field.Error` and its constructors."""
 
 import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -11,11 +11,11 @@ from apis.meta.encoding import codec
 from apis.meta.values import Object, valueclass
 
 MAX_ERRORS: Final = 100
-"""The most errors that are reported for one object. A body of a few megabytes can contain a million."""
+"""The maximum number of errors that are reported for one object. A body of a few megabytes can contain a million."""
 
 
 class ErrorType(StrEnum):
-    """The `reason` of a cause in a Status."""
+    """The type of a field error. It appears as the `reason` of a cause in a Status."""
 
     NOT_FOUND = "FieldValueNotFound"
     REQUIRED = "FieldValueRequired"
@@ -30,11 +30,12 @@ class ErrorType(StrEnum):
 
 @valueclass
 class FieldError:
-    """An error about one field. `field` is its path (`spec.metrics[cpu]`, `spec.limits[0].type`).
+    """A validation error for one field. `field` is its path, such as `spec.metrics[cpu]` or
+    `spec.limits[0].type`.
 
-    `message` is the text without the path, in apimachinery's words: `Invalid value: "x": must be ...`,
-    `Required value`, `Unsupported value: "x": supported values: ...`. Use the functions of this module to
-    create one; they quote the value as apimachinery does.
+    `message` is the text without the path, worded as in apimachinery: `Invalid value: "x": must be ...`,
+    `Required value`, or `Unsupported value: "x": supported values: ...`. Create errors with the functions in
+    this module, which quote the value in the same way as apimachinery.
     """
 
     type: ErrorType
@@ -51,9 +52,9 @@ MAX_DESCRIBED_DEFAULTS: Final = 10
 def explain_defaults(
     errors: Sequence[FieldError], defaulted: Mapping[str, str]
 ) -> list[FieldError]:
-    """Adds the source of the default to errors about fields that the client left out.
+    """Extends the errors about defaulted fields with a note that says where the default value came from.
 
-    `defaulted` maps the path of a field to the object from which its default was taken.
+    `defaulted` maps the path of each field that the client omitted to the object that supplied its default.
     """
     return [
         FieldError(error.type, error.field, f"{error.message}; this is the default of {by}")
@@ -64,7 +65,7 @@ def explain_defaults(
 
 
 def describe_defaults(defaulted: Mapping[str, str]) -> list[str]:
-    """Lists the defaulted fields, for a refusal that is not about a single field."""
+    """Describes which fields were defaulted and from where, for a refusal that isn't about one particular field."""
     return [
         f"{path} is the default of {by}"
         for path, by in islice(defaulted.items(), MAX_DESCRIBED_DEFAULTS)
@@ -80,12 +81,12 @@ def invalid(path: str, value: object, detail: str) -> FieldError:
 
 
 def type_invalid(path: str, value: object, detail: str) -> FieldError:
-    """Returns the error for a value of the wrong type. As in apimachinery, `value` is the name of its JSON type."""
+    """Returns an error for a value of the wrong type. As in apimachinery, `value` is the name of its JSON type."""
     return FieldError(ErrorType.TYPE_INVALID, path, _join(f"Invalid value: {show(value)}", detail))
 
 
 def not_supported(path: str, value: object, allowed: Iterable[str]) -> FieldError:
-    """Returns the error for a value that is not in `allowed`, which is listed in the given order."""
+    """Returns an error for a value that isn't in `allowed`. The message lists the allowed values in order."""
     listed = ""
     for item in allowed:
         if len(listed) > MAX_SHOWN:
@@ -110,7 +111,7 @@ def not_found(path: str, value: object, detail: str = "") -> FieldError:
 
 
 def object_not_found(path: str, kind: str, name: str, namespace: str = "") -> FieldError:
-    """Returns the error for a reference to an object that does not exist. It names the kind and namespace."""
+    """Returns an error for a reference to an object that doesn't exist. The message names its kind and namespace."""
     where = f" in namespace {go_quote(namespace)}" if namespace else ""
     return not_found(path, name, f"there is no {kind} of this name{where}")
 
@@ -134,11 +135,11 @@ def _join(text: str, detail: str) -> str:
 
 
 MAX_SHOWN = 4096
-"""The most characters of a value in a message. The value itself may be as long as the body of a request."""
+"""The maximum number of characters of a value that a message shows. A value can be as long as the request body."""
 
 
 def show(value: object) -> str:
-    """Formats a value for an error message: quoted text, plain numbers, anything else as JSON."""
+    """Formats a value for an error message. Strings are quoted, numbers are plain, and anything else is JSON."""
     if isinstance(value, str):
         return go_quote(value if len(value) <= MAX_SHOWN else f"{value[:MAX_SHOWN]}...")
     if value is None:
@@ -175,7 +176,10 @@ def _escape(char: str) -> str:
 
 
 def go_float(value: float) -> str:
-    """Formats a float like Go's `%v`: the fewest exact digits, with an exponent from 1e+06 and below 1e-04."""
+    """Formats a float like Go's `%v`, with the fewest digits that represent it exactly.
+
+    Magnitudes of at least 1e+06, or below 1e-04, are written with an exponent.
+    """
     if not math.isfinite(value):
         return "NaN" if math.isnan(value) else "+Inf" if value > 0 else "-Inf"
     digits = Decimal(repr(value)).normalize()
@@ -186,5 +190,5 @@ def go_float(value: float) -> str:
 def bounded(
     rules: Callable[[Object, Object | None], Iterable[FieldError]],
 ) -> Callable[[Object, Object | None], list[FieldError]]:
-    """Turns a generator of errors into a kind's rules, which stop at MAX_ERRORS."""
+    """Turns a generator of field errors into a validation function that returns at most MAX_ERRORS of them."""
     return lambda new, old: list(islice(rules(new, old), MAX_ERRORS))

@@ -1,6 +1,7 @@
-"""Formats JSON values and parses scalars as Go does, so that messages equal kube-apiserver's.
+"""Formats JSON values and parses scalars in the same way as Go, so that error messages match
+kube-apiserver's.
 
-A client's value may have megabytes, so messages contain only its beginning.
+A value from a client can be megabytes long, so messages include only its beginning.
 """
 
 from collections.abc import Sequence
@@ -9,21 +10,21 @@ from typing import Any, Final
 from apis.meta.field_errors import go_quote, show
 
 _MAX_SHOWN: Final = 1024
-"""The most characters of a formatted value."""
+"""The maximum number of characters in a formatted value."""
 
 
 def go_value(value: Any) -> str:
-    """Formats as `%v`: `map[a:1 b:[x y]]`."""
+    """Formats a value like Go's `%v`, for example `map[a:1 b:[x y]]`."""
     return _cut(_plain(value))
 
 
 def go_syntax(value: Any) -> str:
-    """Formats as `%#v`: `map[string]interface {}{"a":1}`."""
+    """Formats a value like Go's `%#v`, for example `map[string]interface {}{"a":1}`."""
     return _cut(_syntax(value))
 
 
 def go_type(value: Any) -> str:
-    """Returns the Go type, as `%T` prints it."""
+    """Returns the name of the Go type that a JSON value would have, as printed by `%T`."""
     match value:
         case bool():
             return "bool"
@@ -79,7 +80,7 @@ def strconv_error(function: str, text: str, why: str) -> str:
 
 
 def parse_uint(text: str) -> int:
-    """Parses like `strconv.ParseUint` with 64 bits. Raises ValueError with its message."""
+    """Parses a 64-bit unsigned integer like Go's `strconv.ParseUint`. Raises ValueError with Go's message."""
     if not (text.isascii() and text.isdigit()):
         raise ValueError(strconv_error("ParseUint", text, "invalid syntax"))
     # Python refuses to convert more than 4300 digits.
@@ -89,15 +90,15 @@ def parse_uint(text: str) -> int:
 
 
 def go_quoted(texts: Sequence[str]) -> str:
-    """Formats a list of strings as `%q`: `["a" "b"]`."""
+    """Formats a list of strings like Go's `%q`, for example `["a" "b"]`."""
     return f"[{' '.join(map(go_quote, texts))}]"
 
 
 def is_true(text: str) -> bool:
-    """Reports whether `strconv.ParseBool` returns true."""
+    """Returns whether Go's `strconv.ParseBool` would parse the text as true."""
     return text in ("1", "t", "T", "true", "TRUE", "True")
 
 
 def is_false(text: str) -> bool:
-    """Reports whether `strconv.ParseBool` returns false without an error."""
+    """Returns whether Go's `strconv.ParseBool` would parse the text as false, without an error."""
     return text in ("0", "f", "F", "false", "FALSE", "False")

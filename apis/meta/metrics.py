@@ -1,11 +1,12 @@
 """Declares Prometheus metrics with a stability level, like k8s.io/component-base/metrics.
 
-A metric is declared at the top of the module that counts it. Counters, gauges and histograms are those of
-`prometheus_client`, in its default registry: they belong to the process. State that a server reports when it is scraped
-is declared with `sampled`, and belongs to that server.
+Each metric is declared at the top of the module that updates it. Counters, gauges and histograms come from
+`prometheus_client` and use its default registry, so they are global to the process. Values that a server
+reads from its own state at scrape time are declared with `sampled`, and belong to that server.
 
-Metrics that kube-apiserver also has keep its names, labels, buckets and stability levels, so that its dashboards and
-alerts work. All others begin with `quotaapi_`. A label never takes a value that a client can make up.
+Metrics that also exist in kube-apiserver use the same names, labels, buckets and stability levels, so that
+existing dashboards and alerts work. All other metrics begin with `quotaapi_`. Labels never contain values
+that a client can choose freely.
 """
 
 import re
@@ -30,12 +31,12 @@ L = TypeVar("L", bound=Labels)
 REQUEST_SECONDS: Final = (
     0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60,
 )  # fmt: skip
-"""kube-apiserver's buckets for its own requests and those to etcd."""
+"""The histogram buckets that kube-apiserver uses for the duration of API requests and etcd requests."""
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
 DECLARED: Final[dict[str, "Declaration"]] = {}
-"""The metrics of all imported modules, by name. docs/metrics.md is generated from them."""
+"""The metrics that all imported modules have declared, by name. docs/metrics.md is generated from them."""
 
 disable_created_metrics()  # type: ignore[no-untyped-call]
 
@@ -59,11 +60,11 @@ class Declaration:
         return f"[{self.stability}] {self.text}"
 
     def of(self, value: float) -> Metric:
-        """Returns a sampled metric without labels, for a collector to yield."""
+        """Returns this metric with a single unlabelled value, for a collector to yield."""
         return self.by({(): value})
 
     def by(self, values: Mapping[L, float]) -> Metric:
-        """Returns a sampled metric with one series for each tuple of label values."""
+        """Returns this metric with one series for each tuple of label values, for a collector to yield."""
         family_type = CounterMetricFamily if self.type == "counter" else GaugeMetricFamily
         family = family_type(self.name, self.help, labels=self.labels)
         for labels, value in values.items():
@@ -96,7 +97,10 @@ def histogram(
 def sampled(
     name: str, text: str, labels: Labels = (), *, stability: Stability = "ALPHA"
 ) -> Declaration:
-    """Declares a metric that a collector reads at each scrape: a counter if its name ends in `_total`, else a gauge."""
+    """Declares a metric whose value a collector reads at each scrape.
+
+    It is a counter if its name ends in `_total`, and a gauge otherwise.
+    """
     return Declaration(
         "counter" if name.endswith("_total") else "gauge", name, text, labels, stability
     )
@@ -111,13 +115,14 @@ class _Collected:
 
 
 def exposition(families: Iterable[Metric]) -> bytes:
-    """Returns metrics in Prometheus' text format, with the series spelled as kube-apiserver spells them.
+    """Renders metrics in the Prometheus text format, with the same spelling of names and labels as
+    kube-apiserver.
 
-    Unlike Go's client, `prometheus_client` writes the bound 1 as `le="1.0"` and appends `_total` to every counter.
-    Queries that were written for kube-apiserver would match neither.
+    Unlike the Go client, `prometheus_client` writes the bucket bound 1 as `le="1.0"`, and appends `_total` to
+    every counter. Both would break queries that were written for kube-apiserver.
     """
     text = re.sub(rb'le="(\d+)\.0"', rb'le="\1"', generate_latest(_Collected(families)))
     for name, declared in DECLARED.items():
         if declared.type == "counter" and not name.endswith("_total"):
             text = text.replace(f"{name}_total".encode(), name.encode())
-    return text.replace(b".0\n", b"\n")  # whole numbers, for people who read the page
+    return text.replace(b".0\n", b"\n")  # whole numbers are easier for people to read

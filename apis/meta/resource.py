@@ -1,4 +1,4 @@
-"""The declaration of a kind, from which the server derives everything that it does with the kind."""
+"""The declaration of an API kind, from which the server derives all of its behaviour for that kind."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -10,23 +10,24 @@ from apis.meta.schema.schema import Schema
 from apis.meta.values import GroupVersion, Object
 
 Readers = Literal["authenticated", "view"]
-"""Every authenticated user, or the holders of the cluster's ClusterRole `view`."""
+"""Who may read a kind: any authenticated user, or only users with the built-in `view` ClusterRole."""
 
 ALL_VERBS: Final = (
     "create", "delete", "deletecollection", "get", "list", "patch", "update", "watch",
 )  # fmt: skip
 
 Writers = Literal["edit", "admin", "claimant", "operator"]
-"""The holders of the cluster's ClusterRoles `edit` and `admin`, or only those of one of this server's own roles."""
+"""Who may write a kind: users with the built-in `edit` or `admin` ClusterRole, or with one of this server's roles."""
 
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """A column of `kubectl get`.
+    """A column in the output of `kubectl get`.
 
-    `cell` computes the value from the object and its stored header. `type` is an OpenAPI type, or `date` for an RFC
-    3339 time that is shown as an age. Columns with a `priority` above 0 are only shown with `-o wide`.
-    If a value changes with time, `as_of` computes it from the result of `cell` and the present time.
+    `cell` computes the value from the object and its stored header. `type` is an OpenAPI type, or `date` for
+    an RFC 3339 time that is displayed as an age. Columns with a `priority` above 0 are only shown with `-o
+    wide`. For a value that changes over time, `as_of` computes it from the result of `cell` and the current
+    time.
     """
 
     name: str
@@ -40,29 +41,37 @@ class Column:
 
 @dataclass(frozen=True, slots=True)
 class Resource:
-    """A kind and how it is served.
+    """Declares an API kind and how the server serves it.
 
-    * `singular` is the singular name in discovery. It is empty if another group's kind is known by that word.
-    * `has_status` adds the subresource /status.
-    * `max_bytes` limits the size as JSON, without status. Project members get a part of it
-      (`admission.plugins.storage_limits`).
-    * `max_content_bytes` limits the size as JSON, without metadata. With 0, only the store's limit applies.
-    * `verbs` are what clients may do, as discovery lists it.
-    * `readers` and `writers` are the least privileged users with that access. The RBAC roles are derived from them.
+    * `singular` is the singular name in discovery. It is empty if a kind in another group already uses that
+      name.
+    * `has_status` adds the /status subresource.
+    * `max_bytes` limits the object's size as JSON, excluding its status. Regular users may use only part of
+      this limit (see `admission.plugins.storage_limits`).
+    * `max_content_bytes` limits the object's size as JSON, excluding its metadata. If it is 0, only the
+      store's limit applies.
+    * `verbs` are the operations that clients may use, as listed in discovery.
+    * `readers` and `writers` name the least privileged users who have read and write access. The RBAC roles
+      are derived from them.
     * `server_status` names the top-level fields of `status` that only the server writes.
     * `initial_status` returns the status of a new object, given its creator's name and its creationTimestamp.
-    * `in_use_finalizer` keeps a deleted object for as long as the final admission raises `InUseError` for it.
-    * `released_finalizer` is removed by a delete with the query parameter `releaseFinalizer=true`, so that the
-      controller that owns the finalizer can delete an object in one write.
-    * `watch_instead` tells a client what to watch if the kind can be listed but not watched.
-    * `list_parameters` has the OpenAPI type and the description of each query parameter that only this kind's lists take.
-    * `stable_part` returns an object without the fields that change when other objects are written. Every write
-      computes those fields anew.
-    * `defaults` fills in, in place, the defaults that depend on other fields.
-    * `rules` checks what a schema cannot express. It gets the new object, and the old one or None.
-    * `warnings` returns warnings about a valid object, like a strategy's WarningsOnCreate and WarningsOnUpdate.
-    * `selectable_fields` has a getter for each field selector other than metadata.name and metadata.namespace.
-    * `indexes` has, for each index of the watch cache, a function that returns the keys of an object.
+    * `in_use_finalizer` is a finalizer that keeps a deleted object for as long as the final admission step
+      raises `InUseError` for it.
+    * `released_finalizer` is a finalizer that is removed by a delete request with `releaseFinalizer=true`.
+      This lets the controller that owns the finalizer delete an object in a single request.
+    * `watch_instead` tells clients what to watch instead, if the kind can be listed but not watched.
+    * `list_parameters` maps each list query parameter that is specific to this kind to its OpenAPI type and
+      description.
+    * `stable_part` returns an object without the fields that change when other objects are written. These
+      fields are recomputed on every write.
+    * `defaults` modifies an object in place to fill in the defaults that depend on other fields.
+    * `rules` performs the validation that a schema can't express. It receives the new object, and the old
+      object or None.
+    * `warnings` returns warnings about a valid object, like a strategy's WarningsOnCreate and
+      WarningsOnUpdate.
+    * `selectable_fields` maps each field that selectors support, other than metadata.name and
+      metadata.namespace, to a function that returns its value.
+    * `indexes` maps each watch cache index to a function that returns an object's values in that index.
     """
 
     group_version: GroupVersion
@@ -111,10 +120,10 @@ class Resource:
 
     @property
     def group_resource(self) -> str:
-        """The name in messages: `deployments.apps`."""
+        """The qualified resource name that is used in messages, such as `deployments.apps`."""
         return f"{self.plural}.{self.group}"
 
     @property
     def is_stored(self) -> bool:
-        """Reports whether there are objects in etcd. Other kinds are computed for each request."""
+        """Whether objects of this kind are stored in etcd. If they aren't, they are computed for each request."""
         return "watch" in self.verbs

@@ -1,4 +1,4 @@
-"""metav1 Tables, which `kubectl get` prints, and PartialObjectMetadata."""
+"""Renders objects as metav1 Tables, which `kubectl get` prints, and as PartialObjectMetadata."""
 
 from collections.abc import Iterable
 from datetime import datetime, timedelta
@@ -22,11 +22,11 @@ _NAME_COLUMN = {
     "https://kubernetes.io/docs/concepts/overview/working-with-objects/names#names",
     "priority": 0,
 }
-"""The column that every Table has, with metav1's description of `metadata.name`."""
+"""The Name column that every Table starts with. It uses metav1's description of `metadata.name`."""
 
 
 class IncludeObject(StrEnum):
-    """The values of the parameter `includeObject`, which selects the part of an object that its row contains."""
+    """The values of the `includeObject` parameter, which selects how much of each object its table row includes."""
 
     NONE = "None"
     METADATA = "Metadata"
@@ -34,7 +34,7 @@ class IncludeObject(StrEnum):
 
 
 class Row(Protocol):
-    """A stored object, such as `apis.meta.storage.record.Record`."""
+    """A stored object that can be shown as a table row, such as `apis.meta.storage.record.Record`."""
 
     @property
     def header(self) -> Any: ...
@@ -50,7 +50,7 @@ def table(
     metadata: dict[str, Any],
     include: IncludeObject = IncludeObject.METADATA,
 ) -> dict[str, Any]:
-    """Makes a metav1 Table. `metadata` is that of the list, or the resourceVersion of a single object."""
+    """Builds a metav1 Table. `metadata` is the list's metadata, or just the resourceVersion for a single object."""
     return {
         "kind": "Table",
         "apiVersion": META_V1,
@@ -61,7 +61,7 @@ def table(
 
 
 def columns(resource: Resource) -> list[dict[str, Any]]:
-    """Returns the column definitions of a kind, which start with the name."""
+    """Returns the Table column definitions for a kind, starting with the Name column."""
     return [_NAME_COLUMN, *map(_definition, resource.columns)]
 
 
@@ -78,13 +78,13 @@ def _definition(column: Column) -> dict[str, Any]:
 def table_row(
     resource: Resource, row: Row, *, now: datetime, include: IncludeObject
 ) -> dict[str, Any]:
-    """Makes one row of a Table."""
+    """Builds the Table row for one object."""
     obj = row.object()
     return {"cells": cells(resource, obj, row.header, now=now), "object": _included(obj, include)}
 
 
 def cells(resource: Resource, obj: Object, header: Any, *, now: datetime) -> list[Any]:
-    """Returns the cells of an object's row; a cell without a value is None."""
+    """Returns the cell values for an object's table row. An empty cell is None."""
     found = [obj["metadata"].get("name", "")]
     for column in resource.columns:
         value = column.cell(obj, header)
@@ -109,7 +109,7 @@ def partial_metadata(obj: Object) -> Object:
 
 
 def age(value: object, now: datetime) -> str:
-    """Formats the age of an RFC 3339 time; `<unknown>` if there is none."""
+    """Formats the time that has passed since an RFC 3339 timestamp, or `<unknown>` if `value` isn't one."""
     try:
         moment = parse_rfc3339(value) if isinstance(value, str) else None
     except ValueError:
@@ -123,7 +123,7 @@ _DAY = 24 * _HOUR
 _YEAR = 365 * _DAY
 
 _SCALES = (
-    # (below, unit, its letter, smaller unit, its letter, how many smaller ones make one)
+    # (upper bound, unit, its suffix, smaller unit, its suffix, smaller units per unit)
     (10 * _MINUTE, _MINUTE, "m", 1, "s", 60),
     (3 * _HOUR, _MINUTE, "m", 0, "", 0),
     (8 * _HOUR, _HOUR, "h", _MINUTE, "m", 60),
@@ -132,13 +132,14 @@ _SCALES = (
     (2 * _YEAR, _DAY, "d", 0, "", 0),
     (8 * _YEAR, _YEAR, "y", _DAY, "d", 365),
 )
-"""The scales of duration.HumanDuration: two units while the second one is significant, and then only one."""
+"""The thresholds from duration.HumanDuration. A second, smaller unit is shown only while it is still significant."""
 
 
 def human_duration(duration: timedelta) -> str:
-    """Formats an age as kubectl does: `119s`, `2m5s`, `5h30m`, `7d4h`, `400d`.
+    """Formats an age as kubectl does, for example `119s`, `2m5s`, `5h30m`, `7d4h` or `400d`.
 
-    A time up to one second in the future is 0s, since clocks differ; others are `<invalid>`.
+    To allow for clock skew, a time up to one second in the future is shown as `0s`. Later times are
+    `<invalid>`.
     """
     total = duration.total_seconds()
     seconds = int(total)

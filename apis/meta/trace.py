@@ -1,7 +1,8 @@
-"""The timings and audit annotations of a request, which are collected while it is served.
+"""Collects the timings and audit annotations of an API request while it is being served.
 
-The current request's trace is a context variable, so that it need not be passed through every layer. Tasks inherit it
-from the request that starts them. It feeds logs, spans and the audit event; no decision may depend on it.
+The current request's trace is stored in a context variable, so that it doesn't have to be passed through
+every layer. Tasks inherit it from the request that starts them. The trace is only used for logs, spans and
+the audit event, and no decision may depend on it.
 """
 
 from collections.abc import Callable
@@ -9,14 +10,16 @@ from contextvars import ContextVar
 
 
 class Trace:
-    """The trace of one request.
+    """The timings and audit data that have been collected for one API request.
 
-    * `steps` has the name and end of each step so far, by `monotonic`. A step begins when the previous one ends.
-    * `annotations` are written to the audit event. They are None if the request is not audited.
-    * `reference` is the event's `objectRef`, if it has one.
-    * `records_body` is true if the audit level is at least Request, so that annotations may quote the object.
-    * `writes` is true while a write is running, which continues even if the client leaves.
-    * `on_written` is called when that write ends, with its error or None.
+    * `steps` contains the name and end time of each step so far, according to `monotonic`. Each step begins
+      when the previous one ends.
+    * `annotations` are added to the audit event. This is None if the request isn't audited.
+    * `reference` is the audit event's `objectRef`, if it has one.
+    * `records_body` is true if the audit level is at least Request, in which case annotations may quote the
+      object.
+    * `writes` is true while a write is in progress. The write continues even if the client disconnects.
+    * `on_written` is called when that write finishes, with its error or None.
     """
 
     __slots__ = (
@@ -65,19 +68,22 @@ def begin(monotonic: Callable[[], float]) -> Trace:
 
 
 def step(name: str) -> None:
-    """Records the end of a step of the current request."""
+    """Records that the current request has finished the step `name`."""
     if (trace := _CURRENT.get()) is not None:
         trace.step(name)
 
 
 def annotate(key: str, value: str) -> None:
-    """Annotates the audit event of the current request, if it has one. A key keeps its first value."""
+    """Adds an annotation to the current request's audit event, if any. An existing key isn't overwritten."""
     if (trace := _CURRENT.get()) is not None and trace.annotations is not None:
         trace.annotations.setdefault(key, value)
 
 
 def name_object(name: str) -> None:
-    """Names the object of a create in its audit event. Neither path nor body has a generated name."""
+    """Records the name of a newly created object in the current request's audit event.
+
+    This is needed for generated names, which appear in neither the request's path nor its body.
+    """
     if name and (trace := _CURRENT.get()) is not None and trace.reference is not None:
         trace.reference["name"] = name
 
@@ -88,7 +94,7 @@ def write_begins() -> None:
 
 
 def write_ends(error: Exception | None) -> None:
-    """Records the end of the current request's write. `error` is None if it succeeded."""
+    """Records that the current request's write has finished. `error` is None if it succeeded."""
     trace = _CURRENT.get()
     if trace is None:
         return
@@ -100,5 +106,5 @@ def write_ends(error: Exception | None) -> None:
 
 
 def current() -> Trace | None:
-    """Returns the current request's trace, or None outside of a request, as in controllers."""
+    """Returns the current request's trace, or None outside of a request, for example in a controller."""
     return _CURRENT.get()

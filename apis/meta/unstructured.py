@@ -1,7 +1,8 @@
-"""Reads nested fields of objects that may have any shape, like the helpers of apimachinery's `unstructured`.
+"""Reads nested fields from objects of any shape, like the helpers in apimachinery's `unstructured` package.
 
-A kind's defaults and rules see objects that schema validation has not accepted yet. These functions return an
-empty value if a type is wrong, and leave it to schema validation to report that.
+A kind's defaulting and validation functions see objects that haven't passed schema validation yet. The
+functions here therefore return an empty value if a type is wrong, and leave it to schema validation to report
+the error.
 """
 
 from collections.abc import Mapping
@@ -11,7 +12,7 @@ from apis.meta.values import Object, ReadOnlyObject
 
 
 def at(obj: object, *path: str) -> Any:
-    """Returns the value at `path`, or None if there is none or the path crosses a non-object."""
+    """Returns the nested value at `path`, or None if it is missing or one of its parents isn't an object."""
     for step in path:
         if type(obj) is not dict:
             return None
@@ -36,7 +37,10 @@ def list_at(obj: object, *path: str) -> list[Any]:
 
 def find_condition(status: object, name: str) -> Object | None:
     """Returns the entry of `status.conditions` whose type is `name`, like apimachinery's `FindStatusCondition`."""
-    return next((each for each in list_at(status, "conditions") if at(each, "type") == name), None)
+    return next(
+        (condition for condition in list_at(status, "conditions") if at(condition, "type") == name),
+        None,
+    )
 
 
 def own_namespace(obj: ReadOnlyObject) -> str:

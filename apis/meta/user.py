@@ -1,4 +1,4 @@
-"""The user of a request, like `user.Info` of k8s.io/apiserver."""
+"""The identity of the user who made an API request, like `user.Info` in k8s.io/apiserver."""
 
 from collections.abc import Mapping
 from dataclasses import field

@@ -1,9 +1,10 @@
-"""The type of API objects, and the decorator of most value types.
+"""The type aliases for API objects, and the `valueclass` decorator that most value types use.
 
-A valueclass is a frozen dataclass to mypy, and an ordinary one at run time, which is faster to create: a
-`@dataclass(frozen=True)` sets every field through `object.__setattr__`, so that a value with five fields takes
-0.77 µs instead of 0.20 µs, and one create makes about sixty values. mypy reports assignments to fields. Values
-that are created once, such as configuration, are frozen dataclasses.
+mypy treats a valueclass as a frozen dataclass and reports assignments to its fields. At run time, it is an
+ordinary dataclass, which is faster to create. A `@dataclass(frozen=True)` sets every field through
+`object.__setattr__`, so creating a value with five fields takes 0.77 µs instead of 0.20 µs, and a single
+create request builds about sixty such values. Values that are created only once, such as configuration, are
+regular frozen dataclasses.
 """
 
 from collections.abc import Mapping
@@ -16,18 +17,18 @@ Object = dict[str, Any]
 """A decoded API object, which is plain JSON."""
 
 ReadOnlyObject = Mapping[str, Any]
-"""The type of a parameter that accepts both an `Object` and a TypedDict, because the function only reads it."""
+"""An API object that a function only reads. Parameters of this type accept both an `Object` and a TypedDict."""
 
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
 def valueclass(cls: type[T]) -> type[T]:
-    """Makes a dataclass with slots that is compared and hashed by its fields."""
+    """A class decorator that creates a dataclass with slots, which is compared and hashed by its fields."""
     return dataclass(slots=True, unsafe_hash=True)(cls)
 
 
 @valueclass
 class GroupVersion:
-    """An API group and version: the `apiVersion` of an object."""
+    """An API group and version, which together form an object's `apiVersion`."""
 
     group: str
     version: str

@@ -1,1 +1,1 @@
-"""Decoding and encoding of JSON and YAML. `codec` is the interface; the other modules are its parts."""
+"""Decodes and encodes JSON and YAML. `codec` is the public interface, and the other modules support it."""

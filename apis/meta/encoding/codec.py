@@ -1,13 +1,15 @@
-"""Decoding and encoding of objects: JSON here, YAML with `yaml_codec`.
+"""Decodes and encodes API objects. JSON is handled here, and YAML is delegated to `yaml_codec`.
 
-orjson decodes the bodies of clients, but does not report three kinds of error. For each there is a quick check,
-which costs a few microseconds for an ordinary body. Only if it finds something does the standard library decode
-the body again, slowly and exactly.
+Request bodies are decoded with orjson, which fails to report three kinds of error. There is a quick check for
+each of them, which costs a few microseconds for an ordinary body. Only if a check finds something is the body
+decoded again by the standard library, which is slow but exact.
 
-* Duplicate fields: the decoded value is encoded again. If a field was dropped, there are fewer colons than in
-  the body. A body with the escape `\\u003a` for a colon is always decoded again.
-* Integers beyond 64 bits, which orjson turns into floats: they have at least 19 digits in a row.
-* Nesting that orjson decodes but does not encode: encoding the value finds it.
+* *Duplicate fields.* The decoded value is encoded again. If a field was dropped, the result contains fewer
+  colons than the body. A body that contains `\\u003a`, the escape sequence for a colon, is always decoded
+  again.
+* *Integers that don't fit in 64 bits*, which orjson turns into floats. These contain at least 19 consecutive
+  digits.
+* *Nesting that orjson can decode but not encode.* This is detected by encoding the value.
 """
 
 import json  # noqa: TID251 - for the exact pass; orjson has no hooks for pairs and integers
@@ -50,17 +52,17 @@ __all__ = [
 ]  # fmt: skip
 
 _ENCODABLE_DEPTH = 254
-"""The deepest nesting that orjson encodes. A unit test verifies it."""
+"""The maximum nesting depth that orjson can encode. A unit test verifies this number."""
 
 _WRAPPING = _ENCODABLE_DEPTH - MAX_DEPTH
-"""The number of lists around a value that turn orjson's limit into MAX_DEPTH."""
+"""The number of lists to wrap a value in, so that orjson's own depth limit enforces MAX_DEPTH."""
 
 _INDENTED_DEPTH = 20
-"""Deeper values are not indented: that could make them 200 times as large."""
+"""Values that are nested deeper than this aren't indented, because that could make them 200 times as large."""
 
 _MAX_GROWTH = 4
 _SHORT_BYTES = 64 * 1024
-"""An indented result above this size may be at most _MAX_GROWTH times as large as compact JSON."""
+"""Indented output above this size may be at most _MAX_GROWTH times as large as the compact JSON."""
 
 _WHITESPACE = b" \t\r\n"
 _DIGITS = bytes.maketrans(b"123456789", b"000000000")
@@ -71,14 +73,16 @@ _STRING_OR_BRACKET = re.compile(rb'"(?:[^"\\]++|\\.)*+"?|[][{}]')
 
 
 def decode_json(data: bytes) -> Decoded:
-    """Decodes one JSON document. Raises DecodeError with the message of Go's decoder, if it has one."""
+    """Decodes one JSON document. Raises DecodeError, with the same message as Go's decoder where possible."""
     try:
         value = _loads(data)
     except orjson.JSONDecodeError as e:
         raise DecodeError(_go_message(e)) from e
     encoded = _encode_bounded(value)
     if encoded[_WRAPPING:-_WRAPPING] == data.rstrip():
-        return Decoded(value, size=len(data))  # compact, as from Go clients: nothing was dropped
+        return Decoded(
+            value, size=len(data)
+        )  # compact JSON, as Go clients send: nothing was dropped
     if (
         data.count(b":") != encoded.count(b":")
         or b"\\u003" in data
@@ -89,11 +93,12 @@ def decode_json(data: bytes) -> Decoded:
 
 
 def decode_leniently(data: bytes) -> Any:
-    """Decodes JSON from kube-apiserver, in which one odd object must not hide all others. Raises DecodeError.
+    """Decodes JSON from kube-apiserver leniently, so that one unusual object doesn't make a whole list
+    unreadable.
 
-    kube-apiserver stores what orjson refuses, for example in `managedFields`. Numbers beyond 64 bits become finite
-    floats, and what is not Unicode is replaced. If the document is nested deeper than MAX_DEPTH, its deepest parts
-    become null: kube-apiserver stores 10,000 levels.
+    kube-apiserver stores values that orjson rejects, for example in `managedFields`. Numbers that don't fit
+    in 64 bits become finite floats, and invalid Unicode is replaced. If the document is nested deeper than
+    MAX_DEPTH (kube-apiserver allows 10,000 levels), its deepest parts become null. Raises DecodeError.
     """
     try:
         return _loads_bounded(data)
@@ -103,12 +108,12 @@ def decode_leniently(data: bytes) -> Any:
         value = json.loads(text, parse_int=_finite, parse_float=_finite)
     except ValueError as error:
         raise DecodeError(str(error)) from error
-    # Encoding replaces lone surrogates, which escapes such as \ud800 have left.
+    # Encoding replaces the lone surrogates that result from escapes such as \ud800.
     return _loads_bounded(json.dumps(value, ensure_ascii=False).encode(errors="replace"))
 
 
 def _shallow(data: bytes) -> bytes:
-    """Replaces the lists and objects at the depth `_KEPT_DEPTH` with null."""
+    """Limits the nesting of a JSON document by replacing the lists and objects at depth `_KEPT_DEPTH` with null."""
     kept = []
     depth = 0
     start = 0
@@ -128,18 +133,18 @@ def _finite(number: str) -> float:
 
 
 def decode_yaml(data: bytes) -> Decoded:
-    """Decodes one YAML document. JSON, which is valid YAML, is decoded as such because it is faster."""
+    """Decodes one YAML document. Input that is also valid JSON goes to the JSON decoder, which is faster."""
     if data.lstrip(_WHITESPACE).startswith(b"{"):
         try:
             return decode_json(data)
         except DecodeError:
-            pass  # a YAML flow mapping, or an error for which the YAML parser has the message
+            pass  # a YAML flow mapping, or an error that the YAML parser will report
     value, duplicates = compose(data)
     return Decoded(value, duplicates, len(_encode_bounded(value)))
 
 
 def decode_yaml_stream(data: bytes) -> list[Decoded]:
-    """Decodes one JSON document or any number of YAML documents. The value of an empty one is None."""
+    """Decodes one JSON document, or any number of YAML documents. An empty document decodes to None."""
     try:
         return [decode_json(data)]
     except DecodeError:
@@ -151,25 +156,25 @@ def encode(obj: Any) -> bytes:
 
 
 def encode_line(obj: Any) -> bytes:
-    """Encodes with a final line feed. Values may be datetimes; those in UTC end with Z."""
+    """Encodes a value as JSON with a trailing newline. Datetimes are supported, and UTC is written as `Z`."""
     return shrink_to_fit(orjson.dumps(obj, option=orjson.OPT_APPEND_NEWLINE | orjson.OPT_UTC_Z))
 
 
 def encode_sorted(obj: Any) -> bytes:
-    """Encodes with sorted fields: equal objects have equal bytes."""
+    """Encodes a value as JSON with sorted keys, so that equal objects produce identical bytes."""
     return shrink_to_fit(orjson.dumps(obj, option=orjson.OPT_SORT_KEYS))
 
 
 def json_equal(one: Any, other: Any) -> bool:
-    """Returns whether two values are the same JSON, whatever the order of their keys.
+    """Returns whether two values represent the same JSON, ignoring the order of keys.
 
-    Unlike with `==`, the values `1`, `1.0` and `true` differ, as do `0.0` and `-0.0`.
+    Unlike `==`, this distinguishes between `1`, `1.0` and `true`, and between `0.0` and `-0.0`.
     """
     return bool(one == other) and encode_sorted(one) == encode_sorted(other)
 
 
 def encode_pretty(obj: Any) -> bytes:
-    """Encodes with indentation, for `?pretty=true`, unless the result would be too large."""
+    """Encodes a value as indented JSON for `?pretty=true`. Falls back to compact JSON if that would be too large."""
     try:
         _encode_bounded(obj, _ENCODABLE_DEPTH - _INDENTED_DEPTH)
     except DecodeError:
@@ -179,9 +184,9 @@ def encode_pretty(obj: Any) -> bytes:
 
 
 def deep_copy(value: Any) -> Any:
-    """Copies a JSON value, in a quarter of the time of `copy.deepcopy`.
+    """Returns a deep copy of a JSON value, about four times faster than `copy.deepcopy`.
 
-    Raises DecodeError if it is nested deeper than MAX_DEPTH.
+    Raises DecodeError if the value is nested deeper than MAX_DEPTH.
     """
     nested = orjson.loads(_encode_bounded(value))
     for _ in range(_WRAPPING):
@@ -190,7 +195,7 @@ def deep_copy(value: Any) -> Any:
 
 
 def encode_yaml(obj: Any) -> bytes:
-    """Encodes as YAML in block style. If the result would be too large, only the top level has that style."""
+    """Encodes a value as block-style YAML. If that would be too large, nested values use the compact flow style."""
     text = serialise(obj, _INDENTED_DEPTH)
     return serialise(obj, 1) if _has_grown_too_much(text, obj) else text
 
@@ -200,7 +205,7 @@ def _has_grown_too_much(text: bytes, obj: Any) -> bool:
 
 
 def json_type(value: Any) -> str:
-    """Returns the name of the type in messages of Go's decoder: `cannot unmarshal array into ...`."""
+    """Returns the name that Go's JSON decoder uses for a value's type, as in `cannot unmarshal array into ...`."""
     names = {dict: "object", list: "array", str: "string", bool: "bool", type(None): "null"}
     return names.get(type(value), "number")
 
@@ -211,8 +216,8 @@ def _loads(data: bytes) -> Any:
     except orjson.JSONDecodeError as e:
         if "allocate memory" not in e.msg:
             raise
-    # If a document starts with indentation, orjson has room for few values per byte. Without that
-    # whitespace it sizes its buffer for compact JSON.
+    # If a document starts with indentation, orjson sizes its buffer for only a few values per byte. Without
+    # that whitespace, it allocates enough for compact JSON.
     data = data.lstrip(_WHITESPACE)
     return orjson.loads(data[:1] + data[1:].lstrip(_WHITESPACE))
 
@@ -227,7 +232,10 @@ def _loads_bounded(data: bytes) -> Any:
 
 
 def _encode_bounded(value: Any, wrapping: int = _WRAPPING) -> bytes:
-    """Encodes `value` inside `wrapping` lists. Raises DecodeError if that exceeds `_ENCODABLE_DEPTH`."""
+    """Encodes `value` wrapped in `wrapping` nested lists, and raises DecodeError if the result is too deep.
+
+    The wrapping effectively lowers orjson's own depth limit, `_ENCODABLE_DEPTH`.
+    """
     wrapped = value
     for _ in range(wrapping):
         wrapped = [wrapped]
@@ -238,7 +246,10 @@ def _encode_bounded(value: Any, wrapping: int = _WRAPPING) -> bytes:
 
 
 def _decode_exactly(data: bytes) -> tuple[str, ...]:
-    """Returns the paths of duplicate fields. Raises DecodeError for integers beyond 64 bits."""
+    """Decodes JSON again with the standard library, and returns the paths of any duplicate fields.
+
+    Raises DecodeError for integers that don't fit in 64 bits.
+    """
     repeated: dict[int, list[str]] = {}
     keep: list[dict[str, Any]] = []  # keeps the objects alive, so that their ids stay unique
 

@@ -4,31 +4,34 @@ from dataclasses import dataclass, field
 from typing import Any
 
 MAX_DEPTH = 230
-"""The deepest nesting of a body. orjson encodes 254 levels; the rest is room for the list, Table or watch event that
-contains an object in a response.
+"""The maximum nesting depth of a request body.
+
+orjson can encode 254 levels. The remaining levels are reserved for the list, Table or watch event that wraps
+an object in a response.
 """
 
 MAX_REPORTED_DUPLICATES = 100
-"""The most duplicate fields that are reported. A body could have a hundred thousand."""
+"""The maximum number of duplicate fields that are reported. A body could contain a hundred thousand."""
 
 MAX_PATH = 1024
-"""The most characters of a path in a message. A long key would otherwise be copied for each value below it."""
+"""The maximum length of a field path in a message, so that a long key isn't copied for every value nested in it."""
 
 INT_MIN = -(2**63)
 INT_MAX = 2**64 - 1
-"""The range of integers that can be stored. Others would silently become floats."""
+"""INT_MIN and INT_MAX bound the integers that can be stored. Any others would silently become floats."""
 
 
 class DecodeError(ValueError):
-    """The bytes are not one well-formed document. The message is for the client."""
+    """The input isn't a single well-formed document. The message is suitable for returning to the client."""
 
 
 @dataclass(frozen=True, slots=True)
 class Decoded:
-    """A decoded value.
+    """The result of decoding a JSON or YAML document.
 
-    `duplicates` are the paths of fields that occur more than once, such as `spec.limits[0].type`; `value` has the last
-    occurrence. `size` is the approximate length of the value as JSON, or 0 if that is unknown.
+    `duplicates` lists the paths of fields that occur more than once, such as `spec.limits[0].type`. For
+    these, `value` contains the last occurrence. `size` is the approximate length of the value as JSON, or 0
+    if it is unknown.
     """
 
     value: Any
@@ -50,9 +53,9 @@ def yaml_error(problem: str) -> DecodeError:
 
 
 def shrink_to_fit(encoded: bytes) -> bytes:
-    """Returns a copy of a result of orjson that takes no more memory than its length.
+    """Copies bytes that orjson returned, so that they take no more memory than their length.
 
-    orjson reserves room for the worst case: 4 KB for any value, and 32 KB for an object of 1.9 KB. `len` does not show
-    this, so a cache of such results would exceed its bound many times over.
+    orjson allocates for the worst case: at least 4 KB for any value, and 32 KB for a 1.9 KB object. `len`
+    doesn't show this, so a cache of such results would exceed its size limit many times over.
     """
     return memoryview(encoded).tobytes()

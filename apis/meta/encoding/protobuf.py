@@ -1,7 +1,9 @@
-"""The wire format of Protocol Buffers (https://protobuf.dev/programming-guides/encoding/), and Kubernetes' envelope.
+"""A minimal implementation of the Protocol Buffers wire format, and of the envelope that Kubernetes wraps it
+in.
 
-The server needs little of it: old versions of kubectl request OpenAPI v2 in this format, and new ones send access
-reviews in it. Callers declare the fields of their messages themselves.
+The server needs very little protobuf. Old versions of kubectl request OpenAPI v2 in this format, and new
+versions use it to send access reviews. Callers declare the fields of their own messages. The format is
+described at https://protobuf.dev/programming-guides/encoding/.
 """
 
 import struct
@@ -11,7 +13,11 @@ from typing import Any, Final, Union
 MEDIA_TYPE: Final = "application/vnd.kubernetes.protobuf"
 
 Fields = Mapping[int, tuple[str, Union["Fields", None]]]
-"""By field number: the name in JSON, and the fields of a message or None for a string."""
+"""The declaration of a protobuf message.
+
+It maps each field number to the field's JSON name, and to either the fields of a nested message or None for a
+string.
+"""
 
 _MAGIC: Final = b"k8s\x00"
 _TYPE_META: Final[Fields] = {1: ("apiVersion", None), 2: ("kind", None)}
@@ -24,12 +30,12 @@ _MAX_VARINT_BYTES: Final = 10
 
 
 def bytes_field(number: int, data: bytes) -> bytes:
-    """Encodes a length-delimited field: bytes, a string or a message."""
+    """Encodes a length-delimited field, which contains bytes, a string or a nested message."""
     return _varint(number << 3 | _BYTES) + _varint(len(data)) + data
 
 
 def int_field(number: int, value: int) -> bytes:
-    """Encodes an int64 or a bool."""
+    """Encodes an int64 or bool field."""
     return _varint(number << 3 | _VARINT) + _varint(value)
 
 
@@ -48,9 +54,11 @@ def _varint(value: int) -> bytes:
 
 
 def decode_object(data: bytes, declared: Fields) -> dict[str, Any]:
-    """Decodes the declared fields of a Kubernetes object, and its `apiVersion` and `kind`. Raises ValueError.
+    """Decodes a protobuf-encoded Kubernetes object, and returns its `apiVersion`, `kind` and the `declared`
+    fields.
 
-    The envelope is four magic bytes and a `runtime.Unknown`, with the type in field 1 and the object in field 2.
+    The envelope consists of four magic bytes and a `runtime.Unknown`, with the type in field 1 and the object
+    in field 2. Raises ValueError.
     """
     if not data.startswith(_MAGIC):
         raise ValueError("provided data does not appear to be a protobuf message")
@@ -59,7 +67,10 @@ def decode_object(data: bytes, declared: Fields) -> dict[str, Any]:
 
 
 def _message(data: bytes, declared: Fields) -> dict[str, Any]:
-    """Decodes a message. Empty strings are left out, as by JSON's `omitempty`. The declaration limits the depth."""
+    """Decodes the `declared` fields of a message. Empty strings are omitted, as with Go's `omitempty`.
+
+    The recursion can't go deeper than the declaration.
+    """
     found: dict[str, Any] = {}
     for number, value in _members(data):
         if number not in declared:
@@ -73,7 +84,7 @@ def _message(data: bytes, declared: Fields) -> dict[str, Any]:
 
 
 def _members(data: bytes) -> Iterator[tuple[int, bytes]]:
-    """Yields the number and the bytes of every length-delimited field, and skips all others."""
+    """Yields the field number and contents of every length-delimited field, and skips all other fields."""
     at = 0
     while at < len(data):
         tag, at = _read_varint(data, at)
@@ -93,7 +104,7 @@ def _members(data: bytes) -> Iterator[tuple[int, bytes]]:
 
 
 def _read_varint(data: bytes, at: int) -> tuple[int, int]:
-    """Returns the value, and the position of the next byte."""
+    """Reads the varint at offset `at`, and returns its value and the offset of the next byte."""
     value = 0
     for shift, byte in enumerate(data[at : at + _MAX_VARINT_BYTES]):
         value |= (byte & 0x7F) << (7 * shift)

@@ -1,8 +1,8 @@
-"""Conversion of YAML to JSON values, as in sigs.k8s.io/yaml, and back. Use it through `codec`.
+"""Converts between YAML and JSON values in the same way as sigs.k8s.io/yaml. Use this module through `codec`.
 
-Values are built from the parser's events with an explicit stack. There is no recursion, and depth, size and the
-expansion of aliases are limited while the value grows. Scalars are resolved as in sigs.k8s.io/yaml (see
-`yaml_scalars`), keys become strings, and merge keys (`<<`) are expanded.
+Values are built from the parser's events with an explicit stack rather than by recursion. The limits on
+depth, size and alias expansion are enforced while the value is being built. Scalars are resolved as in
+sigs.k8s.io/yaml (see `yaml_scalars`), keys become strings, and merge keys (`<<`) are expanded.
 """
 
 from collections.abc import Iterator
@@ -25,23 +25,23 @@ from apis.meta.encoding.common import (
 from apis.meta.encoding.yaml_scalars import TAG, resolve, resolve_tagged
 
 MAX_NODES = 100_000
-"""The most scalars, mappings and sequences that one document may have: about two megabytes of ordinary YAML."""
+"""The maximum number of scalars, mappings and sequences in one document. This is about 2 MB of ordinary YAML."""
 
 MAX_ALIASED_BYTES = 1 << 20
-"""The total size, as JSON, to which the aliases of a document may expand."""
+"""The maximum total size that a document's aliases may expand to, measured as JSON."""
 
 _MAX_TAG_DIRECTIVES = 100
-"""The number is limited because libyaml compares each directive with all others, in one call."""
+"""The maximum number of %TAG directives. libyaml compares each one with all the others in a single call."""
 
 _MAX_TAG_PREFIX = 256
-"""The length is limited because libyaml copies the prefix for each node that uses it."""
+"""The maximum length of a %TAG prefix. libyaml copies the prefix for every node that uses it."""
 
 _UNSET: Any = object()
 _MERGE: Any = object()
 
 
 def compose(data: bytes) -> tuple[Any, tuple[str, ...]]:
-    """Returns the value of a single document and the paths of its duplicate keys. Raises DecodeError."""
+    """Parses a single YAML document, and returns its value and the paths of duplicate keys. Raises DecodeError."""
     builder = _Builder()
     for event in _events(data):
         builder.feed(event)
@@ -49,7 +49,7 @@ def compose(data: bytes) -> tuple[Any, tuple[str, ...]]:
 
 
 def compose_all(data: bytes) -> Iterator[tuple[Any, tuple[str, ...]]]:
-    """Yields the value and the duplicate keys of each document in a stream."""
+    """Parses a YAML stream, and yields the value and the paths of duplicate keys for each document."""
     builder = _Builder()
     for event in _events(data):
         builder.feed(event)
@@ -59,7 +59,7 @@ def compose_all(data: bytes) -> Iterator[tuple[Any, tuple[str, ...]]]:
 
 
 def _events(data: bytes) -> Iterator[yaml.Event]:
-    if data.replace(b"\0", b"").count(b"%TAG") > _MAX_TAG_DIRECTIVES:  # UTF-16 has the zeros
+    if data.replace(b"\0", b"").count(b"%TAG") > _MAX_TAG_DIRECTIVES:  # NULs occur in UTF-16
         raise yaml_error(f"%TAG occurs more than {_MAX_TAG_DIRECTIVES} times")
     try:
         yield from yaml.parse(data, Loader=yaml.CSafeLoader)
@@ -68,12 +68,12 @@ def _events(data: bytes) -> Iterator[yaml.Event]:
 
 
 def _go_message(error: yaml.YAMLError) -> str:
-    """Formats an error with the line number that go-yaml, another port of this parser, would report."""
+    """Formats a YAML error with the same line number that go-yaml, another port of this parser, would report."""
     if not isinstance(error, yaml.MarkedYAMLError):
         return str(getattr(error, "reason", "")) or "invalid document"
     line = 0
     if error.problem_mark is not None and error.problem_mark.line:
-        # The scanner reports an error before it counts the line, the parser afterwards.
+        # The scanner reports an error before it counts the line, whereas the parser reports it afterwards.
         line = error.problem_mark.line + isinstance(error, yaml.scanner.ScannerError)
     elif error.context_mark is not None:
         line = error.context_mark.line
@@ -92,7 +92,7 @@ class _Frame:
 
 
 class _Builder:
-    """Builds the value from the events of a stream. `value` is complete when the stream has ended."""
+    """Builds a JSON value from the YAML parser's events. `value` is complete once the stream has ended."""
 
     def __init__(self) -> None:
         self.value: Any = None
@@ -196,7 +196,7 @@ class _Builder:
         self._encoded.pop(anchor, None)
 
     def _resolve_alias(self, anchor: str) -> Any:
-        """Returns a copy, so that the places that use an alias can be changed independently."""
+        """Returns a copy of an anchor's value, so that each use of the alias can be modified independently."""
         value = self._anchors.get(anchor, _MERGE)
         if value is _MERGE:
             raise yaml_error(f"unknown anchor '{anchor}' referenced")
@@ -242,7 +242,7 @@ def _key_text(key: Any) -> str:
 
 
 class _Dumper(yaml.CSafeDumper):
-    """Writes without aliases, and quotes strings that would otherwise be read as another type."""
+    """A YAML dumper that never writes aliases, and quotes strings that would otherwise be read as another type."""
 
     def ignore_aliases(self, _data: Any) -> bool:
         return True
@@ -266,9 +266,13 @@ _Dumper.add_representer(float, _represent_float)
 
 
 def serialise(obj: Any, block_levels: int) -> bytes:
-    """Encodes with sorted fields. Collections below `block_levels` are in flow style, which has no indentation."""
+    """Encodes a value as YAML with sorted keys.
+
+    Collections that are nested deeper than `block_levels` are written in flow style, which needs no
+    indentation.
+    """
     text = BytesIO()
-    dumper = _Dumper(text, allow_unicode=True, width=1 << 20)  # never fold lines, as kubectl
+    dumper = _Dumper(text, allow_unicode=True, width=1 << 20)  # like kubectl, never fold lines
     dumper.emit(yaml.StreamStartEvent(encoding="utf-8"))
     dumper.emit(yaml.DocumentStartEvent())
     _emit(dumper, obj, block_levels)
@@ -278,7 +282,10 @@ def serialise(obj: Any, block_levels: int) -> bytes:
 
 
 def _emit(dumper: _Dumper, value: Any, block_levels: int) -> None:
-    """Emits a value directly. `yaml.dump` would first build nodes, which take up to 150 times the size of the JSON."""
+    """Writes a value directly to the YAML emitter.
+
+    `yaml.dump` would first build a tree of nodes, which takes up to 150 times as much memory as the JSON.
+    """
     if isinstance(value, dict):
         dumper.emit(yaml.MappingStartEvent(None, None, True, flow_style=block_levels <= 0))
         for key in sorted(value):

@@ -1,4 +1,4 @@
-"""Conversion of YAML scalars to JSON values, as in sigs.k8s.io/yaml (YAML 1.1).
+"""Converts YAML scalars to JSON values in the same way as sigs.k8s.io/yaml, which follows YAML 1.1.
 
 `yes`, `on` and `y` are booleans, and `010` is 8. Base-60 numbers and timestamps remain strings.
 """
@@ -49,7 +49,7 @@ def _resolve_numeric(text: str) -> Any:
 
 
 def resolve(text: str) -> Any:
-    """Returns the value of a plain scalar."""
+    """Returns the JSON value of an unquoted, untagged YAML scalar."""
     if text[:1] in _NUMERIC_START:
         return _resolve_numeric(text)
     return _WORDS.get(text, text)
@@ -62,7 +62,7 @@ _TYPES: dict[str, tuple[type, ...]] = {
 
 
 def resolve_tagged(tag: str | None, text: str) -> Any:
-    """Returns the value of a scalar that is quoted or tagged. Tags without a JSON type yield a string."""
+    """Returns the JSON value of a quoted or tagged YAML scalar. A tag with no JSON equivalent results in a string."""
     short = (tag or "").removeprefix(TAG)
     if short == "binary":
         try:

@@ -1,7 +1,7 @@
-"""Server-side apply and `metadata.managedFields`, as apimachinery's util/managedfields.
+"""Server-side apply and `metadata.managedFields`, like apimachinery's util/managedfields.
 
-managed_fields.py            entries of managedFields: identity, order, and those that clients send
-managed_fields_updater.py    the entries after a create or an update
-apply.py                     server-side apply
-conflicts.py                 conflicts of an apply with other managers
+managed_fields.py            identifies, sorts and validates managedFields entries
+managed_fields_updater.py    computes the entries after a create or an update
+apply.py                     implements server-side apply
+conflicts.py                 reports conflicts between an apply and other field managers
 """

@@ -1,13 +1,15 @@
-"""Server-side apply, with the rules and messages of structured-merge-diff and kube-apiserver.
+"""Server-side apply, with the same rules and messages as structured-merge-diff and kube-apiserver.
 
-The applied configuration is merged into the live object. Fields that the manager applied before and does not
-apply any longer are removed, unless another manager owns them. A change to a field of another manager is a
-conflict; if the apply is forced, the field changes its owner instead.
+The applied configuration is merged into the live object. Fields that the manager applied previously but no
+longer applies are removed, unless another manager owns them. Changing a field that another manager owns is a
+conflict, unless the apply is forced, in which case ownership of the field is transferred.
 
-`kubectl apply --server-side` takes over the fields in the annotation of client-side apply without conflicts. As long
-as that annotation exists, the server keeps it up to date, so that users can return to client-side apply.
+`kubectl apply --server-side` can take over the fields in the last-applied annotation of client-side apply
+without conflicts. As long as that annotation exists, the server keeps it up to date, so that users can go
+back to client-side apply.
 
-A configuration that does not match the schema is a 400, with the message of kube-apiserver's 500.
+A configuration that doesn't match the schema results in a 400 error. kube-apiserver returns the same message,
+but as a 500.
 """
 
 from collections.abc import Mapping
@@ -32,16 +34,16 @@ from apis.meta.structured_merge.object_types import ObjectType, compare_objects
 from apis.meta.values import Object
 
 KUBECTL: Final = "kubectl"
-"""The field manager whose applies use the annotation LAST_APPLIED."""
+"""The name of kubectl's field manager. Only its applies read and update the LAST_APPLIED annotation."""
 
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 @dataclass(frozen=True, slots=True)
 class Applied:
-    """The result of an apply. `entries` are also in the object's `metadata.managedFields`.
+    """The result of a server-side apply. `entries` is the resulting `metadata.managedFields` of `obj`.
 
-    `obj` is the live object itself if the apply changes nothing.
+    If the apply changed nothing, `obj` is the live object itself.
     """
 
     obj: Object
@@ -50,7 +52,7 @@ class Applied:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Apply:
-    """The options of an apply. `timestamp` is in RFC 3339 format."""
+    """The options of a server-side apply request. `timestamp` is in RFC 3339 format."""
 
     manager: str
     timestamp: str
@@ -59,7 +61,7 @@ class Apply:
 
 
 class Applier:
-    """Applies configurations to the objects of one kind. It has no state."""
+    """Performs server-side apply for the objects of one kind. It is stateless."""
 
     __slots__ = ("_resource", "_updater")
 
@@ -68,9 +70,10 @@ class Applier:
         self._updater = updater
 
     def apply(self, live: Object | None, config: Any, options: Apply) -> Applied:
-        """Applies `config` to `live`, which is None if there is no object yet. Neither is changed.
+        """Applies `config` to the `live` object, which is None if it doesn't exist yet. Neither is modified.
 
-        Raises StatusError: 400 if the configuration is not an object of the kind, 409 for conflicts.
+        Raises StatusError with code 400 if the configuration isn't a valid object of this kind, or with code
+        409 if there are conflicts.
         """
         config = self._validated(config, options.subresource)
         base = live
@@ -95,7 +98,7 @@ class Applier:
             raise conflict_status(conflicts) from None
 
     def _validated(self, config: Any, subresource: str) -> Object:
-        """Returns a copy of the configuration in canonical form."""
+        """Validates an applied configuration, and returns a copy of it in canonical form."""
         if not isinstance(config, dict):
             why = f"json: cannot unmarshal {codec.json_type(config)} into Go value of type map[string]interface {{}}"
             raise errors.bad_request(
@@ -120,7 +123,7 @@ class Applier:
         return copied
 
     def _describe(self, metadata: Any) -> str:
-        """Formats `namespace/name; group/version, Kind=kind` of a configuration."""
+        """Describes an applied configuration for error messages, as `namespace/name; group/version, Kind=kind`."""
         named: Mapping[str, Any] = metadata if isinstance(metadata, dict) else {}
         texts = (named.get(key) for key in ("namespace", "name"))
         namespace, name = (text if isinstance(text, str) else "" for text in texts)
@@ -132,7 +135,7 @@ class Applier:
         kind = self._updater.type_of(options.subresource)
         applier = (options.manager, APPLY, "", options.subresource)
         last = next((entry for entry in entries if identity(entry) == applier), None)
-        # Entries of a version that is not served are dropped: their fields cannot be interpreted.
+        # Entries for an API version that isn't served are dropped, because their fields can't be interpreted.
         served = [entry for entry in entries if entry["apiVersion"] == self._resource.api_version]
         others = [entry for entry in served if entry is not last]
         applied = kind.to_field_set(config) or {}
@@ -140,7 +143,8 @@ class Applier:
         if last is not None and last["apiVersion"] == self._resource.api_version:
             owned = [applied, *(entry["fieldsV1"] for entry in others)]
             pruned = _pruned(kind, new, last=last["fieldsV1"], applied=applied, owned=owned)
-            # Field sets do not contain empty lists and objects, which may have been removed with their parent.
+            # Field sets omit empty lists and objects, so merge again in case they were removed with their
+            # parent.
             new = pruned if pruned is new else kind.merge(pruned, config)
         is_changed = not same(new, untracked(live))
         result = others
@@ -168,7 +172,7 @@ class Applier:
 
 
 def _type_meta(config: Mapping[str, Any]) -> tuple[str, str]:
-    """Returns (kind, apiVersion) as Go parses them: both are empty if the apiVersion has two slashes."""
+    """Returns (kind, apiVersion) as Go would parse them. Both are empty if apiVersion has more than one slash."""
     texts = (config.get(key) for key in ("kind", "apiVersion"))
     kind, version = (text if isinstance(text, str) else "" for text in texts)
     return ("", "") if version.count("/") > 1 else (kind, version)
@@ -183,16 +187,17 @@ def _joined(messages: list[str]) -> str:
 def _pruned(
     kind: ObjectType, merged: Object, *, last: FieldSet, applied: FieldSet, owned: list[FieldSet]
 ) -> Object:
-    """Removes the fields of the manager's last apply that are in no field set any longer.
+    """Removes the fields that the manager applied last time, and that no manager owns any longer.
 
-    `owned` has the field sets of all managers, including the new configuration.
+    `owned` contains the field sets of all managers, including the new configuration. There are three steps:
 
     1. Remove everything that the manager applied last time.
-    2. Restore what is in `owned`.
-    3. Of what is still missing, remove only what the manager had applied and no field set contains.
+    2. Restore the fields that are in `owned`.
+    3. Of the fields that are still missing, remove only those that the manager had applied and that nobody
+       owns.
 
-    An undeclared field, a key of a map or a list item is removed with its contents, even if an update made
-    another manager the owner of a part of them.
+    An undeclared field, a map key or a list item is removed together with its contents, even if another
+    manager has come to own some of those contents through an update.
     """
     if not field_set.difference(last, applied):
         return merged
@@ -205,13 +210,14 @@ def _pruned(
     pruned = kind.remove_items(merged, field_set.difference(everything, kept))
     left = members(kind.to_field_set(pruned) or {})
     gone = field_set.intersection(field_set.difference(everything, left), before)
-    # `pruned` may lack parents of empty lists, which are in no field set. Hence start from `merged` again.
+    # `pruned` may lack the parents of empty lists, which aren't in any field set, so start again from
+    # `merged`.
     result: Object = kind.remove_items(merged, field_set.difference(gone, all_owned))
     return result
 
 
 def _last_applied_fields(live: Object, kind: ObjectType, api_version: str) -> FieldSet:
-    """Returns the fields that were last applied by the client and have not changed since."""
+    """Returns the fields in the last-applied annotation whose values haven't changed since that client-side apply."""
     text = (live["metadata"].get("annotations") or {}).get(LAST_APPLIED)
     if not text:
         return {}
@@ -231,7 +237,7 @@ def _last_applied_fields(live: Object, kind: ObjectType, api_version: str) -> Fi
 
 
 def _update_last_applied(new: Object, config: Object) -> bool:
-    """Updates the annotation of `new` if there is one. Returns whether it changed."""
+    """Updates the last-applied annotation in `new`, if it has one. Returns whether the annotation changed."""
     annotations = new["metadata"].get("annotations") or {}
     if not annotations.get(LAST_APPLIED):
         return False

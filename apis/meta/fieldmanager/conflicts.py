@@ -1,4 +1,4 @@
-"""Conflicts of an apply with the fields of other managers, with kube-apiserver's messages."""
+"""Finds conflicts between a server-side apply and other field managers, and reports them as kube-apiserver does."""
 
 from collections.abc import Iterator
 from itertools import islice
@@ -10,7 +10,7 @@ from apis.meta.structured_merge import field_set
 from apis.meta.structured_merge.field_set import FieldSet
 
 Conflicts = list[tuple[Entry, FieldSet]]
-"""Entries of other managers, each with those of its fields that the apply would change."""
+"""The managedFields entries of other managers, each paired with its fields that the apply would change."""
 
 
 class ConflictsError(Exception):
@@ -28,13 +28,13 @@ def raise_conflicts(others: Entries, changed: FieldSet) -> None:
 
 
 def without_fields(conflicts: Conflicts, fields: FieldSet) -> Conflicts:
-    """Returns the conflicts about other fields than the given ones."""
+    """Returns the conflicts that remain when the given fields are ignored."""
     rest = [(entry, field_set.difference(conflicting, fields)) for entry, conflicting in conflicts]
     return [(entry, conflicting) for entry, conflicting in rest if conflicting]
 
 
 def conflict_status(conflicts: Conflicts) -> StatusError:
-    """Returns the 409 with a cause for each of the first MAX_CAUSES fields."""
+    """Returns the 409 error for an apply with conflicts. It has one cause per field, up to MAX_CAUSES."""
     found = (
         (entry, path)
         for entry, conflicting in sorted(conflicts, key=lambda conflict: identity(conflict[0]))

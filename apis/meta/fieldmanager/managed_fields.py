@@ -1,7 +1,7 @@
-"""Entries of `managedFields`: identity, order, maximum number, and validation of those that clients send.
+"""Identifies, sorts and limits `managedFields` entries, and validates the entries that clients send.
 
-An entry is identified by its manager, the operation (`Apply`, or `Update` for any other write), the API version of
-an update, and the subresource.
+An entry is identified by its manager, its operation (`Apply`, or `Update` for any other request), its API
+version (for updates only), and its subresource.
 """
 
 from typing import Any, Final
@@ -19,10 +19,10 @@ UPDATE: Final = "Update"
 APPLY: Final = "Apply"
 
 MAX_UPDATE_MANAGERS: Final = 10
-"""The most entries with the operation Update. If there are more, the oldest are merged."""
+"""The maximum number of entries whose operation is Update. If there are more, the oldest ones are merged."""
 
 ANCIENT: Final = "ancient-changes"
-"""The manager of the merged entry."""
+"""The manager name of the entry into which the oldest updates are merged."""
 
 MAX_MANAGER_BYTES: Final = 128
 
@@ -33,7 +33,7 @@ _TYPES: Final[dict[str, type]] = {
 
 
 def default_field_manager(field_manager: str, user_agent: str) -> str:
-    """Returns the given field manager, or the User-Agent up to the slash."""
+    """Returns `field_manager` if it is set, and otherwise the part of the User-Agent before the first slash."""
     if field_manager:
         return field_manager
     name = user_agent.partition("/")[0]
@@ -49,7 +49,7 @@ def identity(entry: Entry) -> tuple[str, str, str, str]:
 
 
 def in_order(entries: Entries) -> Entries:
-    """Sorts entries: applies first, then by time (in seconds) and manager."""
+    """Sorts managedFields entries with applies first, and then by time (to the second) and by manager."""
     if len(entries) < 2:
         return entries
     return sorted(
@@ -65,7 +65,7 @@ def in_order(entries: Entries) -> Entries:
 
 
 def capped(entries: Entries) -> Entries:
-    """Limits updates to MAX_UPDATE_MANAGERS entries, by merging the oldest ones of each API version."""
+    """Limits the number of Update entries to MAX_UPDATE_MANAGERS by merging the oldest ones for each API version."""
     updates = [entry for entry in entries if entry["operation"] == UPDATE]
     surplus = len(updates) - MAX_UPDATE_MANAGERS
     if surplus <= 0:
@@ -93,7 +93,7 @@ def _is_ancient(entry: Entry) -> bool:
 
 
 def _merged_ancient(bucket: Entries) -> Entry:
-    """Merges several entries into that of ANCIENT. The latest time is kept."""
+    """Merges several entries into a single `ancient-changes` entry, which gets the latest of their times."""
     if len(bucket) == 1:
         return bucket[0]
     fields = field_set.union_all([entry["fieldsV1"] for entry in bucket])
@@ -109,7 +109,7 @@ def timeless(entries: Entries) -> dict[tuple[str, str, str, str], tuple[str, Fie
 
 
 def client_entries(given: Any, stored: Any) -> Entries:
-    """Returns the entries that the client sent, or `stored` itself if it sent none or invalid ones.
+    """Returns the managedFields entries that the client sent, or `stored` if they are missing or invalid.
 
     `stored` is ABSENT for a new object.
     """
@@ -133,7 +133,7 @@ def _ends_tracking(given: list[Any]) -> bool:
 
 
 def _decode(given: list[Any]) -> Entries:
-    """Decodes and sorts entries. Raises ValueError."""
+    """Validates and sorts the managedFields entries that a client sent. Raises ValueError."""
     entries: dict[tuple[str, str, str, str], Entry] = {}
     for item in given:
         entry = _decode_entry(item)
@@ -172,7 +172,7 @@ def _decode_entry(item: Any) -> Entry:
 
 
 def validate_field_manager(manager: str) -> list[str]:
-    """Returns the messages about an invalid manager, as ValidateFieldManager."""
+    """Validates the name of a field manager like ValidateFieldManager, and returns the error messages."""
     messages = []
     if len(manager.encode()) > MAX_MANAGER_BYTES:
         messages.append(f"may not be more than {MAX_MANAGER_BYTES} bytes")

@@ -1,13 +1,14 @@
-"""Updates `metadata.managedFields` after a write, by the rules of structured-merge-diff.
+"""Updates `metadata.managedFields` after a create or update, following the rules of structured-merge-diff.
 
-* The manager of a write owns the fields that the write adds or changes. Other managers lose them.
+* The request's field manager owns the fields that the request adds or changes. Other managers lose them.
 * A removed field has no owner.
-* Entries without fields are dropped. The `time` of an entry is that of the last write that added a field to it.
-* An object without entries is not tracked until the first apply. Clients end the tracking by setting
+* Entries without fields are dropped. An entry's `time` is the last time that a field was added to it.
+* An object without entries isn't tracked until it is first applied. Clients can stop the tracking by setting
   `managedFields` to `[]` or `[{}]`.
-* Fields that only the server writes have no owner: system metadata and `Resource.server_status`.
+* Fields that only the server writes have no owner. These are the system metadata and
+  `Resource.server_status`.
 
-Entries are kept as the JSON that is stored.
+Entries are handled in the same JSON form in which they are stored.
 """
 
 from collections.abc import Iterable
@@ -33,13 +34,13 @@ from apis.meta.structured_merge.schema_conversion import STATUS, object_type
 from apis.meta.values import Object
 
 BEFORE_APPLY: Final = "before-first-apply"
-"""The manager of the existing fields at the first apply to an untracked object."""
+"""The manager that is given ownership of the existing fields when an untracked object is first applied."""
 
 _EMPTY: Final[Object] = {"metadata": {}}
 
 
 class ManagedFieldsUpdater:
-    """Computes the entries for the objects of one kind. It has no state."""
+    """Computes the managedFields entries for the objects of one kind. It is stateless."""
 
     __slots__ = ("_types", "api_version")
 
@@ -53,7 +54,9 @@ class ManagedFieldsUpdater:
         return self._types[subresource]
 
     def created(self, obj: Object, *, manager: str, timestamp: str, given: Any = ABSENT) -> Entries:
-        """Returns the entries of a new object. `given` are the managedFields that the client sent."""
+        """Returns the managedFields entries for a new object. `given` is the managedFields value that the
+        client sent.
+        """
         taken: FieldSet = {}
         self._types[""].compare_fields(_EMPTY, obj, changed=taken, removed={})
         entries = self.taken_from(client_entries(given, ABSENT), taken, {})
@@ -73,10 +76,11 @@ class ManagedFieldsUpdater:
         subresource: str = "",
         given: Any = ABSENT,
     ) -> Entries:
-        """Returns the entries after `new` replaced `old`, or the stored list itself if nothing changed.
+        """Returns the managedFields entries after `new` has replaced `old`, or the stored list if nothing
+        changed.
 
-        `given` are the managedFields that the client sent. They replace the stored ones, unless they are
-        invalid or the update is one of a subresource.
+        `given` is the managedFields value that the client sent. It replaces the stored entries, unless it is
+        invalid or the request updates a subresource.
         """
         stored: Entries = old["metadata"].get("managedFields") or []
         entries = stored if subresource else client_entries(given, stored)
@@ -95,9 +99,9 @@ class ManagedFieldsUpdater:
         return in_order(capped(rest))
 
     def taken_from(self, entries: Iterable[Entry], changed: FieldSet, removed: FieldSet) -> Entries:
-        """Returns the entries without the fields that another manager changed or removed.
+        """Returns the entries without the fields that another manager has changed or removed.
 
-        Entries of a version that is not served are dropped: their fields cannot be interpreted.
+        Entries for an API version that isn't served are dropped, because their fields can't be interpreted.
         """
         left = []
         for entry in entries:
@@ -134,7 +138,7 @@ class ManagedFieldsUpdater:
         return entry
 
     def _joined(self, entries: Entries, added: Entry) -> Entries:
-        """Adds an entry, merged with the existing one of the same identity."""
+        """Adds an entry to the list. If the list contains an entry with the same identity, the two are merged."""
         me = identity(added)
         others = []
         for entry in entries:
@@ -147,9 +151,9 @@ class ManagedFieldsUpdater:
 
 
 def keep_times(new: Object, old: Object) -> None:
-    """Restores the stored entries if the write changed nothing but their times.
+    """Restores the old managedFields if an update changed nothing except their timestamps.
 
-    This happens when the server reverts the changes of an apply.
+    This happens when the server reverts the changes that an apply made.
     """
     before = old["metadata"].get("managedFields")
     after = new["metadata"].get("managedFields")
@@ -168,7 +172,7 @@ def untracked(obj: Object) -> Object:
 
 
 def _sorted_top(taken: FieldSet) -> FieldSet:
-    """Sorts the fields of a new object. The levels below the top two are sorted already."""
+    """Sorts the top two levels of a new object's field set. The deeper levels are already sorted."""
     ordered = {key: taken[key] for key in sorted(taken)}
     metadata = ordered.get("f:metadata")
     if metadata:
@@ -177,11 +181,11 @@ def _sorted_top(taken: FieldSet) -> FieldSet:
 
 
 def _without_fields(entry: Entry, *sets: FieldSet) -> Entry | None:
-    """Returns the entry without the fields in `sets`, or None if it has no other."""
+    """Returns the entry without the fields in `sets`, or None if no fields remain."""
     fields = before = entry["fieldsV1"]
-    for each in sets:
-        if each:
-            fields = field_set.difference(fields, each)
+    for excluded in sets:
+        if excluded:
+            fields = field_set.difference(fields, excluded)
     if not fields:
         return None
     return entry if fields is before else {**entry, "fieldsV1": fields}

@@ -1,4 +1,4 @@
-"""Builds the OpenAPI documents of version 2 and 3 from the declarations of the kinds."""
+"""Builds the OpenAPI v2 and v3 documents from the declarations of the kinds."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -30,15 +30,15 @@ _STRATEGIC: Final = "application/strategic-merge-patch+json"
 _TITLE: Final = "quotaapi"
 
 _SHARED_KINDS: Final = ("DeleteOptions", "WatchEvent")
-"""Kinds of metav1 that also exist in every other group, with the same schema."""
+"""The metav1 kinds that also exist in every other API group, with the same schema."""
 
 
 @dataclass(frozen=True, slots=True)
 class OpenAPIConfig:
-    """The contents of the documents.
+    """The input from which the OpenAPI documents are built.
 
-    `version` is the server's, and `patch_types` are media types. `subresources` maps the plural of a resource to its
-    subresources other than /status.
+    `version` is the server's version, and `patch_types` lists the media types of the supported patches.
+    `subresources` maps a resource's plural name to its subresources other than /status.
     """
 
     resources: Sequence[Resource]
@@ -48,11 +48,11 @@ class OpenAPIConfig:
 
 
 def build_v2(config: OpenAPIConfig) -> Object:
-    """Builds the document of version 2 (Swagger), which kube-apiserver merges into that of the cluster.
+    """Builds the OpenAPI v2 (Swagger) document, which kube-apiserver merges into the cluster's own document.
 
-    Shared types have core's names there: kube-apiserver keeps one of two equal definitions and renames
-    different ones. They must not have x-kubernetes-group-version-kind, since core's definitions claim these
-    kinds already.
+    Shared types use the same names as in Kubernetes itself. When it merges, kube-apiserver deduplicates
+    identical definitions and renames those that differ. The shared types must not have
+    x-kubernetes-group-version-kind, because the built-in definitions already claim these kinds.
     """
     paths: Object = {}
     for operation in _operations(config):
@@ -66,7 +66,7 @@ def build_v2(config: OpenAPIConfig) -> Object:
 
 
 def build_v3(config: OpenAPIConfig) -> Object:
-    """Builds the document of version 3 for the group and version of the resources."""
+    """Builds the OpenAPI v3 document for the API group and version of the resources."""
     paths: Object = {}
     for operation in _operations(config):
         paths.setdefault(operation.path, {})[operation.method] = _operation(operation)
@@ -91,9 +91,9 @@ def build_v3(config: OpenAPIConfig) -> Object:
 def _schemas(config: OpenAPIConfig, dialect: OpenApiVersion) -> dict[str, Object]:
     schemas = metav1.definitions(dialect)
     for resource in config.resources:
-        for each in config.subresources.get(resource.plural, ()):
-            name = definition_name(resource, each.kind)
-            schemas[name] = schema_of(_with_metadata(each.declaration), dialect)
+        for subresource in config.subresources.get(resource.plural, ()):
+            name = definition_name(resource, subresource.kind)
+            schemas[name] = schema_of(_with_metadata(subresource.declaration), dialect)
         schemas[definition_name(resource, resource.kind)] = _kind(resource, dialect)
         if "list" in resource.verbs:
             schemas[definition_name(resource, resource.list_kind)] = _list(resource, dialect)
@@ -101,7 +101,7 @@ def _schemas(config: OpenAPIConfig, dialect: OpenApiVersion) -> dict[str, Object
 
 
 def _reachable(paths: Object, definitions: Mapping[str, Object]) -> dict[str, Object]:
-    """Returns the definitions to which `paths` refer, directly or indirectly."""
+    """Returns the definitions that `paths` refers to, directly or indirectly."""
     used: dict[str, Object] = {}
     waiting = list(_references(paths))
     while waiting:
@@ -179,7 +179,7 @@ def _group_version_kind(group: str, version: str, kind: str) -> Object:
 
 def _operations(config: OpenAPIConfig) -> Iterator[OpenAPIOperation]:
     resources = config.resources
-    for group, version in sorted({(each.group, each.version) for each in resources}):
+    for group, version in sorted({(resource.group, resource.version) for resource in resources}):
         yield OpenAPIOperation(
             path=f"/apis/{group}/",
             method="get",
@@ -198,12 +198,12 @@ def _operations(config: OpenAPIConfig) -> Iterator[OpenAPIOperation]:
         )
     for resource in resources:
         yield from operations.operations_of(resource, config.patch_types)
-        for each in config.subresources.get(resource.plural, ()):
-            yield from operations.subresource_operations(resource, each)
+        for subresource in config.subresources.get(resource.plural, ()):
+            yield from operations.subresource_operations(resource, subresource)
 
 
 def _common_fields(operation: OpenAPIOperation) -> Object:
-    """Returns the part of an operation that both versions have."""
+    """Returns the fields of an operation that are the same in OpenAPI v2 and v3."""
     result: Object = {"description": operation.description, "operationId": operation.id}
     resource = operation.resource
     if resource is not None:
@@ -251,17 +251,17 @@ def _swagger_operation(operation: OpenAPIOperation) -> Object:
 
 
 def _swagger_consumes(operation: OpenAPIOperation) -> tuple[str, ...]:
-    """Returns the media types of a request body, without strategic merge patch if fields are preserved.
+    """Returns the media types that an operation accepts, as listed in OpenAPI v2.
 
-    kubectl computes a strategic merge patch from the document that offers one. The schema of a kind with
-    preserved fields has no properties in version 2, and hence no merge keys. A patch made from it would
-    replace lists that the server merges. Such kinds offer strategic merge patch only in version 3, which
-    kubectl prefers since 1.29.
+    Strategic merge patch is omitted for kinds that preserve unknown fields. kubectl computes such a patch
+    from whichever document offers it. In v2, the schema of these kinds has no properties and therefore no
+    merge keys, so the patch would replace lists that the server merges. These kinds offer strategic merge
+    patch only in v3, which kubectl has preferred since 1.29.
     """
     resource = operation.resource
     if resource is None or not preserves_unknown(resource.schema.declaration):
         return operation.consumes
-    return tuple(each for each in operation.consumes if each != _STRATEGIC)
+    return tuple(media_type for media_type in operation.consumes if media_type != _STRATEGIC)
 
 
 def _operation(operation: OpenAPIOperation) -> Object:
@@ -290,7 +290,7 @@ _DESCRIPTIONS: Final = {200: "OK", 201: "Created", 202: "Accepted"}
 
 
 def _responses(operation: OpenAPIOperation) -> Iterator[tuple[str, str, str]]:
-    """Yields (status code, description, definition) of each response."""
+    """Yields the status code, description and definition name of each of the operation's responses."""
     for code, name in operation.responses.items():
         yield str(code), _DESCRIPTIONS[code], name
     yield "401", "Unauthorized", f"{META}Status"

@@ -1,7 +1,9 @@
-"""OpenAPI v2 as protobuf (gnostic's OpenAPIv2.proto), the only format that old versions of kubectl request.
+"""Encodes OpenAPI v2 as protobuf (gnostic's OpenAPIv2.proto), the only format that old kubectl versions
+request.
 
-The encoder supports the fields that `builder` uses, and rejects all others. kube-apiserver encodes the merged
-document of the cluster in the same way, where a single unknown field makes the whole document unavailable.
+The encoder supports the fields that `builder` uses, and rejects all others. kube-apiserver encodes the
+cluster's merged document in the same way, and there a single unknown field makes the whole document
+unavailable.
 """
 
 from collections.abc import Callable, Mapping
@@ -14,15 +16,15 @@ from apis.meta.values import Object
 MEDIA_TYPE: Final = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 
 Encoder = Callable[[int, Any], bytes]
-"""Encodes a value as the field with this number."""
+"""A function that encodes a value as the protobuf field with the given number."""
 
 
 class UnknownField(ValueError):
-    """The document has a field that gnostic does not know."""
+    """The OpenAPI document contains a field that can't be represented in gnostic's protobuf schema."""
 
 
 def encode(document: Object) -> bytes:
-    """Encodes a document. Raises UnknownField."""
+    """Encodes an OpenAPI v2 document as protobuf. Raises UnknownField."""
     return _fields("Document", document)
 
 
@@ -31,7 +33,7 @@ def _string(number: int, value: str) -> bytes:
 
 
 def _any(number: int, value: object) -> bytes:
-    """Encodes an Any: the value as YAML, of which JSON is a subset."""
+    """Encodes a value as gnostic's Any message, which contains YAML. JSON is used, since it is a subset of YAML."""
     return bytes_field(number, bytes_field(2, codec.encode(value)))
 
 
@@ -44,7 +46,7 @@ def _each(encoder: Encoder) -> Encoder:
 
 
 def _within(*numbers: int, encoder: Encoder) -> Encoder:
-    """Wraps the value in messages with one field each, outermost first."""
+    """Returns an encoder that wraps a value in nested single-field messages. `numbers` go from outer to inner."""
 
     def encode_within(number: int, value: Any) -> bytes:
         *outer, innermost = numbers
@@ -57,7 +59,7 @@ def _within(*numbers: int, encoder: Encoder) -> Encoder:
 
 
 def _named(encoder: Encoder) -> Encoder:
-    """Encodes a map as repeated pairs of name and value."""
+    """Returns an encoder that writes a map as repeated name/value pairs."""
     return lambda number, values: b"".join(
         bytes_field(number, _string(1, name) + encoder(2, value)) for name, value in values.items()
     )
@@ -99,7 +101,7 @@ _PARAMETERS: Final[Mapping[str, Encoder]] = {
     "query": _within(1, 2, 3, encoder=_message("QueryParameterSubSchema")),
     "path": _within(1, 2, 4, encoder=_message("PathParameterSubSchema")),
 }
-"""Location of a parameter -> encoder of ParametersItem."""
+"""Maps the location of a parameter to the encoder for its ParametersItem message."""
 
 _FIELDS: Final[Mapping[str, Mapping[str, tuple[int, Encoder]]]] = {
     "Document": {
@@ -172,4 +174,4 @@ _FIELDS: Final[Mapping[str, Mapping[str, tuple[int, Encoder]]]] = {
 }  # fmt: skip
 
 _EXTENSIONS: Final[Mapping[str, int]] = {"Operation": 13, "Schema": 31}
-"""Message -> the number of its field for `x-` extensions."""
+"""Maps each message name to the number of the field that contains its `x-` extensions."""

@@ -286,7 +286,7 @@ _OWNER_REFERENCES_LIST_TYPE: Final = {
     "x-kubernetes-patch-strategy": "merge",
     "x-kubernetes-patch-merge-key": "uid",
 }
-"""The list type is added separately, because a `ListOf` of references cannot have keys."""
+"""The list type of `ownerReferences`. It is added separately, because a `ListOf` of `Ref` items can't have keys."""
 
 _TIME = {"type": "string", "format": "date-time", "description": "A time in RFC 3339 format."}
 _QUANTITY_DOC = (
@@ -298,12 +298,12 @@ _INT_OR_STRING_DOC = "An integer, or a string such as a percentage."
 
 
 def definitions(dialect: OpenApiVersion) -> dict[str, Object]:
-    """Returns the schemas of all shared types, by name of the definition."""
+    """Returns the OpenAPI schemas of all shared types, keyed by definition name."""
     found = {f"{META}{name}": schema_of(node, dialect) for name, node in _DECLARED.items()}
     found[f"{META}ObjectMeta"]["properties"]["ownerReferences"] |= _OWNER_REFERENCES_LIST_TYPE
     found[f"{META}Time"] = dict(_TIME)
     if dialect.v2:
-        # Version 2 has no alternatives. kubectl accepts numbers where a string is declared.
+        # OpenAPI v2 has no oneOf, but kubectl accepts numbers where a string is declared.
         number: Object = {"type": "string"}
         either: Object = {"type": "string", "format": "int-or-string"}
     else:

@@ -1,4 +1,4 @@
-"""The operations of a kind, independent of the version of OpenAPI."""
+"""Describes the HTTP operations of a kind, independently of the OpenAPI version."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -32,12 +32,12 @@ _ACTIONS: Final = {
         "delete", "deletecollection", "deleteCollection", "Delete a collection of {kind}."
     ),
 }
-"""The keys are the values of `x-kubernetes-action`; `verb` is the name in discovery."""
+"""The operations, keyed by their `x-kubernetes-action`. `verb` is the name that discovery uses."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OpenAPIOperation:
-    """One method of one path. `body` and the values of `responses` are names of definitions."""
+    """One HTTP method on one path. `body` and the values of `responses` are the names of OpenAPI definitions."""
 
     path: str
     method: str
@@ -65,13 +65,13 @@ class OpenAPIOperation:
 
 
 def definition_name(resource: Resource, kind: str) -> str:
-    """Returns the name of a definition, with the group in reverse: `io.k8s.networking.v1.Ingress`."""
+    """Returns the OpenAPI definition name of a kind, with the group reversed, as in `io.k8s.networking.v1.Ingress`."""
     reverse = ".".join(reversed(resource.group.split(".")))
     return f"{reverse}.{resource.version}.{kind}"
 
 
 def group_words(group: str) -> str:
-    """Returns the group as it occurs in operation ids: `NetworkingK8sIo`."""
+    """Returns an API group's name in the form that operation IDs use, such as `NetworkingK8sIo`."""
     return "".join(part.capitalize() for part in group.replace("-", ".").split("."))
 
 

@@ -1,4 +1,4 @@
-"""Query and path parameters. Each table maps a name to (type, description)."""
+"""The API's query and path parameters. Each table maps a parameter name to its type and description."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -105,7 +105,7 @@ PATH: Final[Table] = {
 
 
 def described(name: str, table: Table, *, place: str, type_in_schema: bool) -> Object:
-    """Describes a parameter. Version 3 has the type in a schema, version 2 next to the name."""
+    """Returns the OpenAPI description of a parameter. v3 nests its type in a `schema` field, whereas v2 doesn't."""
     kind, description = table[name]
     parameter: Object = {"name": name, "in": place, "description": description}
     if place == "path":

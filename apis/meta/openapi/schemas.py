@@ -1,9 +1,10 @@
-"""Conversion of a kind's schema to OpenAPI.
+"""Converts a kind's schema to OpenAPI.
 
-Version 3 contains everything that is declared. Old versions of kubectl validate with version 2 and reject fields
-that it does not list. A struct that preserves unknown fields therefore has no properties in version 2, as in the
-document that kube-apiserver publishes for custom resources. Terraform reads version 2, too, and expects such a struct
-back exactly as it was sent, so nothing in it may have a default or a canonical form (decision 53).
+The v3 schema contains everything that is declared. Old versions of kubectl validate against v2, and reject
+fields that it doesn't list. A struct that preserves unknown fields therefore has no properties in v2, just as
+in the document that kube-apiserver publishes for custom resources. Terraform also reads v2, and expects to
+get such a struct back exactly as it sent it, so nothing in the struct may have a default or a canonical form
+(decision 53).
 """
 
 from dataclasses import dataclass
@@ -44,14 +45,14 @@ _IMMUTABLE: Final = [{"rule": "self == oldSelf", "message": "field is immutable"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Ref(SchemaNode):
-    """A reference to a definition of the document."""
+    """A schema node that refers to another definition in the OpenAPI document."""
 
     name: str
 
 
 @dataclass(frozen=True, slots=True)
 class OpenApiVersion:
-    """A version of OpenAPI. `definitions` is the prefix of references."""
+    """A version of the OpenAPI specification. `definitions` is the prefix that `$ref` values have in that version."""
 
     version: int
     definitions: str
@@ -69,7 +70,7 @@ V3: Final = OpenApiVersion(3, "#/components/schemas/")
 
 
 def schema_of(node: SchemaNode, dialect: OpenApiVersion) -> Object:
-    """Converts a node. Raises TypeError for an unknown type of node."""
+    """Converts a schema node to an OpenAPI schema. Raises TypeError for an unknown node type."""
     schema = _common(node)
     match node:
         case Struct():
@@ -91,7 +92,7 @@ def schema_of(node: SchemaNode, dialect: OpenApiVersion) -> Object:
 
 
 def preserves_unknown(node: SchemaNode) -> bool:
-    """Reports whether an object with this schema may have undeclared fields, at any depth."""
+    """Returns whether an object with this schema may contain undeclared fields at any depth."""
     match node:
         case Struct():
             children = node.fields.values()
@@ -107,7 +108,7 @@ def _is_open(node: Struct) -> bool:
 
 
 def _common(node: SchemaNode) -> Object:
-    """Returns the part that every node can have."""
+    """Returns the OpenAPI fields that any type of node can have: its description, default and immutability rule."""
     schema: Object = {}
     if description := _description(node):
         schema["description"] = description
@@ -119,7 +120,7 @@ def _common(node: SchemaNode) -> Object:
 
 
 def _description(node: SchemaNode) -> str:
-    """Returns the node's doc, with the constraints that its OpenAPI schema cannot express."""
+    """Returns a node's description, extended with the constraints that its OpenAPI schema can't express."""
     sentences = [node.doc] if node.doc else []
     if isinstance(node, QuantityText | IntOrString) and node.minimum is not None:
         sentences.append(f"Must be at least {node.minimum}.")
@@ -129,7 +130,7 @@ def _description(node: SchemaNode) -> str:
 
 
 def _reference(schema: Object, name: str, dialect: OpenApiVersion) -> Object:
-    """Refers to a definition. Version 3 ignores the siblings of a $ref, hence allOf."""
+    """Adds a reference to a definition to `schema`. v3 ignores the siblings of a $ref, so it is wrapped in allOf."""
     ref = dialect.ref(name)
     return schema | ref if dialect.v2 or not schema else schema | {"allOf": [ref]}
 
@@ -168,7 +169,10 @@ def _list(node: ListOf, dialect: OpenApiVersion) -> Object:
 
 
 def _patch_strategy(node: ListOf) -> Object:
-    """Returns the merge strategy of strategic merge patch. Atomic lists are replaced, which is the default."""
+    """Returns the OpenAPI extensions that tell clients how a strategic merge patch merges a list.
+
+    Atomic lists need none, because replacing a list is the default.
+    """
     if node.semantics is ListType.ATOMIC or len(node.keys) > 1:
         return {}
     schema: Object = {"x-kubernetes-patch-strategy": "merge"}

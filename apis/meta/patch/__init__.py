@@ -1,7 +1,7 @@
-"""The patch formats of PATCH requests: JSON patch, merge patch and strategic merge patch.
+"""The patch formats that PATCH requests can use: JSON patch, merge patch and strategic merge patch.
 
-patches.py            parsing of JSON patches and merge patches
-json_patch.py         the operations of JSON patch
-strategic_merge.py    strategic merge patch
-strategic_lists.py    how it merges and orders lists
+patches.py            parses JSON patches and merge patches
+json_patch.py         applies the operations of a JSON patch
+strategic_merge.py    applies a strategic merge patch
+strategic_lists.py    merges and orders the lists in a strategic merge patch
 """

@@ -1,12 +1,13 @@
-"""JSON patch (RFC 6902), with the semantics of kube-apiserver's library (evanphx/json-patch, v4).
+"""JSON patch (RFC 6902), with the same behaviour as the library that kube-apiserver uses (evanphx/json-patch
+v4).
 
-Clients rely on the library's deviations from the RFC:
+Clients rely on that library's deviations from the RFC:
 
-* A missing member is treated as null: `test` against null succeeds, `copy` creates a null, and `replace` adds the
-  member. `remove` and `move` fail.
-* An operation without `value` has the value null.
-* An index may have a sign, and a negative one counts from the end. `-` is only valid for `add`.
-* `~` that is not followed by 0 or 1 is an ordinary character.
+* A missing field is treated as null. `test` against null succeeds, `copy` creates a null, and `replace` adds
+  the field. `remove` and `move` fail.
+* If an operation has no `value`, its value is null.
+* An index may have a sign, and a negative index counts from the end. `-` is only valid for `add`.
+* A `~` that isn't followed by 0 or 1 is an ordinary character.
 """
 
 from collections.abc import Callable, Mapping
@@ -15,26 +16,27 @@ from typing import Any, Final
 from apis.meta.encoding import codec
 
 MAX_COPIED_BYTES: Final = 3 * 1024 * 1024
-"""The total size of what the `copy` operations of a patch add. Each of them can double the object."""
+"""The maximum total size that the `copy` operations in a patch may add. Each of them could double the object's size."""
 
 _SHOWN: Final = 100
-"""The most characters of a path or value in a message."""
+"""The maximum number of characters of a path or value that an error message shows."""
 
 Operation = Mapping[str, Any]
 
 
 class OperationError(Exception):
-    """An operation failed. The message says which one, and why."""
+    """A JSON patch operation failed. The message says which one, and why."""
 
 
 class _FailedError(Exception):
-    """The reason why an operation failed."""
+    """An internal error that explains why an operation failed. `apply` converts it to an OperationError."""
 
 
 def apply(document: Any, operations: list[Operation]) -> Any:
-    """Returns the patched document. Both arguments are modified and become parts of the result.
+    """Applies a JSON patch and returns the result. Both arguments are modified, and the result shares their
+    values.
 
-    `op`, `path` and `from` must be strings if present. Raises OperationError.
+    In each operation, `op`, `path` and `from` must be strings if they are present. Raises OperationError.
     """
     application = _Application(document)
     for index, operation in enumerate(operations):
@@ -42,7 +44,7 @@ def apply(document: Any, operations: list[Operation]) -> Any:
             application.execute(operation)
         except _FailedError as why:
             raise OperationError(_message(index, operation, str(why))) from None
-        except (TypeError, RecursionError):  # raised by encoding and comparing such a value
+        except (TypeError, RecursionError):  # from encoding or comparing a deeply nested value
             why_deep = "the value is nested too deeply"
             raise OperationError(_message(index, operation, why_deep)) from None
     return application.document
@@ -64,7 +66,7 @@ def _shown(value: Any) -> str:
 
 
 class _Application:
-    """The application of one patch to one document."""
+    """Applies the operations of one JSON patch to one document, and tracks how much data they copy."""
 
     def __init__(self, document: Any) -> None:
         self.document = document
@@ -112,10 +114,10 @@ class _Application:
         self._put(_pointer(operation, "path"), codec.decode_json(encoded).value)
 
     def test(self, operation: Operation) -> None:
-        """Compares as JSON, because `true` equals 1 in Python.
+        """Executes a `test` operation. The values are compared as JSON, because `true` equals 1 in Python.
 
-        Python's comparison comes first, since it stops at the first difference. Thousands of failing tests of
-        a large object are then as fast as those of a small one.
+        Python's own comparison runs first, because it stops at the first difference. This makes thousands of
+        failing tests as fast for a large object as for a small one.
         """
         path = _pointer(operation, "path")
         wanted = operation.get("value")
@@ -137,7 +139,7 @@ class _Application:
         return parent.get(key) if isinstance(parent, dict) else parent[_index(parent, key)]
 
     def _parent(self, path: list[str]) -> tuple[Any, str]:
-        """Returns the object or array that contains the last part of the path, and that part."""
+        """Returns the object or array that contains the target of `path`, and the target's key or index in it."""
         if not path:
             raise _FailedError("the path refers to the whole object")
         place = self.document
@@ -162,7 +164,7 @@ _OPERATIONS: Final[Mapping[str, Callable[[_Application, Operation], None]]] = {
 
 
 def _pointer(operation: Operation, name: str) -> list[str]:
-    """Returns the parts of a JSON pointer; an empty list for the whole document."""
+    """Splits the JSON pointer in the operation's field `name` into segments. An empty list means the whole document."""
     text = operation.get(name)
     if text is None:
         raise _FailedError(f"it has no {name}")
@@ -188,7 +190,7 @@ def _take(parent: Any, key: str) -> Any:
 
 
 def _index(array: list[Any], text: str, *, room: int = 0) -> int:
-    """Parses an index. It may be up to `room` beyond the last item."""
+    """Parses an array index from a JSON pointer. The index may be up to `room` positions past the last item."""
     digits = text[1:] if text[:1] in ("+", "-") else text
     if not (digits.isascii() and digits.isdigit()):
         raise _FailedError(f"{_shown(text)} is not an array index")

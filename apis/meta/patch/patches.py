@@ -1,7 +1,8 @@
-"""JSON merge patch (RFC 7386) and JSON patch (RFC 6902), as bodies of PATCH requests.
+"""Parses the bodies of PATCH requests that use JSON merge patch (RFC 7386) or JSON patch (RFC 6902).
 
-A body is parsed once and may be applied several times: after a conflict, it is applied to the newest object. The
-result shares nothing with the patch. A merge patch's result shares unchanged values with the object.
+A body is parsed once but may be applied several times, because after a conflict it is applied again to the
+newest object. The result never shares values with the patch, although the result of a merge patch shares
+unchanged values with the original object.
 """
 
 from collections.abc import Callable
@@ -15,25 +16,26 @@ from apis.meta.values import Object
 
 MAX_OPERATIONS: Final = 10_000
 _OPERATION_BYTES: Final = 64
-"""The cost of an operation, in bytes of an object that take as long to process."""
+"""The estimated cost of one JSON patch operation, expressed as the size of an object that takes as long to process."""
 
 
 @dataclass(frozen=True, slots=True)
 class Patch:
-    """A parsed patch. `apply` returns the patched object and does not change its argument.
+    """A parsed patch. `apply` returns the patched object without modifying its argument, or raises
+    StatusError.
 
-    It raises StatusError. A patch can turn the object into any other JSON value.
+    The result isn't necessarily an object, because a patch can produce any JSON value.
     """
 
     apply: Callable[[Object], Any]
     duplicates: tuple[str, ...] = ()
     """The paths of duplicate fields in the patch itself."""
     size: int = 0
-    """The estimated cost of `apply`, in bytes of JSON."""
+    """The estimated cost of `apply`, expressed as an equivalent number of bytes of JSON."""
 
 
 def parse_merge_patch(data: bytes) -> Patch:
-    """Parses a merge patch. Raises StatusError (400) unless it is a JSON object."""
+    """Parses a JSON merge patch. Raises StatusError (400) if it isn't a JSON object."""
     decoded = _decode(data)
     if not isinstance(decoded.value, dict):
         raise _mistyped(decoded.value, "map[string]interface {}")
@@ -43,7 +45,9 @@ def parse_merge_patch(data: bytes) -> Patch:
 
 
 def merge(target: Any, patch: Any) -> Any:
-    """Merges as RFC 7386. The arguments are not changed, but the result shares values with them."""
+    """Applies a merge patch as defined in RFC 7386. The arguments aren't modified, but the result shares
+    their values.
+    """
     if not isinstance(patch, dict):
         return patch
     result = dict(target) if isinstance(target, dict) else {}
@@ -56,9 +60,10 @@ def merge(target: Any, patch: Any) -> Any:
 
 
 def parse_json_patch(data: bytes) -> Patch:
-    """Parses a JSON patch. Raises StatusError: 400 unless it is a list of operations, 413 if there are too many.
+    """Parses a JSON patch.
 
-    Invalid operations, and those that fail for the object, raise a 422 when the patch is applied.
+    Raises StatusError with code 400 if it isn't a list of operations, or with code 413 if there are too many.
+    Operations that are invalid or that fail for the object cause a 422 later, when the patch is applied.
     """
     decoded = _decode(data)
     operations = decoded.value
@@ -90,8 +95,8 @@ def _check_operation(operation: Any) -> None:
 
 
 def _apply_operations(old: Object, data: bytes) -> Any:
-    # Operations are applied in place, and later ones may change values that earlier ones added. Hence both
-    # the object and the operations must be copies.
+    # Operations are applied in place, and later ones may change values that earlier ones added. So both the
+    # object and the operations must be copies.
     try:
         patched = json_patch.apply(detached(old), codec.decode_json(data).value)
     except json_patch.OperationError as error:
@@ -114,7 +119,7 @@ def _mistyped(value: Any, wanted: str) -> errors.StatusError:
 
 
 def detached(value: Any) -> Any:
-    """Copies a value. Raises a 422 if it is nested too deep."""
+    """Returns a deep copy of a value. Raises StatusError (422) if it is nested too deeply."""
     try:
         return codec.deep_copy(value)
     except codec.DecodeError as error:

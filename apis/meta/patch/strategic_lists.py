@@ -1,4 +1,4 @@
-"""Merging and ordering of lists in strategic merge patch."""
+"""Merges and orders lists for strategic merge patch."""
 
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -12,16 +12,19 @@ Items = list[Any]
 Merge = Callable[[dict[str, Any], dict[str, Any]], dict[str, Any]]
 
 SCALARS = ""
-"""The merge key of lists of scalars, which are identified by their value."""
+"""The merge key that is used for lists of scalars, whose items are identified by their value."""
 
 DIRECTIVE = "$patch"
 
 _MAX_MERGES = 16
-"""The most changes that are merged into one item. Each takes time in proportion to the item, however small it is."""
+"""The maximum number of patch items that may be merged into the same list item.
+
+Each merge takes time proportional to the size of the list item, however small the change is.
+"""
 
 
 def merge_key(node: SchemaNode | None) -> str | None:
-    """Returns the field that identifies the items of a list, or None if the list is replaced."""
+    """Returns the field that identifies a list's items when merging, or None if a patch replaces the whole list."""
     if not isinstance(node, ListOf):
         return None
     match node.semantics:
@@ -39,7 +42,10 @@ def without_values(items: Items, values: Items) -> Items:
 
 
 def merged_items(current: Items, changes: Items, *, key: str, merge: Merge) -> Items:
-    """Merges both lists by `key`. Items in `changes` have their order there, others their current order."""
+    """Merges the patch items in `changes` into the `current` list, matching them by `key`.
+
+    Items that appear in the patch follow the patch's order, and the others keep their current order.
+    """
     if not current and not changes:
         return current
     _check_alike([*current, *changes])
@@ -71,9 +77,10 @@ def merged_items(current: Items, changes: Items, *, key: str, merge: Merge) -> I
 def arranged(
     current: Items | None, changes: Items | None, order: Items, *, key: str | None, merge: Merge
 ) -> Items | None:
-    """Returns the merged list in the given order, or None if there is neither list.
+    """Merges a list that has a `$setElementOrder` directive, and sorts the result by `order`.
 
-    Items that are not in `order` keep their current position relative to the others.
+    Items that aren't in `order` keep their current position relative to the others. Returns None if both
+    `current` and `changes` are None.
     """
     by = key or SCALARS
     _check_order(changes or [], order, by)
@@ -91,7 +98,7 @@ def arranged(
 
 
 def _directives(current: Items, changes: Items, key: str) -> tuple[Items, Items]:
-    """Executes the `$patch` directives in `changes`. Returns what remains of both lists."""
+    """Executes the `$patch` directives in `changes`, and returns the remaining items of both lists."""
     gone = set()
     plain = []
     replace = False
@@ -116,7 +123,7 @@ def _directives(current: Items, changes: Items, key: str) -> tuple[Items, Items]
 
 
 def _check_order(changes: Items, order: Items, key: str) -> None:
-    """Checks that `order` contains the changes, in their order."""
+    """Checks that every item in `changes` also appears in the `$setElementOrder` list, in the same order."""
     if not changes or not order:
         return
     wanted = [item for item in changes if not is_directive(item)]
@@ -133,9 +140,11 @@ def _check_order(changes: Items, order: Items, key: str) -> None:
 
 
 def _sorted(merged: Items, order: Items, current: Items, key: str) -> Items:
-    """Sorts the items in `order` by it and the others by their current order, and interleaves both.
+    """Sorts a merged list. Items that appear in `order` follow it, and the others keep their order from
+    `current`.
 
-    Each of the other items precedes the first ordered item that it preceded before.
+    The two groups are then interleaved. Each item that isn't in `order` is placed before the first ordered
+    item that it used to precede.
     """
     places = _places(order, key)
     before = _places(current, key)
@@ -169,7 +178,7 @@ def _unique(items: Sequence[Any]) -> Items:
 
 
 def _check_alike(items: Items) -> None:
-    """Checks that all items are objects, or scalars of one type."""
+    """Checks that the items are either all objects, or all scalars of the same type."""
     if any(isinstance(item, list) for item in items):
         raise errors.unprocessable("lists of lists are not merged")
     kinds = list(dict.fromkeys(go_type(item) for item in items))
@@ -194,7 +203,7 @@ def _identity(item: Any, key: str, *, required: bool = False) -> Any:
 
 
 def _mark(value: Any) -> Any:
-    """Returns a hashable identity. `1` and `true` differ; objects and lists only equal themselves."""
+    """Returns a hashable key for comparing values. `1` and `true` differ, and objects and lists compare by identity."""
     if isinstance(value, dict | list):
         return id(value)
     return type(value), value

@@ -1,15 +1,16 @@
-"""Strategic merge patch: a merge patch that merges lists according to the kind's schema.
+"""Strategic merge patch, which is a merge patch that merges lists according to the kind's schema.
 
-Lists of type map are merged item by item, by their first key. For sets, the result is the union. Atomic lists are
-replaced. As in a merge patch, objects are merged, and null deletes a field. Directives:
+Lists of type map are merged item by item, matching items by their first key. Sets are merged by taking their
+union, and atomic lists are replaced. As in a merge patch, objects are merged, and null deletes a field. These
+directives are supported:
 
-    $patch: replace | delete             for an object or a list item
-    $setElementOrder/<list>: [...]       the order of the merged list
-    $deleteFromPrimitiveList/<list>: []  values to remove from a set
-    $retainKeys: [...]                   fields to keep; all others are removed
+    $patch: replace | delete             replaces or deletes an object or a list item
+    $setElementOrder/<list>: [...]       sets the order of the merged list
+    $deleteFromPrimitiveList/<list>: []  removes values from a set
+    $retainKeys: [...]                   keeps these fields and removes all others
 
-The errors are those of kube-apiserver for built-in kinds, except that a 500 for an invalid patch is a 400 with the
-same message (docs/decisions/0013).
+The errors match the ones that kube-apiserver returns for built-in kinds, except that an invalid patch results
+in a 400 instead of a 500, with the same message (docs/decisions/0013).
 """
 
 from typing import Any, Final
@@ -40,7 +41,7 @@ Json = dict[str, Any]
 
 
 def parse_strategic_merge_patch(data: bytes, resource: Resource) -> Patch:
-    """Parses a strategic merge patch. Raises StatusError (400) unless it is a JSON object."""
+    """Parses a strategic merge patch. Raises StatusError (400) if it isn't a JSON object."""
     try:
         decoded = codec.decode_json(data)
     except codec.DecodeError as e:
@@ -66,7 +67,7 @@ def object_schema(resource: Resource) -> Struct:
 
 
 def apply_strategic(old: Object, changes: Json, schema: Struct) -> Object:
-    """Returns the patched object, which shares nothing with the arguments. They are not changed."""
+    """Applies a strategic merge patch, and returns the result as a deep copy. The arguments aren't modified."""
     copied: Object = detached(merge_object(old, changes, schema))
     return copied
 
@@ -119,7 +120,7 @@ def _retain(result: Json, patch: Json) -> None:
 
 
 def _merge_ordered_lists(result: Json, patch: Json, node: SchemaNode | None) -> set[str]:
-    """Merges the lists with a $setElementOrder. Returns their names."""
+    """Merges the lists that have a `$setElementOrder` directive into `result`, and returns their field names."""
     merged_lists = set()
     for directive, order in patch.items():
         if not directive.startswith(ORDER):
@@ -180,7 +181,7 @@ def _set_field(result: Json, key: str, value: Any) -> None:
 
 
 def _without_directives(value: Any) -> Any:
-    """Removes nulls and directives from a value that is not merged into an existing one."""
+    """Removes nulls and patch directives from a value that is set as it is, rather than merged into an existing one."""
     if isinstance(value, dict):
         return {
             key: _without_directives(item)

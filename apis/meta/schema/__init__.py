@@ -1,4 +1,5 @@
-"""Structural schemas: declared with the classes of `structural`, compiled by `schema.Schema`.
+"""Structural schemas. They are declared with the classes in `structural`, and compiled by `schema.Schema`.
 
-A compiled schema prunes, defaults and validates, as apiextensions-apiserver does for custom resources.
+A compiled schema prunes, defaults and validates objects, as apiextensions-apiserver does for custom
+resources.
 """

@@ -1,10 +1,12 @@
-"""The schemas of fields that many kinds have: names of other objects, and conditions."""
+"""Schemas for fields that many kinds share: the names of other objects, and conditions."""
 
 from apis.meta.schema.structural import Format, Integer, ListOf, ListType, String, Struct
 
 
 def object_name(doc: str, *, immutable: bool = False) -> String:
-    """Returns the schema of another object's name. It becomes part of a storage key, so it must be valid."""
+    """Returns the schema for a field that names another object. The name is validated, as it is used in
+    storage keys.
+    """
     return String(doc=doc, format=Format.DNS_SUBDOMAIN, immutable=immutable)
 
 

@@ -1,6 +1,6 @@
 """Fills in declared defaults, and converts quantities and integers to their canonical form.
 
-Defaulting accepts any JSON. It skips values of the wrong type, which validation reports.
+Defaulting accepts any JSON. It skips values of the wrong type, and leaves them for validation to report.
 """
 
 from collections.abc import Callable
@@ -19,14 +19,17 @@ from apis.meta.schema.structural import (
 from apis.meta.types import quantity
 
 Defaulter = Callable[[Any], Any]
-"""A function that returns the value to keep. It changes objects and lists in place."""
+"""A function that applies defaults to a value and returns the result. Objects and lists are modified in place."""
 
 LARGEST_EXACT_FLOAT = 2**53
-"""Floats up to this value represent every integer exactly, so that `3.0` can be stored as 3."""
+"""Floats can represent every integer up to this value exactly, so a value such as `3.0` can safely be stored as 3."""
 
 
 def _compile_defaulter(node: SchemaNode) -> Defaulter | None:
-    """Returns None if nothing below `node` has a default or a canonical form."""
+    """Builds the function that applies defaults to a node's values.
+
+    Returns None if nothing within the node has a default or a canonical form.
+    """
     match node:
         case Struct():
             return default_struct(node)
@@ -95,7 +98,7 @@ def _default_values(values: SchemaNode) -> Defaulter | None:
 
     def apply(value: Any) -> Any:
         if type(value) is dict:
-            for key, item in value.items():  # replacing values keeps the iteration valid
+            for key, item in value.items():  # replacing values while iterating is safe
                 kept = convert(item)
                 if kept is not item:
                     value[key] = kept
@@ -105,7 +108,7 @@ def _default_values(values: SchemaNode) -> Defaulter | None:
 
 
 def canonical_quantity(value: Any) -> Any:
-    """Returns the canonical form of a quantity, and any other value unchanged."""
+    """Returns the canonical form of a quantity. Any other value is returned unchanged."""
     text = quantity.coerce(value)
     if text is None:
         return value
@@ -116,7 +119,7 @@ def canonical_quantity(value: Any) -> Any:
 
 
 def coerce_integer(value: Any) -> Any:
-    """Returns the integer for a float without a fraction, and any other value unchanged."""
+    """Converts a whole-number float such as `3.0` to an integer. Any other value is returned unchanged."""
     if type(value) is float and value.is_integer() and abs(value) <= LARGEST_EXACT_FLOAT:
         return int(value)
     return value

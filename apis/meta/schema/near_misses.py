@@ -1,16 +1,18 @@
-"""Finds preserved unknown fields that were probably meant for a declared one: `gpus` for `gpu`.
+"""Finds unknown fields that are probably misspellings of a declared field, such as `gpus` for `gpu`.
 
-A struct that preserves unknown fields cannot reject them. If a declared field determines the charge of an object,
-a misspelling must not go unnoticed. Such fields are listed in `Struct.aliases`, with other names that users may
-have in mind. An unknown field resembles a listed one if
+A struct that preserves unknown fields can't reject them. But if a declared field determines how much quota an
+object uses, a misspelling must not go unnoticed. Such fields are listed in `Struct.aliases`, along with other
+names that users might try. An unknown field is a *near miss* for a listed field if any of the following is
+true:
 
-* it is one of its aliases,
-* it differs only in case, dashes, underscores or a plural s,
-* it has one letter more or less, or two adjacent letters swapped,
-* it has one other letter, and the listed name has at least LONG letters,
-* it has two of these differences but the same first letter, and the listed name has at least 2 * LONG letters.
+* It is one of the field's aliases.
+* It differs only in case, dashes, underscores or a plural s.
+* It has one extra or missing letter, or two adjacent letters are swapped.
+* One letter is different, and the listed name has at least LONG letters.
+* It has two of these differences but the same first letter, and the listed name has at least 2 * LONG
+  letters.
 
-Short names are compared more strictly, because many similar ones have a meaning of their own (`tpu`).
+Short names are compared more strictly, because many similar names have their own meaning (such as `tpu`).
 """
 
 import re
@@ -25,18 +27,21 @@ from apis.meta.values import Object, valueclass
 
 LONG: Final = 5
 _LONGEST: Final = 64
-"""Longer names are neither compared nor cached, which bounds the time and memory that a client can use."""
+"""The maximum length of a name that is compared and cached. This limits the time and memory that a client can use."""
 
 Meant = Callable[[str], str | None]
-"""A function that returns the declared field that an unknown name probably stands for, or None."""
+"""A function that takes an unknown field name, and returns the declared field that was probably meant, or None."""
 
 Matcher = Callable[[Struct], Meant | None]
-"""A function that returns the `Meant` of a struct, or None if its unknown fields are of no interest."""
+"""A function that builds the misspelling check (a `Meant`) for a struct, or returns None if it needs no check."""
 
 
 @valueclass
 class NearMiss:
-    """An unknown field `name` at `path` in the object `holder`, which resembles the declared field `meant`."""
+    """An unknown field that is probably a misspelling of the declared field `meant`.
+
+    `name` and `path` identify the unknown field, and `holder` is the object that contains it.
+    """
 
     path: str
     name: str
@@ -47,18 +52,24 @@ class NearMiss:
         return f'unknown field "{self.path}" (it is ignored; did you mean "{self.meant}"?)'
 
     def identity(self) -> tuple[str, object, bytes]:
-        """Returns a value that does not depend on the position in lists, to find the same field in another version."""
+        """Returns a key for recognizing the same unknown field in another version of the object.
+
+        The key doesn't depend on list indexes, so it stays the same when list items move.
+        """
         place = re.sub(r"\[\d+\]", "", self.path)
         named = self.holder.get("name")
         return place, named if type(named) is str else None, codec.encode(self.holder[self.name])
 
 
 Finder = Callable[[Any, str, list[NearMiss]], None]
-"""A function that takes a value and its path, and appends the near misses in it to a list."""
+"""A function that takes a value and its path, and appends the probably misspelled fields in it to a list."""
 
 
 def meaning(aliases: Mapping[str, tuple[str, ...]]) -> Meant:
-    """Compiles the aliases of a struct. The closest field is chosen, or the first one declared."""
+    """Builds a function that maps an unknown field name to the declared field that was probably meant.
+
+    The closest match is chosen. If there is a tie, the field that was declared first wins.
+    """
     declared = {_letters(name): name for name in aliases}
     known = {
         _letters(alias): name for name, others in aliases.items() for alias in others
@@ -85,7 +96,10 @@ def _letters(name: str) -> str:
 
 
 def _within(a: str, b: str, edits: int, *, replace: bool) -> bool:
-    """Reports whether at most `edits` changes turn `a` into `b`. Letters may only be replaced if `replace` is set."""
+    """Returns whether `a` can be turned into `b` with at most `edits` single-letter edits.
+
+    Replacing a letter counts as an edit only if `replace` is set, and isn't allowed otherwise.
+    """
     if abs(len(a) - len(b)) > edits or len(set(a) - set(b)) > edits:
         return False
     at = 0
@@ -107,12 +121,16 @@ def _within(a: str, b: str, edits: int, *, replace: bool) -> bool:
 
 
 def by_resemblance(node: Struct) -> Meant | None:
-    """Matches the names that resemble a field with aliases."""
+    """Returns a function that recognizes misspellings of the struct's aliased fields, or None if it has no aliases."""
     return meaning(node.aliases) if node.aliases else None
 
 
 def by_case(node: Struct) -> Meant | None:
-    """Matches the preserved names that Go's encoding/json takes for a declared field, since it ignores case."""
+    """Returns a function that recognizes unknown fields that differ from a declared field only in case.
+
+    Go's encoding/json ignores case, so it would read such a field as the declared one. Returns None unless
+    the struct has declared fields and preserves unknown ones.
+    """
     declared = {name.casefold(): name for name in node.fields}
     return (
         (lambda name: declared.get(name.casefold())) if node.preserve_unknown and declared else None
@@ -120,7 +138,10 @@ def by_case(node: Struct) -> Meant | None:
 
 
 def compile_finder(node: SchemaNode, matcher: Matcher, *, root: bool = False) -> Finder | None:
-    """Compiles the finder of a node, or returns None if `matcher` applies to no struct below it."""
+    """Builds the function that searches a node's values for misspelled fields.
+
+    Returns None if `matcher` doesn't apply to any struct within the node.
+    """
     match node:
         case Struct():
             return _find_in_struct(node, matcher, root=root)

@@ -1,4 +1,7 @@
-"""The schema of ObjectMeta, for patches and managedFields, and its validation, with apimachinery's messages."""
+"""The schema and validation of ObjectMeta.
+
+The schema is used for patches and managedFields. Validation uses the same messages as apimachinery.
+"""
 
 from collections.abc import Mapping, Sequence
 from itertools import islice
@@ -60,7 +63,7 @@ OBJECT_META: Final = Struct(fields={**_CLIENT_FIELDS, **_SYSTEM_FIELDS})
 
 
 MAX_ANNOTATIONS_BYTES: Final = 256 * 1024
-"""The limit on all keys and values together."""
+"""The maximum combined size of all annotation keys and values."""
 
 
 def validate_object_meta(
@@ -70,10 +73,11 @@ def validate_object_meta(
     path: str = "metadata",
     old: Mapping[str, Any] | None = None,
 ) -> list[FieldError]:
-    """Validates metadata whose fields have the right types.
+    """Validates an object's metadata. Its fields must already be known to have the right types.
 
-    Call it after the name has been generated and the namespace filled in. For an update, `old` is the stored metadata.
-    Annotations that the server has taken beyond their limit may keep their size; otherwise nobody could write the object.
+    Call this after the name has been generated and the namespace has been filled in. For an update, `old` is
+    the stored metadata. If the server itself has pushed the annotations over their size limit, they may stay
+    at that size, because otherwise nobody could update the object.
     """
     errors = _validate_names(metadata, namespaced, path)
     if labels := metadata.get("labels"):
@@ -92,7 +96,7 @@ def validate_object_meta(
 def _validate_names(metadata: Mapping[str, Any], namespaced: bool, path: str) -> list[FieldError]:
     errors = []
     if prefix := metadata.get("generateName"):
-        # A prefix may end in a dash, since the generated name goes on after it.
+        # A prefix may end with a dash, because the generated suffix follows it.
         stem = f"{prefix[:-2]}a" if len(prefix) > 1 and prefix.endswith("-") else prefix
         errors += [
             field_errors.invalid(f"{path}.generateName", prefix, message)
@@ -100,7 +104,7 @@ def _validate_names(metadata: Mapping[str, Any], namespaced: bool, path: str) ->
         ]
     if name := metadata.get("name"):
         if messages := dns1123_subdomain(name):
-            errors += [field_errors.invalid(f"{path}.name", name, each) for each in messages]
+            errors += [field_errors.invalid(f"{path}.name", name, message) for message in messages]
     else:
         errors.append(field_errors.required(f"{path}.name", "name or generateName is required"))
     namespace = metadata.get("namespace")
@@ -146,7 +150,7 @@ def _annotation_bytes(annotations: Mapping[str, str]) -> int:
 
 
 def _validate_owners(owners: Sequence[Mapping[str, Any]], path: str) -> list[FieldError]:
-    """Validates owner references. It stops at MAX_ERRORS, because each error about a controller lists all owners."""
+    """Validates owner references. It stops at MAX_ERRORS, because each duplicate-controller error lists all owners."""
     errors: list[FieldError] = []
     controller = ""
     shown = ""
@@ -162,7 +166,7 @@ def _validate_owners(owners: Sequence[Mapping[str, Any]], path: str) -> list[Fie
                 'Only one reference can have Controller set to true. Found "true" in references '
                 f"for {controller} and {found}"
             )
-            shown = shown or _text_of([_shown(each) for each in owners])
+            shown = shown or _text_of([_shown(reference) for reference in owners])
             errors.append(_invalid_owner(path, shown, detail))
         controller = controller or found
     return errors
@@ -188,7 +192,7 @@ def _validate_owner(owner: Mapping[str, Any], path: str) -> list[FieldError]:
 
 
 def _shown(owner: Mapping[str, Any]) -> dict[str, Any]:
-    """Returns an owner as kube-apiserver prints it: with empty fields, and in the order of the Go struct."""
+    """Returns an owner reference as kube-apiserver prints it, with empty fields included and in Go's field order."""
     shown = {name: owner.get(name, "") for name in ("apiVersion", "kind", "name", "uid")}
     optional = ("controller", "blockOwnerDeletion")
     return {**shown, **{name: owner[name] for name in optional if name in owner}}

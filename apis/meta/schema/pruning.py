@@ -1,6 +1,6 @@
 """Removes unknown fields, as apiextensions-apiserver does for custom resources.
 
-Pruning accepts any JSON. It skips values of the wrong type, which validation reports.
+Pruning accepts any JSON. It skips values of the wrong type, and leaves them for validation to report.
 """
 
 from collections.abc import Callable
@@ -14,7 +14,7 @@ Pruner = Callable[[Any, str, list[str]], None]
 
 
 def _compile_pruner(node: SchemaNode) -> Pruner | None:
-    """Compiles the pruner of a node, or returns None if nothing below it can be unknown."""
+    """Builds the function that removes unknown fields from a node's values. Returns None if there can't be any."""
     match node:
         case Struct():
             keeps_all = node.preserve_unknown and not any(

@@ -1,4 +1,4 @@
-"""Validation of scalars: strings, numbers, booleans, quantities. The `validation` module calls it."""
+"""Validates scalar values: strings, numbers, booleans and quantities. This is used by the `validation` module."""
 
 import re
 from collections.abc import Callable
@@ -18,10 +18,13 @@ from apis.meta.schema.structural import (
 from apis.meta.types import names, quantity, times
 
 Check = Callable[[Any, str, str, list[FieldError]], None]
-"""A function that takes a value, its parent's path and the step from there (`.name`, `[0]`), and appends errors."""
+"""A function that validates a value and appends any errors to a list.
+
+The value's path is passed in two parts: the parent's path, and the last step (such as `.name` or `[0]`).
+"""
 
 MAX_QUANTITY = "1e100"
-"""The maximum of every quantity. Products and sums of such amounts are still short enough to be parsed."""
+"""The maximum value of any quantity. It keeps the sums and products of quantities short enough to be parsed again."""
 
 _JSON_TYPES: dict[type, str] = {
     str: "string", int: "integer", float: "number", bool: "boolean",
@@ -30,7 +33,7 @@ _JSON_TYPES: dict[type, str] = {
 
 
 def scalar_check(node: SchemaNode) -> Check | None:
-    """Compiles the check of a scalar. Returns None for other nodes, and if any value is valid."""
+    """Builds the validation function for a scalar node. Returns None for other nodes, or if every value is valid."""
     match node:
         case String():
             return _check_string(node)
@@ -67,7 +70,7 @@ def _check_string(node: String) -> Check:
                 if error is not None:
                     errors.append(error)
                     if error.type is field_errors.ErrorType.TOO_LONG:
-                        break  # matching megabytes would block all other threads
+                        break  # matching a pattern against megabytes would block all other threads
             return
         path = parent + step
         errors.append(wrong_type(path, value, "string"))
@@ -105,7 +108,8 @@ def _check_length(minimum: int, maximum: int | None) -> _StringCheck:
 
 
 def _check_pattern(pattern: str, detail: str | None = None) -> _StringCheck:
-    # In Python, `$` also matches before a final newline. Clients of the published pattern use RE2, where it does not.
+    # In Python, `$` also matches before a trailing newline. It doesn't in RE2, which clients use for the
+    # pattern.
     search = re.compile(re.sub(r"(?<!\\)\$$", r"\\Z", pattern)).search
 
     def check(value: str, parent: str, step: str) -> FieldError | None:

@@ -1,12 +1,18 @@
-"""A kind's schema, compiled once into closures: prune, default, validate, validate_update.
+"""Compiles a kind's schema into functions that prune, default and validate its objects.
 
-The passes run in this order: `prune` drops unknown fields; `default` fills in defaults, handles nulls and makes
-quantities canonical; after admission, `validate` and, for an update, `validate_update` check the result. Each
-pass visits only the parts for which the declaration demands something. Preserved fields therefore cost nothing,
-and the depth of recursion is that of the declaration, not of the object.
+The passes run in this order:
 
-Nulls are handled as in structural schemas: a null takes the field's default. Without a default it is dropped
-from an object with declared fields. As an item of a list or map it remains, and validation rejects it.
+1. `prune` drops unknown fields.
+2. `default` fills in defaults, handles nulls, and converts quantities to their canonical form.
+3. After admission, `validate` checks the result. For an update, so does `validate_update`.
+
+The schema is compiled once, and each pass visits only the parts of an object that the declaration has rules
+for. Preserved unknown fields therefore cost nothing, and the recursion depth is bounded by the declaration
+rather than by the object.
+
+Nulls are handled as in Kubernetes' structural schemas. A null is replaced with the field's default. If there
+is no default, it is dropped from an object with declared fields. In a list or map it is kept, and validation
+rejects it.
 """
 
 from collections.abc import Callable
@@ -28,9 +34,9 @@ _METADATA = frozenset({"metadata"})
 
 
 class Schema:
-    """A kind's schema, compiled from `declaration` into closures.
+    """A kind's compiled schema, which prunes, defaults and validates objects according to `declaration`.
 
-    It covers all top-level fields except `metadata`, which `object_meta` and the registry handle.
+    It covers all top-level fields except `metadata`, which is handled by `object_meta` and the registry.
     """
 
     __slots__ = (
@@ -58,13 +64,17 @@ class Schema:
         self._compare: _Comparer | None = _compile_compare(whole, root=True)
 
     def prune(self, obj: Object) -> list[str]:
-        """Drops unknown fields in place, and returns the paths of the first MAX_ERRORS (`spec.limits[0].x`)."""
+        """Drops unknown fields in place, and returns up to MAX_ERRORS of their paths, such as `spec.limits[0].x`."""
         dropped: list[str] = []
         self._prune(obj, "", dropped)
         return dropped
 
     def near_misses(self, obj: Any) -> list[NearMiss]:
-        """Returns preserved unknown fields that resemble a declared one with aliases, sorted by path."""
+        """Returns the preserved unknown fields that look like misspellings of a declared field, sorted by
+        path.
+
+        Only declared fields that are listed in `Struct.aliases` are considered.
+        """
         return _found(self._find, obj)
 
     def case_variants(self, obj: Any) -> list[NearMiss]:
@@ -72,7 +82,9 @@ class Schema:
         return _found(self._find_by_case, obj)
 
     def default(self, obj: Object) -> None:
-        """Fills in declared defaults and makes valid quantities canonical, in place."""
+        """Fills in declared defaults and converts valid quantities to their canonical form, modifying `obj`
+        in place.
+        """
         self._default(obj)
 
     def validate(self, obj: Object) -> list[FieldError]:
@@ -82,7 +94,7 @@ class Schema:
         return errors
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
-        """Checks immutable fields. `new` and `old` have been validated."""
+        """Checks that no immutable field has changed. Both `new` and `old` must already have been validated."""
         errors: list[FieldError] = []
         if self._compare is not None:
             self._compare(new, old, "", errors)
@@ -90,7 +102,7 @@ class Schema:
 
 
 def _compile_compare(node: SchemaNode, *, root: bool = False) -> _Comparer | None:
-    """Returns None if nothing below `node` is immutable."""
+    """Builds the function that checks a node's immutable fields on update. Returns None if it has none."""
     if node.immutable:
         return _compare_whole
     match node:
@@ -118,7 +130,7 @@ def _compare_struct(node: Struct, *, root: bool) -> _Comparer | None:
         return None
 
     def compare(new: Any, old: Any, path: str, errors: list[FieldError]) -> None:
-        # If a struct is removed, its immutable fields are removed, which is an error.
+        # Removing a struct also removes its immutable fields, which is an error.
         after = new if type(new) is dict else {}
         before = old if type(old) is dict else {}
         for name, step, child in children:

@@ -1,7 +1,7 @@
-"""The classes with which a kind declares its fields: the counterpart of a CRD's structural schema.
+"""The classes that kinds use to declare their fields. They are the counterpart of a CRD's structural schema.
 
-A declaration is data. `apis.meta.schema.schema` compiles it; OpenAPI documents, patches and managedFields are
-derived from it as well. Each field is therefore declared only once.
+A declaration is plain data. `apis.meta.schema.schema` compiles it, and OpenAPI documents, patch behaviour and
+managedFields are also derived from it. Each field is therefore declared only once.
 """
 
 import re
@@ -42,11 +42,12 @@ class Format(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SchemaNode:
-    """The base of all nodes.
+    """The base class for all nodes in a schema declaration.
 
-    `doc` is the description that `kubectl explain` prints. `default` replaces an absent or null field of a Struct;
-    without one, a null field is dropped. Updates must not change an `immutable` value. Values inside lists and maps
-    cannot be immutable, because their items cannot be identified across an update.
+    `doc` is the description that `kubectl explain` prints. `default` is used when a field of a Struct is
+    absent or null. Without a default, a null field is dropped. An `immutable` value can't be changed by an
+    update. Values inside lists and maps can't be immutable, because their items can't be matched up across an
+    update.
     """
 
     doc: str = ""
@@ -56,13 +57,14 @@ class SchemaNode:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Struct(SchemaNode):
-    """An object with declared fields.
+    """The schema of an object with declared fields.
 
-    Undeclared fields are dropped unless `preserve_unknown` is set. `aliases` maps a declared field to other names that
-    users may have in mind. Unknown fields that resemble one of them are reported; see `near_misses`. For server-side
-    apply, an `atomic` object has one owner and is replaced as a whole.
+    Undeclared fields are dropped unless `preserve_unknown` is set. `aliases` maps a declared field to other
+    names that users might try, and unknown fields that resemble any of these names are reported (see
+    `near_misses`). In server-side apply, an `atomic` object has a single owner and is replaced as a whole.
 
-    If it is `closed`, undeclared fields are preserved only so that a rule can refuse them, and OpenAPI allows none.
+    If `closed` is set, undeclared fields are preserved only so that a validation rule can reject them, and
+    the OpenAPI schema doesn't allow them.
     """
 
     fields: Mapping[str, SchemaNode] = field(default_factory=dict)
@@ -84,7 +86,7 @@ class Struct(SchemaNode):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MapOf(SchemaNode):
-    """An object with arbitrary keys."""
+    """The schema of an object with arbitrary keys, whose values all have the same schema."""
 
     values: SchemaNode
     max_properties: int | None = None
@@ -92,7 +94,7 @@ class MapOf(SchemaNode):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListOf(SchemaNode):
-    """A list. The items of a `MAP` are structs, identified by their `keys`; the items of a `SET` are scalars."""
+    """The schema of a list. A `MAP` list contains structs identified by their `keys`, and a `SET` contains scalars."""
 
     items: SchemaNode
     semantics: ListType = ListType.ATOMIC
@@ -114,7 +116,7 @@ class ListOf(SchemaNode):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class String(SchemaNode):
-    """A string. Lengths are in characters. `pattern` may match anywhere unless it has anchors."""
+    """The schema of a string. Lengths are in characters. `pattern` can match anywhere, unless it is anchored."""
 
     enum: tuple[str, ...] = ()
     pattern: str | None = None
@@ -140,10 +142,11 @@ class Boolean(SchemaNode):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QuantityText(SchemaNode):
-    """A resource quantity, as a string or a JSON number.
+    """The schema of a resource quantity, which can be given as a string or as a JSON number.
 
-    It is stored as a string in canonical form or, if `canonical` is false, as it was written.
-    `minimum` is a quantity. `instead_of_null` is the error message for null, which lists and maps reject.
+    It is stored as a string in canonical form, or exactly as it was written if `canonical` is false.
+    `minimum` is itself a quantity. `instead_of_null` is the error message for a null value, which isn't
+    allowed in lists and maps.
     """
 
     minimum: str | None = None
@@ -153,14 +156,14 @@ class QuantityText(SchemaNode):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IntOrString(SchemaNode):
-    """An integer, or a string that matches `pattern`, such as `25%`."""
+    """The schema of a value that is either an integer or a string that matches `pattern`, such as `25%`."""
 
     minimum: int | None = None
     pattern: str | None = None
     pattern_error: str | None = None
-    """What a refusal says instead of quoting the pattern."""
+    """The error message for a string that doesn't match. By default, the message quotes the pattern."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Anything(SchemaNode):
-    """Any JSON value, preserved unchanged."""
+    """A schema that accepts any JSON value and preserves it unchanged."""

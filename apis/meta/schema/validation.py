@@ -1,9 +1,11 @@
-"""Validation of objects, lists and maps, compiled from a declaration. The messages are those for custom resources.
+"""Compiles a schema into functions that validate objects, lists and maps, with the same messages as for CRDs.
 
-A check gets the path of its value as (parent path, step), and joins the two only to report an error or to
-descend: valid scalars need no string. Checks append errors and never raise. A check that finds the wrong type
-reports it and does not descend, and the rest of the object is still validated. Lists and maps, which can contain
-any number of errors, stop at MAX_ERRORS.
+A validation function receives its value's path in two parts, the parent path and the last step. It joins them
+only to report an error or to descend into the value, so no string is built for a valid scalar.
+
+Validation functions append errors to a list and never raise. If a value has the wrong type, that is reported
+and its contents are skipped, but the rest of the object is still validated. Lists and maps can contain any
+number of errors, so their validation stops at MAX_ERRORS.
 """
 
 from collections.abc import Callable, Mapping
@@ -59,7 +61,7 @@ def _check_struct(node: Struct, *, root: bool) -> Check:
 
 
 def _resembling_field(name: str, value: Mapping[str, Any], meant: Meant | None) -> str:
-    """Returns a hint if the object has an unknown field that resembles the missing one, else \"\"."""
+    """Returns a hint if the object contains a likely misspelling of the missing field, or else an empty string."""
     other = next((key for key in value if meant is not None and meant(key) == name), None)
     return "" if other is None else f"{other} is an unknown field, use {name} instead"
 
@@ -115,7 +117,12 @@ _Identify = Callable[[Any], Any]
 
 
 def _identifier(node: ListOf) -> _Identify | None:
-    """Returns a function from an item to its identity in the list: a scalar, or an object with its keys."""
+    """Returns a function that extracts a list item's identity for detecting duplicates, or None for atomic
+    lists.
+
+    In a set, the identity is the item itself. In a list of type map, it is an object with the item's key
+    fields.
+    """
     match node.semantics:
         case ListType.SET:
             return lambda item: item
@@ -131,7 +138,7 @@ def _identifier(node: ListOf) -> _Identify | None:
 def _check_unique(
     items: list[Any], identify: _Identify, path: str, errors: list[FieldError]
 ) -> None:
-    """Reports duplicate items. Items of a wrong type have been reported already."""
+    """Reports duplicate list items. Items of the wrong type are skipped, because they have already been reported."""
     seen: set[tuple[object, ...]] = set()
     for index, item in enumerate(items):
         identity = identify(item)

@@ -1,17 +1,18 @@
-"""Sets of field paths, in the format of `managedFields`: FieldsV1.
+"""Sets of field paths, in the FieldsV1 format that `managedFields` uses.
 
     {"f:spec": {".": {}, "f:metrics": {"f:cpu": {}}}}  =  .spec, .spec.metrics.cpu
 
-A set is a tree of path elements. It is kept as the JSON that is stored, so that it needs no conversion:
+A set is a tree of path elements. It is kept in the same JSON form in which it is stored, so it needs no
+conversion. There are four kinds of path element:
 
     f:<name>   a field                      k:<json object>  a list item, identified by its keys
     v:<json>   a value in a set             i:<index>        a list item, identified by its index
 
-An empty node is a member of the set; a node with children is a member only if it has ".". {} and {".": {}} are
-therefore equivalent, and only the former is written.
+An empty node is a member of the set. A node with children is a member only if it contains ".". The nodes {}
+and {".": {}} are therefore equivalent, and only the first form is written.
 
-Sets are immutable. The functions return sets that may share nodes with their arguments. Each level has the order
-of kube-apiserver: ".", fields, keys, values, indexes.
+Sets are immutable, and the functions here may return sets that share nodes with their arguments. Each level
+is sorted as in kube-apiserver: "." comes first, followed by fields, keys, values and indexes.
 """
 
 import re
@@ -25,12 +26,12 @@ from apis.meta.field_errors import go_quote
 FieldSet = dict[str, Any]
 
 LEAF: Final[FieldSet] = {}
-"""A member without children. It is shared and must not be changed."""
+"""The node for a path that is in the set and has no children. It is shared, so it must not be modified."""
 
 _SELF: Final = "."
 _UNUSUAL: Final = re.compile(r"[ !\\]|:[-0-9tfn]")
 _MEMBER: Final[FieldSet] = {_SELF: LEAF}
-"""The long form of LEAF, for set operations on a leaf and a node with children."""
+"""The long form of LEAF, which is used when a set operation combines a leaf with a node that has children."""
 
 
 def is_member(node: FieldSet) -> bool:
@@ -38,19 +39,19 @@ def is_member(node: FieldSet) -> bool:
 
 
 def as_member(node: FieldSet | None) -> FieldSet:
-    """Makes `node` itself a member. None stands for a node without members."""
+    """Returns `node` with its own path included in the set, in addition to its children. None is treated as empty."""
     if not node:
         return LEAF
     return node if _SELF in node else {_SELF: LEAF, **node}
 
 
 def value_element(value: Any) -> str:
-    """Returns the path element of a scalar in a set."""
+    """Returns the `v:` path element for a scalar in a list of type set."""
     return f"v:{codec.encode(value).decode()}"
 
 
 def key_element(keys: dict[str, Any]) -> str:
-    """Returns the path element of an item in a list of type map. `keys` must be sorted."""
+    """Returns the `k:` path element for an item in a list of type map. `keys` must be sorted."""
     return f"k:{codec.encode(keys).decode()}"
 
 
@@ -94,7 +95,7 @@ def union_all(sets: list[FieldSet]) -> FieldSet:
 
 
 def difference(one: FieldSet, other: FieldSet) -> FieldSet:
-    """Returns the members of `one` that are not in `other`. The children of removed members remain."""
+    """Returns the paths in `one` that aren't in `other`. Removing a path doesn't remove its children."""
     result = None
     for key in one if len(one) <= len(other) else other:
         mine = one.get(key)
@@ -135,7 +136,7 @@ def _collapsed(node: FieldSet) -> FieldSet:
 
 
 def ordered(fields: FieldSet) -> FieldSet:
-    """Sorts every level of `fields`."""
+    """Returns a copy of a field set in which every level is sorted."""
     return _in_order({key: ordered(child) if child else LEAF for key, child in fields.items()})
 
 
@@ -144,10 +145,11 @@ def _in_order(level: FieldSet) -> FieldSet:
 
 
 def sorted_elements(elements: Iterable[str]) -> list[str]:
-    """Sorts the elements of one level.
+    """Sorts the path elements at one level of a field set, in the same order as kube-apiserver.
 
-    Alphabetical order is correct for ".", for names, and between the kinds of elements. Elements with JSON are
-    sorted by value, which differs if there are numbers, or characters that sort before a quotation mark.
+    Alphabetical order is correct for ".", for field names, and between the different kinds of element.
+    Elements that contain JSON have to be sorted by value. That only makes a difference if they contain
+    numbers, or characters that sort before a quotation mark.
     """
     keys = sorted(elements)
     if len(keys) > 1 and keys[-2][0] in "ikv":
@@ -175,7 +177,7 @@ def _rank(element: str) -> tuple[Any, ...]:
 
 
 def _value_rank(value: Any) -> tuple[Any, ...]:
-    """Sorts numbers before strings, booleans and null."""
+    """Returns a sort key that orders numbers first, followed by strings, booleans and null."""
     match value:
         case bool():
             return (2, value)
@@ -199,7 +201,7 @@ def parse(value: Any) -> FieldSet:
         if element == _SELF:
             fields[_SELF] = LEAF
         else:
-            fields[_canonical(element)] = node  # the last spelling counts, like a duplicate field
+            fields[_canonical(element)] = node  # as with duplicate fields, the last one wins
     return _in_order({key: _collapsed(child) for key, child in fields.items()})
 
 
@@ -221,7 +223,7 @@ def _canonical(element: str) -> str:
 
 
 def paths(fields: FieldSet) -> Iterator[str]:
-    """Yields the path of every member (`.spec.workers[name="a"].min`), parents before children."""
+    """Yields every path in the set as text, such as `.spec.workers[name="a"].min`, with parents before children."""
     yield from _paths(fields, "")
 
 
@@ -235,7 +237,7 @@ def _paths(level: FieldSet, path: str) -> Iterator[str]:
 
 
 def element_text(element: str) -> str:
-    """Formats an element for a path: `.name`, `[name="a"]`, `[="a"]`."""
+    """Formats a path element as readable text, such as `.name`, `[name="a"]` or `[="a"]`."""
     kind = element[:2]
     rest = element[2:]
     if kind == "f:":

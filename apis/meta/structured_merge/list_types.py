@@ -1,4 +1,4 @@
-"""Types of lists: atomic lists, and associative ones (sets, and maps whose items have keys)."""
+"""Merge types for lists, which are either atomic or associative (`x-kubernetes-list-type` set or map)."""
 
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
@@ -21,7 +21,7 @@ from apis.meta.structured_merge.merge_types import Errors, LeafType, MergeType, 
 
 
 class AtomicListType(LeafType):
-    """A list that has one owner as a whole."""
+    """The merge type for an atomic list, which a single field manager owns as a whole."""
 
     __slots__ = ("_item",)
 
@@ -42,9 +42,10 @@ class AtomicListType(LeafType):
 
 
 class AssociativeListType:
-    """A list whose items are identified by a path element.
+    """The base class for lists whose items are merged and owned individually. A path element identifies each
+    item.
 
-    Stored objects only have items with an identity; others have no owner.
+    In stored objects, every item can be identified. An item that can't be identified has no owner.
     """
 
     __slots__ = ("_item",)
@@ -53,11 +54,11 @@ class AssociativeListType:
         self._item = item
 
     def element(self, item: Any) -> str | None:
-        """Returns the path element of an item, or None if it has no identity."""
+        """Returns the path element that identifies a list item, or None if the item can't be identified."""
         raise NotImplementedError
 
     def element_error(self, item: Any) -> str:
-        """Returns the message about an item without identity."""
+        """Returns the error message for a list item that can't be identified."""
         raise NotImplementedError
 
     def _indexed(self, value: Any) -> dict[str, Any]:
@@ -147,7 +148,7 @@ class AssociativeListType:
                 break
             element = self.element(item)
             if element is None:
-                # Without an identity, errors in the item have no path. Go stops here, too.
+                # An item that can't be identified has no path for its errors. Go also stops here.
                 errors.append(f"{path}: element {index}: {self.element_error(item)}")
                 break
             shown = element_text(element)[:MAX_PATH]
@@ -159,7 +160,7 @@ class AssociativeListType:
 
 
 class SetListType(AssociativeListType):
-    """A list of type set: scalars, identified by their value."""
+    """The merge type for a list of type set, whose items are scalars that are identified by their value."""
 
     __slots__ = ()
 
@@ -177,7 +178,10 @@ class SetListType(AssociativeListType):
 
 
 class MapListType(AssociativeListType):
-    """A list of type map: objects, identified by their keys. `defaults` has the default values of keys."""
+    """The merge type for a list of type map, whose items are objects that are identified by their key fields.
+
+    `defaults` contains the default values of the key fields.
+    """
 
     __slots__ = ("_defaults", "_keys")
 
@@ -209,14 +213,14 @@ class MapListType(AssociativeListType):
 
 
 def _interleaved(live: Sequence[str], config: Sequence[str]) -> Iterator[str]:
-    """Returns the order of a merged list.
+    """Yields the items of the live list and the applied configuration in their merged order.
 
-    Items of the configuration keep their order. Items that only the live list has stay behind the item that
-    they followed, as far as both orders are compatible.
+    Items from the configuration keep their order. Items that are only in the live list stay after the item
+    that they used to follow, as far as the two orders are compatible. At each step:
 
     1. If both lists are at the same item, take it.
-    2. Skip a live item that the configuration has too, unless it is the next one that both have.
-    3. Take live items that are not in the configuration, then the configuration's next item.
+    2. Skip a live item that is also in the configuration, unless it is the next item that both lists share.
+    3. Take the live items that aren't in the configuration, and then the configuration's next item.
     """
     on_both_sides = set(live)
     configured = set(config)

@@ -1,8 +1,11 @@
-"""The interface of types, and scalar types.
+"""The interface of merge types, and the merge types for scalars.
 
-The types of a kind are compiled once from its schema. A *leaf* has one owner as a whole: scalars, and atomic lists
-and objects. *Ignored* fields are merged, but clients neither own nor remove them. Preserved undeclared fields have
-a type deduced from their value: objects are granular, all other values are leaves.
+A merge type defines how server-side apply compares and merges a value, and tracks its ownership. A kind's
+merge types are compiled once from its schema.
+
+A *leaf* is a value that is owned as a whole: a scalar, or an atomic list or object. *Ignored* fields are
+merged, but clients can neither own nor remove them. The type of a preserved unknown field is deduced from its
+value: objects are owned field by field, and all other values are leaves.
 
 Null is treated like an empty object or list. Absent values are handled by the parent's type.
 """
@@ -15,22 +18,27 @@ from apis.meta.go_format import go_syntax, go_type, go_value
 from apis.meta.structured_merge.field_set import LEAF, FieldSet
 
 Errors = list[str]
-"""Messages of `validate`, to which it appends."""
+"""The list to which `validate` appends its error messages."""
 
 
 class MergeType(Protocol):
-    """The type of a value: how it is compared, merged and owned."""
+    """Defines how server-side apply compares and merges one type of value, and how it tracks ownership of its
+    fields.
+    """
 
     def all_paths(self, value: Any) -> FieldSet:
-        """Returns every path in `value`, itself included: the fields that are added or removed with it."""
+        """Returns every path in `value`, including its own. These are the fields that are added or removed with it."""
         ...
 
     def to_field_set(self, value: Any) -> FieldSet | None:
-        """Returns the fields that a manager owns by applying `value`, or None if there are none."""
+        """Returns the fields that a manager would own after applying `value`, or None if there are none."""
         ...
 
     def compare(self, old: Any, new: Any, at: str, *, changed: FieldSet, removed: FieldSet) -> None:
-        """Adds new and changed fields to `changed[at]`, and removed ones to `removed[at]`, in any order."""
+        """Compares two values, and records the differences in no particular order.
+
+        Added and modified fields go into `changed[at]`, and removed fields go into `removed[at]`.
+        """
         ...
 
     def merge(self, live: Any, config: Any) -> Any:
@@ -38,22 +46,23 @@ class MergeType(Protocol):
         ...
 
     def remove_items(self, value: Any, fields: FieldSet) -> Any:
-        """Returns `value` without the members of `fields`."""
+        """Returns `value` without the fields and list items whose paths are in `fields`."""
         ...
 
     def ensure_named_fields_are_members(self, fields: FieldSet) -> FieldSet:
-        """Returns `fields` with every declared field that has children as a member."""
+        """Returns `fields`, extended with the path of every declared field that has descendants in the set."""
         ...
 
     def validate(self, value: Any, path: str, errors: Errors) -> Any:
-        """Checks the type, and returns the value in canonical form. Objects and lists are changed in place."""
+        """Checks the value's type and returns the value in canonical form. Objects and lists are modified in place."""
         ...
 
 
 def same(one: Any, other: Any) -> bool:
-    """Reports whether two JSON values are equal: `1` equals `1.0`, but not `true`.
+    """Returns whether two JSON values are equal, where `1` equals `1.0` but not `true`.
 
-    Most compared objects and lists are identical, which is detected fastest by encoding them.
+    Most of the objects and lists that are compared are identical, and encoding them is the fastest way to
+    confirm that.
     """
     if one != other:
         return False
@@ -75,7 +84,10 @@ def _same(one: Any, other: Any) -> bool:
 
 
 class LeafType:
-    """A scalar. `error` returns the message for a value of the wrong type; it is not called for null."""
+    """The merge type for a scalar.
+
+    `error` returns the error message if a value has the wrong type. It isn't called for null.
+    """
 
     __slots__ = ("_canonical", "_error")
 
@@ -116,7 +128,7 @@ class LeafType:
 
 
 class AtomicType(LeafType):
-    """A list or object that has one owner as a whole. Its contents are validated nevertheless."""
+    """The merge type for a list or object that is owned as a whole. Its contents are still validated."""
 
     __slots__ = ("_inner",)
 
@@ -128,7 +140,7 @@ class AtomicType(LeafType):
         return self._inner.validate(value, path, errors)
 
 
-# The error functions of scalars, with the messages of structured-merge-diff
+# Type checks for scalars, with the same error messages as structured-merge-diff
 
 
 def text_error(value: Any) -> str | None:

@@ -1,4 +1,4 @@
-"""Types of objects, and the comparison of whole objects."""
+"""Merge types for objects, and a function that compares two whole API objects."""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -13,10 +13,10 @@ _NO_ITEMS: Final[dict[str, Any]] = {}
 
 
 class ObjectType:
-    """An object with declared fields.
+    """The merge type for an object with declared fields.
 
-    `others` is the type of undeclared fields, or None if there must not be any. `ignored` fields are merged, but have
-    no owner.
+    `others` is the type of undeclared fields, or None if they aren't allowed. `ignored` fields are merged,
+    but have no owner.
     """
 
     __slots__ = ("_declared", "_elements", "_fallback", "_others", "_owners", "ignored")
@@ -35,7 +35,8 @@ class ObjectType:
             name: None if name in ignored else child for name, child in declared.items()
         }
         self._owners.update(dict.fromkeys(ignored))
-        # For `all_paths`, which every create runs over the whole object: leaves need no call.
+        # Precomputed for `all_paths`, which runs over the whole object on every create. It saves a call per
+        # leaf.
         self._elements: dict[str, tuple[str, Any]] = {
             name: (f"f:{name}", _leaf_or_type(owner)) for name, owner in self._owners.items()
         }
@@ -168,7 +169,7 @@ class ObjectType:
             if len(errors) >= MAX_ERRORS:
                 break
             if child is None:
-                # Only the first is reported, since Go stops here.
+                # Only the first undeclared field is reported, because Go also stops here.
                 errors.append(f"{path}.{name}: field not declared in schema")
                 break
             value[name] = child.validate(value[name], f"{path}.{name}", errors)
@@ -176,7 +177,7 @@ class ObjectType:
 
 
 def _holds_ignored(owner: MergeType, value: Any) -> bool:
-    """Reports whether the value contains ignored fields and therefore cannot be removed as a whole."""
+    """Returns whether a value contains ignored fields, in which case it can't be removed as a whole."""
     return (
         isinstance(owner, ObjectType)
         and type(value) is dict
@@ -185,12 +186,12 @@ def _holds_ignored(owner: MergeType, value: Any) -> bool:
 
 
 def _leaf_or_type(owner: MergeType | None) -> Any:
-    """Returns LEAF for a leaf, whose paths do not depend on its value; otherwise the type itself."""
+    """Returns LEAF for a leaf type, because its paths don't depend on its value. Other types are returned as is."""
     return LEAF if isinstance(owner, LeafType) else owner
 
 
 class DeducedType(ObjectType):
-    """The type of preserved undeclared fields, deduced from their value."""
+    """The merge type for preserved unknown fields. They have no schema, so their type is deduced from their value."""
 
     __slots__ = ()
 
@@ -235,9 +236,11 @@ class DeducedType(ObjectType):
 def compare_objects(
     kind: ObjectType, old: Mapping[str, Any], new: Mapping[str, Any]
 ) -> tuple[FieldSet, FieldSet]:
-    """Returns (changed, removed): the new or changed fields, and the removed ones, in any order.
+    """Compares two objects, and returns two unsorted field sets: the added or changed fields, and the removed
+    ones.
 
-    Most writes change a small part of an object. Top-level fields whose encoding is equal are skipped.
+    Most updates change only a small part of an object, so top-level fields whose JSON is identical are
+    skipped.
     """
     alike = {
         name: old[name]

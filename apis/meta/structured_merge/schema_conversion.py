@@ -1,4 +1,4 @@
-"""Conversion of a kind's schema to types, like kube-openapi's schemaconv."""
+"""Converts a kind's schema to the merge types that server-side apply uses, like kube-openapi's schemaconv."""
 
 from typing import Any, Final
 
@@ -34,10 +34,11 @@ STATUS: Final = "status"
 
 
 def object_type(resource: Resource, subresource: str = "") -> ObjectType:
-    """Returns the type of an object for writes of it or of its /status.
+    """Returns the merge type for requests that modify an object of this kind, or its /status subresource.
 
-    Fields that such a write cannot change are ignored: the status for the object itself, everything else for
-    /status, and in both cases the metadata and status that only the server writes.
+    Fields that the request can't change are ignored. For the main resource that is the status, and for
+    /status it is everything else. In both cases, the metadata and status fields that only the server writes
+    are ignored too.
     """
     declared = {
         name: compile_type(node) for name, node in resource.schema.declaration.fields.items()
@@ -102,7 +103,7 @@ def _key_defaults(node: ListOf) -> dict[str, Any]:
 
 
 def _owner_references() -> MergeType:
-    """Returns the type of `ownerReferences`, in which each reference has one manager as a whole."""
+    """Returns the merge type of `ownerReferences`, in which each reference is atomic."""
     node = OBJECT_META.fields["ownerReferences"]
     if not isinstance(node, ListOf):
         raise TypeError("ownerReferences must be a list")

@@ -1,1 +1,1 @@
-"""Values that have a text form: quantities, times, names, label and field selectors."""
+"""Parses, validates and formats common API values: quantities, times, names, and label and field selectors."""

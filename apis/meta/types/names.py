@@ -1,7 +1,7 @@
-"""Rules for names, namespaces, label keys and label values, with apimachinery's messages.
+"""Validates names, namespaces, label keys and label values, with the same messages as apimachinery.
 
-Each rule returns a list of messages, empty for a valid value, so that it serves any field. Lengths are in
-bytes, and only ASCII characters are valid.
+Each function returns a list of error messages, which is empty for a valid value, so it can be used for any
+field. Lengths are in bytes, and only ASCII characters are valid.
 """
 
 import re
@@ -10,7 +10,7 @@ from typing import Final
 MAX_LABEL: Final = 63
 MAX_SUBDOMAIN: Final = 253
 _LONGEST_MATCHED: Final = 4096
-"""A longer value is only reported as too long, because matching a regular expression blocks all other threads."""
+"""Longer values are only reported as too long, because matching a regular expression would block all other threads."""
 
 _ALPHANUMERIC_ENDS = (
     "must consist of alphanumeric characters, '-', '_' or '.', "
@@ -84,7 +84,9 @@ def label_key(value: str) -> tuple[str, ...]:
         messages += [f"prefix part {message}" for message in dns1123_subdomain(prefix)]
     if not name:
         messages.append("name part must be non-empty")
-    messages += [f"name part {each}" for each in _check(name, MAX_LABEL, "bytes", _KEY, _BAD_KEY)]
+    messages += [
+        f"name part {message}" for message in _check(name, MAX_LABEL, "bytes", _KEY, _BAD_KEY)
+    ]
     return tuple(messages)
 
 

@@ -1,10 +1,10 @@
-"""Resource quantities, held exactly as integers of nanos (10⁻⁹).
+"""Resource quantities, represented exactly as an integer number of *nanos* (billionths of a unit).
 
-Rounding is that of apimachinery: a fraction of a nano is rounded away from zero. Unlike in Go, large values do
-not overflow or saturate at 8Ei. The limits on length and exponent bound the cost of absurd input; they are
-hundreds of orders of magnitude above any real resource.
+As in apimachinery, a fraction of a nano is rounded away from zero. Unlike in Go, large values don't overflow
+or saturate at 8Ei. The limits on length and exponent only bound the cost of absurd input, and are hundreds of
+orders of magnitude above any real resource.
 
-Arithmetic is done on the integers. A parsed quantity keeps the format in which it was written.
+Arithmetic is done on the integers. A parsed quantity remembers the format in which it was written.
 """
 
 import re
@@ -16,7 +16,7 @@ from typing import Final, Literal, Self
 Format = Literal["DecimalSI", "BinarySI", "DecimalExponent"]
 
 NANOS: Final = 10**9
-"""Nanos per unit."""
+"""The number of nanos in one whole unit. Quantities are represented as integer numbers of nanos."""
 
 MAX_LENGTH: Final = 256
 MAX_EXPONENT: Final = 300
@@ -40,14 +40,14 @@ _BAD_SUFFIX = "unable to parse quantity's suffix"
 
 @dataclass(frozen=True, slots=True)
 class Quantity:
-    """An amount in nanos, and the format that determines the suffix of its text."""
+    """A resource quantity: an amount in billionths (`nanos`), and the format that determines its suffix."""
 
     nanos: int
     format: Format = "DecimalSI"
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """Parses a quantity. Raises ValueError with apimachinery's message."""
+        """Parses a quantity. Raises ValueError with the same message as apimachinery."""
         return cls(*_parse(text))
 
     def __str__(self) -> str:
@@ -88,15 +88,16 @@ def _exponent(suffix: str) -> int:
 
 @lru_cache(maxsize=1024)
 def nanos_of(text: str) -> int:
-    """Parses a quantity into nanos. Raises ValueError."""
+    """Parses a quantity, and returns its value in nanos (billionths of a unit). Raises ValueError."""
     return _parse(text)[0]
 
 
-@lru_cache(maxsize=4096)  # most sums repeat
+@lru_cache(maxsize=4096)  # the same totals are formatted again and again
 def text_of(nanos: int, form: Format) -> str:
-    """Returns the canonical text, which has the largest suffix that leaves an integer.
+    """Formats an amount in nanos as a canonical quantity, using the largest suffix that keeps the number
+    whole.
 
-    Below 1024 and for fractions, BinarySI uses decimal suffixes.
+    The BinarySI format falls back to decimal suffixes for fractions and for amounts below 1024.
     """
     if form == "BinarySI" and not -1024 * NANOS < nanos < 1024 * NANOS and nanos % NANOS == 0:
         return _scaled(nanos // NANOS, 1024, _BINARY_SUFFIXES)
@@ -125,14 +126,15 @@ def _exponential(nanos: int) -> str:
 
 
 def canonical_quantity(text: str) -> str:
-    """Returns the canonical text of a quantity, in the same format. Raises ValueError."""
+    """Returns the canonical form of a quantity, keeping its type of suffix. Raises ValueError."""
     return text_of(*_parse(text))
 
 
 def coerce(value: object) -> str | None:
-    """Returns the text of a JSON string or number, and None for any other type.
+    """Converts a JSON string or number to text that can be parsed as a quantity. Returns None for other
+    types.
 
-    The text is not necessarily a valid quantity.
+    The text isn't necessarily a valid quantity.
     """
     if isinstance(value, str):
         return value

@@ -1,7 +1,7 @@
-"""The requirements of label and field selectors, and their compilation into one function.
+"""Compiles the requirements (terms) of a label or field selector into a single matching function.
 
-All requirements for one key are merged into one constraint. So the time to match an object depends on the number of
-its labels, and not on the length of the selector.
+All requirements for the same key are merged into one constraint. The time to match an object therefore
+depends on its number of labels, and not on the length of the selector.
 """
 
 import math
@@ -35,7 +35,7 @@ class Requirement:
 def label_matcher(requirements: Sequence[Requirement]) -> Matcher:
     """Returns a function that reports whether labels meet all requirements."""
     constraints = _constraints(requirements)
-    needed = {each.key for each in requirements if each.operator not in ("!", "!=", "notin")}
+    needed = {term.key for term in requirements if term.operator not in ("!", "!=", "notin")}
     return lambda labels: (
         labels.keys() >= needed
         and all(constraints[key].allows(labels[key]) for key in labels.keys() & constraints.keys())
@@ -45,7 +45,9 @@ def label_matcher(requirements: Sequence[Requirement]) -> Matcher:
 def field_matcher(requirements: Sequence[Requirement]) -> Matcher:
     """Returns a function that reports whether fields meet all requirements. An absent field counts as empty."""
     constraints = _constraints(requirements).items()
-    return lambda fields: all(each.allows(fields.get(key, "")) for key, each in constraints)
+    return lambda fields: all(
+        constraint.allows(fields.get(key, "")) for key, constraint in constraints
+    )
 
 
 def is_int64(text: str) -> bool:
@@ -54,7 +56,7 @@ def is_int64(text: str) -> bool:
 
 @dataclass(slots=True)
 class _Constraint:
-    """The values that one key may have, if it is present."""
+    """The combined restrictions that a selector places on the value of one key, if that key is present."""
 
     allowed: set[str] | None = None
     denied: set[str] = field(default_factory=set)
@@ -82,6 +84,6 @@ class _Constraint:
 
 def _constraints(requirements: Iterable[Requirement]) -> dict[str, _Constraint]:
     constraints: dict[str, _Constraint] = defaultdict(_Constraint)
-    for each in requirements:
-        constraints[each.key].add(each.operator, each.values)
+    for requirement in requirements:
+        constraints[requirement.key].add(requirement.operator, requirement.values)
     return constraints

@@ -1,7 +1,7 @@
-"""Label and field selectors, with apimachinery's grammar, canonical text and error messages.
+"""Label and field selectors, with the same grammar, canonical form and error messages as apimachinery.
 
-A selector is parsed once and applied to every object of a list and every event of a watch. It is therefore
-compiled into a function; see `requirements`.
+A selector is parsed once, and then applied to every object in a list and every event in a watch. It is
+therefore compiled into a function (see `requirements`).
 """
 
 import re
@@ -22,7 +22,7 @@ from apis.meta.types.requirements import (
 
 @dataclass(frozen=True, slots=True)
 class LabelSelector:
-    """A parsed label selector. `matches` takes an object's labels; `str()` is the canonical text."""
+    """A parsed label selector. `matches` tests an object's labels, and `str()` returns the canonical form."""
 
     text: str
     empty: bool
@@ -35,32 +35,39 @@ class LabelSelector:
 
     @classmethod
     def of_object(cls, selector: Mapping[str, Any]) -> "LabelSelector":
-        """Reads a metav1.LabelSelector. An empty one matches everything. Raises ValueError."""
+        """Builds a selector from a metav1.LabelSelector object. An empty one matches everything. Raises ValueError."""
         labels: Mapping[str, str] = selector.get("matchLabels") or {}
         requirements = [Requirement(key, "=", (value,)) for key, value in labels.items()]
-        for each in selector.get("matchExpressions") or ():
-            operator = _OBJECT_OPERATORS.get(each["operator"])
-            values = tuple(sorted(set(each.get("values") or ())))
+        for expression in selector.get("matchExpressions") or ():
+            operator = _OBJECT_OPERATORS.get(expression["operator"])
+            values = tuple(sorted(set(expression.get("values") or ())))
             if operator is None:
-                raise ValueError(f"{each['operator']!r} is not a valid label selector operator")
+                raise ValueError(
+                    f"{expression['operator']!r} is not a valid label selector operator"
+                )
             if bool(values) is not (operator in ("in", "notin")):
                 needs = "must have no values" if values else "must have values"
-                raise ValueError(f"{each['operator']} {needs}")
-            requirements.append(Requirement(each["key"], operator, values))
+                raise ValueError(f"{expression['operator']} {needs}")
+            requirements.append(Requirement(expression["key"], operator, values))
         for requirement in requirements:
             if messages := names.label_key(requirement.key):
                 raise ValueError(f"{requirement.key!r}: {'; '.join(messages)}")
-        return cls._of([_checked(each) for each in requirements])
+        return cls._of([_checked(requirement) for requirement in requirements])
 
     @classmethod
     def _of(cls, requirements: list[Requirement]) -> "LabelSelector":
-        ordered = sorted(requirements, key=lambda each: each.key)
+        ordered = sorted(requirements, key=lambda requirement: requirement.key)
         return cls(",".join(map(str, ordered)), not ordered, label_matcher(ordered))
 
     def intersection(self, other: "LabelSelector") -> "LabelSelector":
-        """Returns the selector of what both match. Its text has the requirements of one and then of the other."""
+        """Returns a selector that matches only the objects that both selectors match.
+
+        Its text lists this selector's requirements first, followed by the other's.
+        """
         text = ",".join(filter(None, (self.text, other.text)))
-        return LabelSelector(text, not text, lambda it: self.matches(it) and other.matches(it))
+        return LabelSelector(
+            text, not text, lambda labels: self.matches(labels) and other.matches(labels)
+        )
 
     def __str__(self) -> str:
         return self.text
@@ -81,14 +88,16 @@ def label_selector_object(text: str) -> dict[str, Any]:
     }
     labels: dict[str, str] = {}
     expressions = []
-    for each in _LabelSelectorParser(text).requirements():
-        if each.operator not in operators:
-            raise ValueError(f"the operator {each.operator} cannot be stored in an object")
-        if each.operator in ("=", "==") and each.key not in labels:
-            labels[each.key] = each.values[0]
+    for requirement in _LabelSelectorParser(text).requirements():
+        if requirement.operator not in operators:
+            raise ValueError(f"the operator {requirement.operator} cannot be stored in an object")
+        if requirement.operator in ("=", "==") and requirement.key not in labels:
+            labels[requirement.key] = requirement.values[0]
         else:
-            values = {"values": list(each.values)} if each.values else {}
-            expressions.append({"key": each.key, "operator": operators[each.operator], **values})
+            values = {"values": list(requirement.values)} if requirement.values else {}
+            expressions.append(
+                {"key": requirement.key, "operator": operators[requirement.operator], **values}
+            )
     selector = {"matchLabels": labels, "matchExpressions": expressions}
     return {name: part for name, part in selector.items() if part}
 
@@ -101,7 +110,7 @@ _END: Final = ""
 
 
 class _LabelSelectorParser:
-    """A recursive-descent parser. The token after the last one is empty."""
+    """A recursive-descent parser for label selectors. An empty token marks the end of the input."""
 
     def __init__(self, text: str) -> None:
         self._words: Iterator[str] = (match[0] for match in _WORD.finditer(text))
@@ -219,8 +228,8 @@ def _checked(requirement: Requirement) -> Requirement:
 class FieldSelector:
     """A parsed field selector.
 
-    `matches` takes an object's selectable fields, where an absent field equals \"\". `str()` is the canonical
-    text.
+    `matches` tests an object's selectable fields, and treats an absent field as an empty string. `str()`
+    returns the canonical form.
     """
 
     text: str
@@ -230,7 +239,7 @@ class FieldSelector:
 
     @classmethod
     def parse(cls, text: str, supported: Collection[str]) -> "FieldSelector":
-        """Parses a field selector. Raises ValueError, also for fields that are not `supported`."""
+        """Parses a field selector. Raises ValueError if it is malformed or uses a field that isn't in `supported`."""
         parts = sorted(match[1] for match in _TERMS.finditer(text))
         terms = [_parse_term(text, part) for part in parts if part]
         for name, _, _ in terms:
@@ -247,7 +256,7 @@ class FieldSelector:
         return cls(canonical, not terms, field_matcher(requirements), exact)
 
     def exact(self, name: str) -> str | None:
-        """Returns the value that the selector requires for `name`, or None."""
+        """Returns the exact value that the selector requires the field `name` to have, or None if there isn't one."""
         return self._exact.get(name)
 
     def __str__(self) -> str:

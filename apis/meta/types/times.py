@@ -14,7 +14,7 @@ _SECONDS = len("2006-01-02T15:04:05")
 
 
 def format_rfc3339(moment: datetime) -> str:
-    """Formats as metav1.Time: `2006-01-02T15:04:05Z`. `moment` must have a time zone."""
+    """Formats a time like metav1.Time, as in `2006-01-02T15:04:05Z`. `moment` must have a time zone."""
     if moment.tzinfo is None:
         raise ValueError("the time has no time zone")
     elapsed = moment - _EPOCH
@@ -23,15 +23,19 @@ def format_rfc3339(moment: datetime) -> str:
 
 @lru_cache(maxsize=64)
 def _formatted(days: int, seconds: int) -> str:
-    """Formats a time. The result is cached, because all writes of one second format the same few times."""
+    """Formats a time given as an offset from the epoch.
+
+    The result is cached, because all requests within one second format the same few timestamps.
+    """
     return f"{(_EPOCH + timedelta(days, seconds)).isoformat()[:_SECONDS]}Z"
 
 
 @lru_cache(maxsize=1024)
 def parse_rfc3339(text: str) -> datetime:
-    """Parses a timestamp into a datetime with its time zone, truncated to microseconds.
+    """Parses an RFC 3339 timestamp into a timezone-aware datetime, truncated to microseconds.
 
-    Raises ValueError for other formats, dates that do not exist, and years that UTC cannot represent.
+    Raises ValueError for other formats, for dates that don't exist, and for years that are out of range in
+    UTC.
     """
     match = _RFC3339.fullmatch(text) if len(text) <= 64 else None
     if match is None:
@@ -49,12 +53,12 @@ def parse_rfc3339(text: str) -> datetime:
 
 
 def month_around(day: date) -> tuple[date, date]:
-    """Returns the first day of a day's month, and that of the next month."""
+    """Returns the first day of the month that contains `day`, and the first day of the following month."""
     return day.replace(day=1), date(day.year + day.month // 12, day.month % 12 + 1, 1)
 
 
 def next_month(moment: datetime) -> datetime:
-    """Returns the start of the calendar month in UTC that follows `moment`."""
+    """Returns the start of the next calendar month after `moment`, in UTC."""
     return datetime.combine(month_around(moment.astimezone(UTC).date())[1], time(), UTC)
 
 
@@ -71,14 +75,14 @@ def _shown(text: str) -> str:
 
 _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
 _MAX_SECONDS = 2**63 / 1e9
-"""Go counts nanoseconds in an int64."""
+"""The upper limit for a Go duration, which counts nanoseconds in an int64."""
 _DURATION = re.compile(r"(?:(?:[0-9]++\.?[0-9]*+|\.[0-9]++)(?:h|ms|us|µs|ns|m|s))+")
-"""The quantifiers are possessive, because trying each way to split the digits takes exponential time."""
+"""Matches a Go duration. The quantifiers are possessive, because backtracking would take exponential time."""
 _PART = re.compile(r"([0-9.]+)([a-zµ]+)")
 
 
 def parse_duration(text: str) -> float:
-    """Returns the seconds of a non-negative Go duration, such as `1m30s` or `0`. Raises ValueError."""
+    """Parses a non-negative Go duration, such as `1m30s` or `0`, and returns it in seconds. Raises ValueError."""
     if text == "0":
         return 0.0
     if not _DURATION.fullmatch(text):
