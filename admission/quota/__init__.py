@@ -1,19 +1,20 @@
-"""The quota engine: it admits writes in batches, and commits objects together with their ledgers.
+"""The quota engine, which admits API requests in batches and commits objects together with their ledgers.
 
-The create of a Shoot or a claim passes these modules, in this order:
+A *ledger* is a stored running sum of charges, such as the usage of a quota or of a namespace. A request to
+create a Shoot or a claim passes through these modules, in this order:
 
-    evaluator.py                    turns the write into a change; start here
-    write_rules/charge_path.py      finds the ledgers of its bindings and of its namespace
-    scheduler.py, queues.py         gather the changes that write the same ledgers, and lock those
+    evaluator.py                    turns the request into a change; start reading here
+    write_rules/charge_path.py      finds the ledgers of the object's bindings and namespace
+    scheduler.py, queues.py         gather the changes that write the same ledgers, and lock those ledgers
     batch.py                        reads the ledgers once, applies each change, and commits
-    write_rules/charged_change.py   asks the kind for the cost (`charged_kind.py`), checks it and posts it
+    write_rules/charged_change.py   asks the kind for the cost (`charged_kind.py`), checks it and charges it
     balances.py, *ledgers.py        keep the running sums, and turn them into one transaction
 
-Only `evaluator.py`, `scheduler.py` and `batch.py` do I/O. The other modules are about
+Only `evaluator.py`, `scheduler.py` and `batch.py` do I/O. The other modules cover these topics:
 
     stored records     views.py, view_cache.py, charge_targets.py, selection.py, grants.py, usage.py
     spending over time spending.py, books.py, history.py
-    what clients see   refusal.py, near_limit.py, budget_status.py, applied_quotas.py, audit_annotations.py
+    client output      refusal.py, near_limit.py, budget_status.py, applied_quotas.py, audit_annotations.py
     the environment    dependencies.py
     resync             recount.py
 """

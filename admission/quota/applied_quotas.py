@@ -1,4 +1,4 @@
-"""Computes AppliedQuotas: the quotas of a namespace, with the numbers by which admission decides."""
+"""Computes AppliedQuotas, which show the quotas that apply to a namespace with the same numbers that admission uses."""
 
 from collections.abc import Iterator, Mapping, Sequence
 
@@ -40,7 +40,7 @@ _FROM_SPEC = (
 
 
 class AppliedQuotas:
-    """The AppliedQuotas of one namespace, from records of one revision."""
+    """Builds the AppliedQuotas of one namespace from records that were all read at the same etcd revision."""
 
     def __init__(
         self, namespace: str, kinds: ChargedKinds, views: ViewCache, dependencies: Dependencies
@@ -55,7 +55,9 @@ class AppliedQuotas:
         self.selection = Selection(namespace)
 
     def add(self, record: Record) -> None:
-        """Adds one record of the namespace: a binding, a QuotaUsage, idle spending, or the ledger."""
+        """Adds one of the namespace's records: a binding, a QuotaUsage, an idle spending record or the
+        namespace's ledger.
+        """
         if record.key.startswith(NAMESPACE_LEDGERS):
             self.selection = self._views.selection(record)
             return
@@ -70,7 +72,7 @@ class AppliedQuotas:
                 self._terminating.setdefault(key, set()).add(name)
 
     def _in_force(self, quotas: Mapping[str, Record]) -> Iterator[QuotaView]:
-        """Yields the quotas that the namespace's bindings name, and the quotas that select it."""
+        """Yields the quotas that the namespace's bindings refer to, and the quotas that select the namespace."""
         selected = {quota.key: quota.uid for quota in self.selection.quotas}
         for key in {*self._bindings, *selected}:
             if key in quotas:
@@ -79,7 +81,10 @@ class AppliedQuotas:
                     yield view
 
     def objects(self, quotas: Mapping[str, Record]) -> Iterator[Object]:
-        """Yields the objects by name, without resourceVersion. `quotas` has the stored quotas by key."""
+        """Yields the AppliedQuotas, sorted by name and without a resourceVersion.
+
+        `quotas` maps storage keys to the stored quotas.
+        """
         targets = (charge_target(view, self._namespace) for view in self._in_force(quotas))
         for target in sorted(targets, key=lambda target: target.usage):
             quota = quotas[target.quota]
@@ -100,7 +105,10 @@ def stored_account(
     views: ViewCache,
     dependencies: Dependencies,
 ) -> QuotaAccount:
-    """Returns a quota's account for a namespace. `usages` has its QuotaUsage and its idle spending by key, if they exist."""
+    """Returns a quota's account for a namespace, built from stored records.
+
+    `usages` contains the QuotaUsage and the idle spending record by storage key, if they exist.
+    """
     view = views.quota(quota)
     target = charge_target(view, namespace)
     keys = (target.usage, idle_spending_key(target.usage))
@@ -110,17 +118,18 @@ def stored_account(
 
 
 def applied_spec(quota: Object) -> Object:
-    """Returns the spec of a Quota's AppliedQuotas."""
+    """Returns the spec for the AppliedQuotas that are derived from a Quota."""
     reference = {field: quota["metadata"][field] for field in ("namespace", "name")}
     spec = quota["spec"]
-    # An AppliedQuota has no deletionTimestamp, and the meter relies on it just before an eviction.
+    # An AppliedQuota has no deletionTimestamp, but the meter relies on the AppliedQuota just before an
+    # eviction.
     if has_stopped_evicting(quota):
         spec = spec | {"budget": spec["budget"] | {"whenSpent": WhenSpent.REFUSE.value}}
     return {"quotaRef": reference, **{field: spec[field] for field in _FROM_SPEC if field in spec}}
 
 
 def _object(account: QuotaAccount, quota: Object, status: Object) -> Object:
-    """Returns an AppliedQuota. It has the QuotaUsage's name and the quota's creationTimestamp."""
+    """Builds an AppliedQuota, which takes its name from the QuotaUsage and its creationTimestamp from the quota."""
     _, namespace, name = split_object_key(account.usage.key)
     created = quota["metadata"].get("creationTimestamp")
     return {
@@ -141,7 +150,7 @@ def _status(account: QuotaAccount, bindings: Sequence[str], kinds: ChargedKinds)
     used = account.used
     here = account.usage.used
     lifetime = account.lifetime
-    # Of a limit of 0, everything is used as soon as anything is.
+    # A limit of 0 counts as 100% used as soon as there is any usage.
     percents = [
         used.get(limit.metric, 0) * 100 // limit.nanos
         if limit.nanos

@@ -1,11 +1,11 @@
-"""Annotates the audit event of a write with what quota admission did.
+"""Adds annotations to the audit event of an API request, to record the outcome of quota admission.
 
-quotas      the quotas that the write is charged on, or that it is about: `garden-trial/total,garden-trial/trial`
-charge      what it adds to them, negative for what it returns: `cpu=4,memory=16Gi`
+quotas      the quotas that the request is charged to or refers to: `garden-trial/total,garden-trial/trial`
+charge      the usage that it adds to them, negative if it releases usage: `cpu=4,memory=16Gi`
 grants      the QuotaRequests that raised the limits for it
 exceeded    the limits that refused it: `garden-trial/total[cpu]`
-limits      changed limits of a quota, before and after: `cpu=20->40`
-granted     what a decision about a QuotaRequest grants: `cpu=8`, or `nothing`
+limits      the changed limits of a quota, before and after: `cpu=20->40`
+granted     the amounts that a decision on a QuotaRequest grants: `cpu=8`, or `nothing`
 """
 
 from collections.abc import Collection, Iterator, Mapping
@@ -34,7 +34,10 @@ _NONE: Final = "none"
 def note_write(
     write: ObjectWrite, kinds: ChargedKinds, ledgers: Collection[str], committed: Committed | None
 ) -> None:
-    """Adds audit annotations for a write. `ledgers` are the keys that it was charged on. `committed` is None for a dry run."""
+    """Adds the audit annotations for an admitted request.
+
+    `ledgers` contains the keys of the ledgers that were charged. `committed` is None for a dry run.
+    """
     annotations = _recorded()
     if annotations is None or committed is None:
         return
@@ -53,7 +56,7 @@ def note_refusal(refusal: StatusError) -> None:
     annotations = _recorded()
     if annotations is not None and refusal.details is not None:
         causes = refusal.details.get("causes", ())
-        if exceeded := [each.field for each in shortages_of(causes)]:
+        if exceeded := [shortage.field for shortage in shortages_of(causes)]:
             annotations[f"{PREFIX}exceeded"] = ",".join(exceeded)
 
 
@@ -65,7 +68,9 @@ def _recorded() -> dict[str, str] | None:
 def _note_charge(
     annotations: dict[str, str], write: ObjectWrite, ledgers: Collection[str], committed: Committed
 ) -> None:
-    """Adds to the charge that is noted already, since one request may delete many objects."""
+    """Adds an object's charge to the `charge` annotation. Charges add up, because one request may delete many
+    objects.
+    """
     record = committed.records.get(write.key)
     usages = _quotas_by_usage(ledgers)
     _note_names(annotations, "quotas", usages.values())
@@ -105,7 +110,9 @@ def _note_grant(annotations: dict[str, str], write: ObjectWrite) -> None:
 
 
 def _quotas_by_usage(ledgers: Collection[str]) -> Mapping[str, str]:
-    """Maps the key of each QuotaUsage to its quota's `namespace/name`, which is read from the key."""
+    """Maps the key of each QuotaUsage in `ledgers` to the `namespace/name` of its quota, which is parsed from
+    the key.
+    """
     return {
         key: parsed[2].replace(".", "/", 1)
         for key in ledgers

@@ -1,9 +1,10 @@
-"""The running balances of one batch, and the transaction that they become.
+"""Tracks the running balances of one admission batch, and turns them into an etcd transaction.
 
-The balances start from the newest values of all keys that the batch has locked. Each change is checked
-against what the earlier ones left, and entered if it is admitted. In the end each ledger that changed
-is written once, together with the objects. Every key that a decision has read is guarded at the
-revision at which it was read.
+The balances start from the latest values of all keys that the batch has locked. Each change is checked
+against the balances as the earlier changes left them, and is added to them if it is admitted. At the end,
+each modified ledger is written once, together with the objects. Every key that a decision has read is
+*guarded*, which means that the transaction only succeeds if the key is still at the revision at which it was
+read.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -38,9 +39,10 @@ AnyLedger = TypeVar("AnyLedger", bound=Ledger)
 
 @valueclass
 class QuotaAccount:
-    """A quota, with the ledgers that the objects of one namespace are charged on.
+    """A quota, together with the ledgers that record one namespace's charges against it.
 
-    `usage` counts this namespace. `total` counts all namespaces; scope `project` has none.
+    `usage` is the ledger for this namespace. `total` is the ledger for all namespaces, and is None for a
+    quota with `scope: project`.
     """
 
     quota: QuotaView
@@ -54,7 +56,7 @@ class QuotaAccount:
 
     @property
     def limited(self) -> QuotaLedger | UsageLedger:
-        """The ledger that the limits and the budget apply to. It has their grants."""
+        """The ledger that the quota's limits and budget apply to. It also stores the grants that raise them."""
         return self.total or self.usage
 
     @property
@@ -64,12 +66,12 @@ class QuotaAccount:
 
     @property
     def hard(self) -> Mapping[str, str]:
-        """The limits as the API shows them."""
+        """The limits including grants, formatted as in `status.hard`."""
         return granted_hard(self.quota.hard, self.limits, self.limited.grants)
 
     @property
     def lifetime(self) -> QuotaLifetime | None:
-        """The lifetime including grants, or None if the quota sets none."""
+        """The allowed cluster lifetime including grants, or None if the quota doesn't set one."""
         return granted_lifetime(self.quota.lifetime, self.limited.grants)
 
     @property
@@ -88,14 +90,15 @@ class QuotaAccount:
         return self.limited.spending
 
     def spending_with(self, added: Usage) -> Spending:
-        """Returns the spending until now, with `used` raised by `added`."""
+        """Returns the spending up to now, as it would be after increasing the usage by `added`."""
         used = self.used
         return self.spending.with_used(used | {m: used.get(m, 0) + n for m, n in added.items()})
 
     def refuse(self, asked: Usage, prolonged: Usage | None = None) -> list[Shortage]:
-        """Returns the limits and budgets that refuse the increase `asked`. There are none if the quota only warns.
+        """Returns the limits and budgets that refuse the increase `asked`, or an empty list if the quota only
+        warns.
 
-        Budgets also refuse to keep the charge `prolonged` for longer.
+        `prolonged` is existing usage that the request would keep for longer. A spent budget refuses that too.
         """
         return self._shortages(asked, prolonged) if self.quota.action is Action.DENY else []
 
@@ -116,10 +119,11 @@ class QuotaAccount:
         return found
 
     def warn(self, asked: Usage, tolerated: Iterable[Shortage] = ()) -> str | None:
-        """Returns the quota's warning about an admitted request, if it has one.
+        """Returns the quota's warning for an admitted request, or None if there is nothing to warn about.
 
-        That is either about its own shortages among those that were `tolerated`, or about the metrics that `asked`
-        raises to the quota's `warnAtPercent` of a limit or budget.
+        If `tolerated` contains limits or budgets of this quota, the warning says that the request exceeds
+        them. Otherwise, it lists the metrics that the increase `asked` raises to the quota's `warnAtPercent`
+        of a limit or budget.
         """
         name = self.quota.namespace, self.quota.name
         if own := [shortage for shortage in tolerated if shortage.quota == name]:
@@ -142,9 +146,10 @@ class QuotaAccount:
 
 
 class Balances:
-    """The balances of one batch. `snapshots` must have every key that its changes require.
+    """The running balances of all ledgers that one admission batch reads and modifies.
 
-    That includes the `idle_spending_keys` of those keys.
+    `snapshots` must contain every key that the batch's changes require, and the `idle_spending_keys` of those
+    keys.
     """
 
     def __init__(
@@ -153,7 +158,7 @@ class Balances:
         self.dependencies = dependencies
         self.views = views
         self.object_counts: dict[str, int] = {}
-        """The counts of `write_rules/object_counts.py`, by key prefix."""
+        """The numbers of stored objects by key prefix, for `write_rules/object_counts.py`."""
         self._snapshots = snapshots
         self._guarded: set[str] = set()
         self._objects: dict[str, Write] = {}
@@ -163,11 +168,11 @@ class Balances:
 
     @cached_property
     def now_millis(self) -> int:
-        """This replica's time for the whole batch, in Unix milliseconds."""
+        """The current time on this replica in Unix milliseconds. It is read once and used for the whole batch."""
         return millis_of(self.dependencies.clock())
 
     def read(self, key: str) -> Record | None:
-        """Reads the record under `key`. The transaction will guard it."""
+        """Returns the record stored under `key`, and makes the transaction conditional on that key being unchanged."""
         self._guarded.add(key)
         return self._snapshots[key].record
 
@@ -189,7 +194,9 @@ class Balances:
         return QuotaAccount(quota, usage, total, self.dependencies.currency)
 
     def accounts(self, bindings: Iterable[str]) -> list[QuotaAccount]:
-        """Returns the accounts of the quotas of bindings. Raises InconsistentRecord if a binding is gone."""
+        """Returns an account for each quota that the bindings refer to. Raises InconsistentRecord if a
+        binding is missing.
+        """
         return [account for key in bindings for account in self._open_binding(key)[1]]
 
     def targets(self, binding: str) -> ChargeTargets:
@@ -217,21 +224,23 @@ class Balances:
         return self._opened[key]
 
     def selected_accounts(self, namespace: NamespaceLedger) -> list[QuotaAccount]:
-        """Returns the accounts of the quotas that select a namespace, without void entries."""
+        """Returns the accounts of the quotas that select a namespace, skipping quotas that have since been deleted."""
         if (selection := namespace.selection) is None:
             return []
         accounts = (self.selected_account(selection, quota) for quota in selection.quotas)
         return [account for account in accounts if account is not None]
 
     def selected_account(self, selection: Selection, entry: SelectingQuota) -> QuotaAccount | None:
-        """Returns the account of one entry of a selection, or None if the entry's quota has been deleted."""
+        """Returns the account for one of the quotas that select a namespace, or None if that quota has been deleted."""
         quota = self.quota(entry.key)
         if quota is None or quota.uid != entry.uid:
             return None
         return self.account(quota, selection.targets[entry])
 
     def discard_usage(self, void: ChargeTarget) -> None:
-        """Prepares the removal of a deleted quota's QuotaUsage, unless a new quota has taken it over."""
+        """Prepares to remove the QuotaUsage of a deleted quota, unless a new quota with the same name has
+        taken it over.
+        """
         quota = self.quota(void.quota)
         if quota is None:
             self.stray_usage(void.usage).prepared = True
@@ -252,15 +261,19 @@ class Balances:
         return self._ledger(UsageLedger, key, spare, quota, self.dependencies, self.now_millis)
 
     def stray_usage(self, key: str) -> NamespaceSpendingLedger:
-        """Returns the ledger of a QuotaUsage whose quota is gone. Writing it removes the QuotaUsage and keeps its books."""
+        """Returns the ledger of a QuotaUsage whose quota no longer exists.
+
+        Writing this ledger removes the QuotaUsage, but keeps its daily spending.
+        """
         return self._ledger(
             NamespaceSpendingLedger, key, self._spare_spending(key), None, self.now_millis
         )
 
     def _spare_spending(self, usage_key: str) -> Record | None:
-        """Returns the idle or retired record with the spending of a removed QuotaUsage.
+        """Returns the idle or retired record that stores the spending of a removed QuotaUsage (see
+        `spending_ledgers.py`).
 
-        A retired record is only among the snapshots if a change has required it (`spending_ledgers.py`).
+        The snapshots only contain a retired record if a change has listed it among its required keys.
         """
         idle_key = idle_spending_key(usage_key)
         if self.read(usage_key) is not None:
@@ -275,7 +288,7 @@ class Balances:
     def _ledger(self, make: Callable[..., AnyLedger], key: str, *more: object) -> AnyLedger:
         if key not in self._ledgers:
             self._ledgers[key] = make(key, self.read(key), *more)
-        # A key belongs to one type of ledger.
+        # The cast is safe because a given key is always used for the same type of ledger.
         return cast("AnyLedger", self._ledgers[key])
 
     def put(self, key: str, body: bytes, header: Header) -> None:
@@ -287,7 +300,7 @@ class Balances:
         self._objects[key] = Delete(key)
 
     def post(self, ledgers: Iterable[Ledger], delta: Usage) -> None:
-        """Adds a difference to each of the ledgers."""
+        """Adds `delta` to the usage of each ledger, and marks the ledgers as modified."""
         if delta:
             for ledger in ledgers:
                 add(ledger.used, delta)
@@ -300,7 +313,7 @@ class Balances:
 
     @property
     def clock_lag(self) -> int:
-        """The milliseconds by which the latest of the ledgers' times is ahead of this replica's clock."""
+        """How far the latest ledger timestamp is ahead of this replica's clock, in milliseconds."""
         times = (
             ledger.now_millis
             for ledger in self._ledgers.values()
@@ -309,7 +322,7 @@ class Balances:
         return max(times, default=self.now_millis) - self.now_millis
 
     def transaction(self) -> Transaction | None:
-        """Returns a transaction with everything that was entered, or None if nothing was."""
+        """Returns the transaction that stores all admitted changes, or None if there is nothing to store."""
         if not (self._objects or any(ledger.touched for ledger in self._ledgers.values())):
             return None
         for usage, total in self._totals.items():

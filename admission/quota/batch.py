@@ -1,4 +1,4 @@
-"""Runs one batch until each waiter has an outcome: steps 1 to 4 of `evaluator.py`."""
+"""Evaluates and commits one batch of admission requests, following steps 1 to 4 in `evaluator.py`."""
 
 import asyncio
 import itertools
@@ -22,12 +22,13 @@ from apis.meta.storage.transactor import Lock, Transactor
 log = logging.getLogger(__name__)
 
 BACK_OFF_SECONDS = 1.0
-"""How long after a lost race a replica pauses after each commit, so that two replicas settle into taking turns.
+"""How long a replica keeps pausing after each commit, once it has had a conflict with another replica.
 
-Retries alone do not suffice: if both write one ledger without pause, one batch in sixteen loses four races in a row.
+The pauses let two replicas settle into taking turns. Retries alone are not enough: if both write the same
+ledger without pausing, one batch in sixteen loses four races in a row.
 """
 MAX_PAUSE_SECONDS = 0.05
-"""The locks are held during a pause, so a slow etcd must not make it long."""
+"""The maximum base length of a pause. Locks are held during a pause, so a slow etcd must not make it long."""
 
 _CLOCK_BEHIND = metrics.counter(
     "quotaapi_ledger_clock_behind_total",
@@ -57,10 +58,10 @@ _CONFLICTS = metrics.counter(
 
 @dataclass(slots=True)
 class Batch:
-    """Waiters that are decided together.
+    """A group of pending admission requests (waiters) that are decided together.
 
-    `lock` holds `keys`, of which `exclusive` may be written. The waiters in `again` must be planned
-    and queued again.
+    `lock` holds all `keys`, and the ones in `exclusive` may be written. The waiters in `again` must have
+    their keys determined again, and be requeued.
     """
 
     waiters: list[Waiter]
@@ -71,7 +72,7 @@ class Batch:
 
 
 class BatchProcessor:
-    """Evaluates batches, commits what is admitted, and resolves the waiters."""
+    """Evaluates batches, commits the admitted changes, and reports the outcome to each waiting request."""
 
     def __init__(
         self,
@@ -93,9 +94,9 @@ class BatchProcessor:
         self._commit_seconds = 0.005
 
     async def decide(self, batch: Batch) -> None:
-        """Gives each waiter its outcome, or puts it in `batch.again` to be queued again.
+        """Decides every request in the batch, or moves it to `batch.again` to be requeued.
 
-        An error that this raises applies to all waiters without an outcome.
+        If this method raises an error, the error applies to all requests that have no outcome yet.
         """
         for waiter in batch.waiters:
             if waiter.trace is not None:
@@ -126,7 +127,11 @@ class BatchProcessor:
         )
 
     async def _commit(self, batch: Batch, balances: Balances) -> bool:
-        """Commits the decisions, or confirms them if nothing is written. Returns whether they stand."""
+        """Commits the batch's decisions, or confirms that they are based on current data if there is nothing
+        to write.
+
+        Returns False if the batch must be evaluated again.
+        """
         clock = asyncio.get_running_loop().time
         _CLOCK_BEHIND.inc(balances.clock_lag > MAX_CLOCK_LAG)
         transaction = balances.transaction()
@@ -161,18 +166,19 @@ class BatchProcessor:
         self._back_off_until.update(dict.fromkeys(lost.current, instant + BACK_OFF_SECONDS))
 
     async def _back_off(self, batch: Batch) -> None:
-        """Holds the locks a moment longer if another replica writes the same ledgers."""
+        """Keeps the batch's locks a moment longer if another replica is writing the same ledgers."""
         instant = asyncio.get_running_loop().time()
         if any(self._back_off_until.get(key, 0.0) > instant for key in batch.keys):
             await asyncio.sleep(self._pause_seconds())
 
     @staticmethod
     def _requeue_changed(batch: Batch, snapshots: Mapping[str, Snapshot]) -> None:
-        """Hands back the waiters that turn out to need keys which the batch has not locked."""
+        """Moves requests to `batch.again` if they turn out to need keys that the batch has not locked."""
         stay = []
         for waiter in batch.waiters:
             required_keys = waiter.change.required_keys(snapshots)
-            # A quota that was recreated with the other scope is written, but was locked as shared.
+            # A quota that was recreated with the other scope may have to be written, although it was locked
+            # as shared.
             held = required_keys.exclusive <= batch.exclusive and required_keys.shared <= batch.keys
             if held and not required_keys.missing:
                 stay.append(waiter)
@@ -183,12 +189,11 @@ class BatchProcessor:
     def _evaluate(
         self, batch: Batch, snapshots: dict[str, Snapshot], counts: Mapping[str, int]
     ) -> tuple[Balances, dict[Waiter, Exception]]:
-        """Applies every change, and returns the balances and the unexpected errors.
+        """Applies every change in the batch, and returns the resulting balances and any unexpected errors.
 
-        A change that fails unexpectedly may be half entered, so the others start over without it.
-
-        The cause is a corrupt ledger, or values of different revisions: another replica's write is
-        known for one key and not yet for another. Only the store can tell which.
+        A change that fails unexpectedly may have been partly applied, so the other changes start over without
+        it. The cause is either a corrupt ledger or a mix of revisions, where another replica's write is
+        already known for one key but not for another. Only a check against the store can tell which.
         """
         snapshots.update((w.seen.key, w.seen) for w in batch.waiters if w.seen is not None)
         faults: dict[Waiter, Exception] = {}
@@ -215,7 +220,10 @@ class BatchProcessor:
     async def _fail_faulty(
         self, batch: Batch, faults: Mapping[Waiter, Exception], snapshots: Mapping[str, Snapshot]
     ) -> bool:
-        """Fails the waiters whose changes raised unexpected errors. Returns False, and fails none, if the values read were outdated."""
+        """Fails the requests whose changes raised unexpected errors, and returns True.
+
+        If the values that the batch read were outdated, it returns False instead and fails no request.
+        """
         if not faults:
             return True
         seen = {key: snapshot.mod_revision for key, snapshot in snapshots.items()}
@@ -239,7 +247,7 @@ class BatchProcessor:
                 waiter.settle(None if waiter.dry_run else committed)
 
     async def _return_stale(self, batch: Batch) -> None:
-        """Tells the waiters whose own object has changed to start over."""
+        """Fails requests with TransactionConflict if their own object has changed, so that their callers start over."""
         own = await self._transactor.newest(
             [waiter.seen.key for waiter in batch.waiters if waiter.seen is not None]
         )
@@ -254,7 +262,7 @@ class BatchProcessor:
 
     @staticmethod
     def _split(batch: Batch) -> None:
-        """Queues each waiter for a batch of its own, after the store refused this one as too large."""
+        """Requeues each request for a batch of its own, after the store has refused this batch as too large."""
         for waiter in batch.waiters:
             waiter.needs_own_batch = True
         batch.again.extend(batch.waiters)
@@ -262,7 +270,9 @@ class BatchProcessor:
 
 
 def _check_fencing_token(balances: Balances, fencing_token: FencingToken) -> None:
-    """Checks the leader's key, which the transaction then guards."""
+    """Raises 503 if this replica is no longer the leader. The transaction will also check that the leader's
+    key is unchanged.
+    """
     record = balances.read(fencing_token.key)
     if record is None or record.mod_revision != fencing_token.mod_revision:
         raise errors.service_unavailable("this replica is no longer the leader", 1)

@@ -1,25 +1,29 @@
-"""The books of a namespace: the amounts that it has spent on each day, and whom each day belongs to.
+"""A namespace's *books*: how much it has spent on each day, and which quotas and labels each day belongs to.
 
-The bill must count everything exactly once, whichever quotas exist. A namespace's ledger already sums each of its
-charges once, in the transaction of the charged write (`selection.py`), so that ledger also keeps the books. Each write
-advances them at the old rate, in the same way as the sums of a budget (`spending.py`).
+The bill must count everything exactly once, whichever quotas exist. A namespace's ledger already adds up each
+of its charges once, in the transaction that stores the charged object (`selection.py`), so that ledger also
+keeps the books. Each write first brings them up to date at the previous rate, in the same way as the sums of
+a budget (`spending.py`).
 
-**Each day has owners:** the quotas that selected the namespace at the end of the day, and the namespace's billing
-labels at that time. The owners are stored in the same ledger, so changing them takes a write. That write first closes
-the days that have ended, and gives them the *previous* owners. Nothing that happens later changes those days. Days are
-not split, so a namespace that moves to another team takes the current day with it.
+**Each day has owners:** the quotas that selected the namespace at the end of the day, and the namespace's
+billing labels at that time. The owners are stored in the same ledger, so changing them takes a write. That
+write first closes the days that have ended, and gives them the *previous* owners. Nothing that happens later
+changes those days. Days are not split, so a namespace that moves to another team takes the current day with
+it.
 
-**Days leave the ledger after they have ended.** The leader moves them to the history (`history.py`) just after
-midnight. Until then they stay in the ledger, and readers find them there. A late or absent leader therefore loses
-nothing, and admission never has to write history. Consecutive days without a write share one `Span`, so the size of the
-books depends on the number of days with writes, and not on the time that has passed.
+**Days leave the ledger after they have ended.** The leader moves them to the history (`history.py`) just
+after midnight. Until then they stay in the ledger, and readers find them there. A late or absent leader
+therefore loses nothing, and admission never has to write history. Consecutive days without a write share one
+`Span`, so the size of the books depends on the number of days with writes, and not on the time that has
+passed.
 
-**Quotas with bindings keep books of their own,** one for each namespace, because a namespace's ledger doesn't know
-which binding an object uses. These are stored in the QuotaUsage, and their only owner is that quota. They repeat a
-part of the namespace's books, so they are never added to a total.
+**Quotas with bindings keep separate books** for each namespace, because a namespace's ledger doesn't know
+which binding an object uses. These books are stored in the QuotaUsage, and their only owner is that quota.
+They duplicate some of the spending in the namespace's books, so they are never added to a total.
 
-**A day is rounded once,** when it becomes a `Day`: nanos times milliseconds are rounded down to nanos times hours. All sums
-in a bill are sums of those integers, so they agree exactly in every grouping and over any range of days.
+**A day is rounded once,** when it becomes a `Day`: its amounts are rounded down from nano-milliseconds to
+nano-hours, where a nano is 10^-9 of the metric's unit. All sums in a bill are sums of those integers, so they
+agree exactly in every grouping and over any range of days.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -33,7 +37,10 @@ from apis.meta.values import Object, valueclass
 
 
 class OwningQuota(NamedTuple):
-    """A quota that a day belongs to. `name` and `parent` have the form `namespace/name`; a root has the parent ""."""
+    """A quota that a day's spending is attributed to.
+
+    `name` and `parent` have the form `namespace/name`. `parent` is empty for a top-level quota.
+    """
 
     name: str
     uid: str
@@ -42,7 +49,9 @@ class OwningQuota(NamedTuple):
 
 @valueclass
 class Owners:
-    """The quotas and billing labels that a day belongs to. A parent comes before its children."""
+    """The quotas and billing labels that a day's spending is attributed to. A parent quota is listed before
+    its children.
+    """
 
     quotas: tuple[OwningQuota, ...] = ()
     labels: Mapping[str, str] = field(default_factory=dict)
@@ -66,7 +75,7 @@ class Day:
 
 @valueclass
 class Span:
-    """Consecutive days that have ended, from `first` to `last` inclusive, on each of which `daily` was spent."""
+    """A range of completed days that each spent the same amounts, `daily`. It includes both `first` and `last`."""
 
     first: date
     last: date
@@ -93,10 +102,10 @@ class Span:
 
 @valueclass
 class Books:
-    """The days that a ledger still holds, up to the time `at` in Unix milliseconds.
+    """The daily spending that is still stored in a ledger, up to the time `at` in Unix milliseconds.
 
-    `today` is the sum of the day that contains `at`, and `ended` has the earlier days, in order. From `at` on, the
-    ledger spends at the rate that follows from `used`, and its days belong to `owners`.
+    `today` is the spending of the day that contains `at`, and `ended` lists the earlier days in order. After
+    `at`, the ledger spends at the rate given by `used`, and that spending is attributed to `owners`.
     """
 
     at: int
@@ -107,7 +116,7 @@ class Books:
 
     @property
     def is_empty(self) -> bool:
-        """Whether everything that was spent until `at` is in the history."""
+        """Whether the books contain no spending, because everything up to `at` has been moved to the history."""
         return not (self.today or self.ended)
 
     def advanced(self, now_millis: int) -> "Books":
@@ -123,7 +132,9 @@ class Books:
         return Books(now_millis, self.used, self.owners, today, ended)
 
     def _spans_before(self, now_millis: int, rate: Usage) -> Iterator[Span]:
-        """Yields the completed day of `at`, and then the days without a write before the day of `now_millis`."""
+        """Yields a span for the day that contains `at`, then one for any whole days between that day and
+        `now_millis`.
+        """
         midnight = self.at - self.at % DAY + DAY
         if completed := accrued(self.today, rate, midnight - self.at):
             yield Span(day_of(self.at), day_of(self.at), completed, self.owners)
@@ -132,7 +143,10 @@ class Books:
             yield Span(day_of(midnight), day_of(now_millis - DAY), daily, self.owners)
 
     def days(self, first: date, last: date) -> Iterator[Day]:
-        """Yields the days with spending from `first` to `last` inclusive, in order. The day of `at` is incomplete."""
+        """Yields the days from `first` to `last` inclusive that have any spending, in order.
+
+        The day that contains `at` is incomplete.
+        """
         current = day_of(self.at)
         for span in (*self.ended, Span(current, current, self.today, self.owners)):
             start = max(span.first, first)
@@ -142,14 +156,14 @@ class Books:
                     yield Day(start + timedelta(number), spent, span.owners)
 
     def without_days_until(self, last: date) -> "Books":
-        """Returns the books without the ended days up to and including `last`."""
+        """Returns a copy of the books without the completed days up to and including `last`."""
         following = last + timedelta(1)
         later = (span for span in self.ended if span.last > last)
         ended = tuple(replace(span, first=max(span.first, following)) for span in later)
         return replace(self, ended=ended)
 
     def trimmed(self, used: Usage, is_named: Callable[[str], bool]) -> "Books":
-        """Returns the books with a bounded number of metric names, after a write has changed the usage to `used`."""
+        """Returns the books with excess metric names dropped, after a write has changed the usage to `used`."""
         today = without_excess_names(self.today, used, is_named)
         return self if today is self.today else replace(self, today=today)
 
@@ -167,7 +181,7 @@ class Books:
 
 
 def encode_amounts(amounts: Mapping[str, int]) -> dict[str, str]:
-    """Returns integers as text, because they can exceed the 64 bits that JSON libraries support."""
+    """Converts amounts to strings for storage, because they can exceed the 64 bits that JSON libraries support."""
     return {metric: str(amount) for metric, amount in amounts.items()}
 
 

@@ -1,4 +1,4 @@
-"""Compares what a ledger has spent with its budget, for the status, for warnings and for the leader."""
+"""Compares a ledger's spending with its budget. The results are used in the status, in warnings and by controllers."""
 
 from collections.abc import Sequence
 
@@ -33,7 +33,7 @@ def budget_uses(budget: QuotaBudget | None, spending: Spending) -> Sequence[Budg
 
 
 def near_budgets(budget: QuotaBudget | None, spending: Spending, warn_at: int) -> list[BudgetUse]:
-    """Returns the metrics that have spent at least `warn_at` percent of their budget."""
+    """Returns the metrics for which at least `warn_at` percent of the budget has been spent."""
     return [use for use in budget_uses(budget, spending) if use.state(warn_at) != BELOW_THRESHOLD]
 
 
@@ -49,9 +49,11 @@ def budget_status(budget: QuotaBudget, spending: Spending, warn_at: int) -> Obje
 
 
 def outdated_at(quota: QuotaView, ledger: Header) -> int | None:
-    """Returns the first moment at which time alone changes the state of a stored budget, or renews it.
+    """Returns when a stored budget status will become outdated, because the budget reaches a threshold or
+    renews.
 
-    It is in Unix milliseconds, or None for never. `ledger` is the header of the Quota or QuotaUsage that shows the budget.
+    The result is in Unix milliseconds, or None if that will never happen without a write. `ledger` is the
+    header of the Quota or QuotaUsage that shows the budget.
     """
     budget = granted_budget(quota.budget, ledger.grants)
     spending = spending_of(ledger)
@@ -67,10 +69,11 @@ def outdated_at(quota: QuotaView, ledger: Header) -> int | None:
 
 
 def expiring_metrics(quota: QuotaView, ledger: Header, now_millis: int) -> set[str]:
-    """Returns the metrics whose budget is spent at the time `now_millis`; none unless the quota has `whenSpent: Expire`.
+    """Returns the metrics whose budget is spent at the time `now_millis`, if the quota has `whenSpent:
+    Expire`.
 
-    A ledger whose time has not come yet has none: a wrong clock has charged it in advance, and no cluster is
-    deleted for that.
+    The result is empty if the ledger's timestamp is in the future. A wrong clock has charged such a ledger in
+    advance, and no cluster should be deleted because of that.
     """
     budget = granted_budget(quota.budget, ledger.grants)
     if budget is None or budget.when_spent is not WhenSpent.EXPIRE:

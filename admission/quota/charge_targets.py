@@ -1,4 +1,4 @@
-"""Finds the keys of the ledgers that the objects of a binding are charged on."""
+"""Finds the storage keys of the ledgers that must be updated when an object is charged through a binding."""
 
 import hashlib
 from collections.abc import Sequence
@@ -18,7 +18,7 @@ NAME_MAX = 253
 
 @dataclass(frozen=True, slots=True)
 class ChargeTarget:
-    """The keys of a quota, and of its QuotaUsage in the charged namespace."""
+    """The storage keys of a quota and of its QuotaUsage in the namespace that is charged."""
 
     quota: str
     usage: str
@@ -26,16 +26,17 @@ class ChargeTarget:
 
     @property
     def has_total(self) -> bool:
-        """Reports whether the Quota itself is a ledger, too."""
+        """Whether the Quota object itself also stores a total across all namespaces."""
         return self.scope.has_total
 
 
 @dataclass(frozen=True, slots=True)
 class ChargeTargets:
-    """The ledgers that the objects of one binding are charged on.
+    """The ledgers that must be updated when an object is charged through one binding.
 
-    `ledger` is the binding's own; `exclusive` and `shared` are as in `RequiredKeys`. `fault` says why
-    nothing may be charged through the binding, or is empty. The key of a missing quota is guarded.
+    `ledger` is the key of the binding's own ledger. `exclusive` and `shared` have the same meaning as in
+    `RequiredKeys`, and include the key of a missing quota. `fault` explains why nothing may be charged
+    through the binding, and is empty if the binding is usable.
     """
 
     ledger: str
@@ -50,7 +51,9 @@ def charge_target(quota: QuotaView, namespace: str) -> ChargeTarget:
 
 
 def targets_of(binding: BindingView, quotas: Sequence[QuotaView]) -> ChargeTargets:
-    """Returns the ledgers that a binding charges. `quotas` are the quotas that it names and that exist."""
+    """Returns the ledgers that are charged through a binding. `quotas` contains those of the binding's quotas
+    that exist.
+    """
     _, namespace, _ = split_object_key(binding.key)
     targets = tuple(charge_target(quota, namespace) for quota in quotas if not quota.selects)
     ledger = binding_ledger_of(binding.key)
@@ -87,16 +90,16 @@ def have_distinct_scopes(quotas: Sequence[QuotaView]) -> bool:
 
 
 def usage_key(namespace: str, quota_namespace: str, quota_name: str) -> str:
-    """Returns the key of the QuotaUsage of a quota in a consuming namespace."""
+    """Returns the storage key of the QuotaUsage that records how much of a quota `namespace` is using."""
     return object_key("quotausages", namespace, usage_name(quota_namespace, quota_name))
 
 
 def usage_name(quota_namespace: str, quota_name: str) -> str:
-    """Returns the name of a quota's QuotaUsages.
+    """Returns the name that a quota's QuotaUsage has in every namespace.
 
-    It is `<quota namespace>.<quota name>`. Namespaces contain no dots, so names are unique. A
-    name that would be too long begins with a digest of the whole. The digest is longer than any
-    namespace, so no other quota can have this name.
+    The name is `<quota namespace>.<quota name>`, which is unique because namespace names contain no dots. A
+    name that would be too long is truncated, and prefixed with a digest of the full name. The digest is
+    longer than any namespace name, so the result cannot collide with the name for another quota.
     """
     name = f"{quota_namespace}.{quota_name}"
     if len(name) > NAME_MAX:

@@ -1,23 +1,23 @@
-"""The protocol of a kind that is charged on quotas. Its model is apiserver's `quota.Evaluator`.
+"""The interface for kinds that are charged against quotas. It is modelled on apiserver's `quota.Evaluator`.
 
-The engine knows quotas, bindings and ledgers, but no kind that is charged. It gets these kinds as
-an argument (`admission.charged_kinds`), and asks each of them three things about an object:
+The quota engine knows about quotas, bindings and ledgers, but not about any particular charged kind. It
+receives the kinds as an argument (`admission.charged_kinds`), and asks them three questions about an object:
 
-1. *Which ledgers is it charged on?* An object names bindings, and a binding names quotas. Each
-   binding has a ledger with the sum of its objects, so that the whole sum can move to other quotas
-   in one transaction. The ledgers of the quotas follow from the binding (`charge_targets.py`). The
-   engine adds those of the quotas that select the object's namespace (`selection.py`).
-2. *What does its cost depend on?* The engine locks these keys, reads them once for a whole batch,
-   and guards them in the transaction.
+1. *Which ledgers is it charged to?* An object refers to bindings, and a binding refers to quotas. Each
+   binding has a ledger with the sum of its objects' charges, so that the whole sum can move to other quotas
+   in one transaction. The binding determines the ledgers of the quotas (`charge_targets.py`). The engine adds
+   the ledgers of the quotas that select the object's namespace (`selection.py`).
+2. *Which stored keys does its cost depend on?* The engine locks these keys, reads them once for a whole
+   batch, and makes the transaction conditional on them.
 3. *What does it cost?* The answer is stored in the object's header, and is its charge from then on.
 
-Everything else is the same for all kinds (`write_rules/charged_change.py`): take the difference between
-the cost and the stored charge, check it against every quota, and post it to every ledger in the
-transaction that stores the object. A kind never changes a ledger. It can get a price wrong, but it
-cannot make a ledger differ from the sum of the stored charges.
+Everything else is the same for all kinds (`write_rules/charged_change.py`). The engine takes the difference
+between the cost and the stored charge, checks it against every quota, and adds it to every ledger in the
+transaction that stores the object. A kind never changes a ledger. It can get a price wrong, but it cannot
+make a ledger differ from the sum of the stored charges.
 
-For the same reason, nothing is priced to undo or to verify a charge. A deletion returns what the
-header says. Resync and `quotaapi verify` add up headers, and only ask a kind for the bindings.
+For the same reason, a cost is never recomputed to undo or verify a charge. A deletion releases the charge in
+the header. Resync and `quotaapi verify` add up headers, and only ask a kind for an object's bindings.
 
 All methods are pure, and may be called many times for one request.
 """
@@ -33,16 +33,16 @@ from apis.meta.storage.record import Header, Record
 from apis.meta.values import Object, valueclass
 
 Read = Callable[[str], Record | None]
-"""Returns the record under a key, and makes the transaction guard it."""
+"""A function that returns the record stored under a key, and makes the transaction conditional on that key."""
 
 
 @valueclass
 class Cost:
-    """The cost of an object.
+    """The amounts that an object is charged against quotas.
 
-    `header` has the charge with any adjustments of spending (`spending.py`), and is stored with the object. `must_fit` is growth for which the quotas
-    must have room even if the charge grows by less. An `exempt` write is charged, but no limit or
-    objection refuses it.
+    `header` is stored with the object, and contains the charge and any spending adjustments (`spending.py`).
+    `must_fit` is an increase that must fit within the quotas even if the charge itself increases by less. If
+    `exempt` is set, the object is still charged, but no limit or objection can refuse the request.
     """
 
     header: Header
@@ -51,10 +51,12 @@ class Cost:
 
 
 class ChargedKind(Protocol):
-    """A kind whose objects are charged. Its `resource` needs the index `binding`, as Shoot has.
+    """A kind whose objects are charged against quotas. Like Shoot, its `resource` must have an index named
+    `binding`.
 
-    Every cost includes 1 of `count_metric`: it tells the kinds in a ledger apart, and no charge is
-    empty. `binding_field` is the path of the field that names the binding, for error messages.
+    Every cost includes one unit of `count_metric`, which distinguishes the kinds in a ledger and ensures that
+    no charge is empty. `binding_field` is the path of the field that refers to the binding, for use in error
+    messages.
     """
 
     resource: Resource
@@ -64,33 +66,39 @@ class ChargedKind(Protocol):
     def bindings(self, obj: Object, /) -> tuple[str, ...]:
         """Returns the keys of the bindings through which an object is charged.
 
-        They are in its namespace, have no quota in common, and never change. Raises LookupError for
-        an object of an unknown form, since charges must not be guessed.
+        The bindings are in the object's namespace, have no quota in common, and never change. Raises
+        LookupError if the object has an unknown format, because charges must not be guessed.
         """
 
     def reads(self, obj: Object, /) -> frozenset[str]:
-        """Returns the keys that `cost` may read."""
+        """Returns the storage keys that `cost` may read for this object."""
 
     def needs_check(self, attributes: Attributes, obj: Object, /) -> bool:
-        """Returns whether an update to `obj` concerns quotas. If not, the object keeps its stored charge."""
+        """Returns whether an update to `obj` must be checked against quotas. If not, the object keeps its
+        stored charge.
+        """
 
     def cost(self, attributes: Attributes, obj: Object, stored: Header, read: Read, /) -> Cost:
-        """Returns the cost of `obj`, given its header before the write. Raises StatusError."""
+        """Returns the cost of `obj`. `stored` is its header before this request. Raises StatusError if it
+        can't be priced.
+        """
 
     def prolonged(self, attributes: Attributes, obj: Object, charge: Usage, /) -> Usage:
-        """Returns the part of the new `charge` that an update keeps in use for longer than quotas had allowed.
+        """Returns the portion of the new `charge` that an update keeps in use for longer than the quotas had
+        allowed.
 
-        Such an update spends more even if the charge doesn't grow, so a spent budget refuses it.
+        Such an update leads to more spending even if the charge doesn't increase, so a spent budget refuses
+        it.
         """
 
     def objections(
         self, attributes: Attributes, obj: Object, cost: Cost, accounts: Sequence[QuotaAccount], /
     ) -> Sequence[str]:
-        """Returns the reasons other than amounts for which the quotas refuse `obj`.
+        """Returns any reasons for the quotas to refuse `obj`, other than exceeding a limit or budget.
 
-        Raises StatusError if the request must fail even if it is exempt.
+        Raises StatusError if the request must fail even when it is exempt.
         """
 
 
 ChargedKinds = Mapping[str, ChargedKind]
-"""The charged kinds by their plural."""
+"""Maps the plural resource name of each charged kind to its implementation."""

@@ -1,9 +1,10 @@
-"""Bounds the size of a child quota.
+"""Limits the stored size of a child quota.
 
-Each write of a claim stores the ledgers of up to 16 quotas in one etcd transaction, and a shared quota is its own
-ledger. Department admins write child quotas, so those must be small enough that the transaction always fits. Otherwise
-the meter couldn't record that the department's pods are running. `admission.quota.grants` and
-`admission.meter_pricing.limited_metrics` bound the other parts of these ledgers.
+Each write of a claim stores the ledgers of up to 16 quotas in one etcd transaction, and a shared quota's
+ledger is the Quota object itself. Department admins can edit child quotas, so these must stay small enough
+for the transaction to always fit. Otherwise the meter couldn't record that the department's pods are running.
+`admission.quota.grants` and `admission.meter_pricing.limited_metrics` limit the size of the remaining data in
+these ledgers.
 """
 
 from typing import Final
@@ -35,7 +36,9 @@ def check_child_size(quota: Object, old: Object | None) -> None:
 
 
 def _size(quota: Object) -> int:
-    """Returns the bytes of a child quota with the status of an unused ledger, or 0 if the quota has no parent."""
+    """Returns the size in bytes that a child quota would be stored with while unused, or 0 if the quota has
+    no parent.
+    """
     if parent_of(quota) is None:
         return 0
     metadata = quota["metadata"]

@@ -1,4 +1,6 @@
-"""The dependencies of quota admission on its environment, and those of a change on stored keys."""
+"""Declares the services that quota admission needs from the rest of the server, and the stored keys that a
+change needs.
+"""
 
 from collections.abc import Callable, Sequence
 from datetime import datetime
@@ -11,47 +13,49 @@ from apis.meta.values import valueclass
 
 
 class ReferenceIndex(Protocol):
-    """Finds the users of an object through the watch cache's indexes.
+    """Finds the objects that refer to a binding or quota, using the watch cache's indexes.
 
-    Answers may be stale: they name users in messages, and find QuotaUsages to refresh. No decision
-    rests on them. An answer has at most `limit` entries.
+    Results may be stale, so no admission decision depends on them. They are only used to name objects in
+    messages and to find QuotaUsages to refresh. Each method returns at most `limit` entries.
     """
 
     def users_of(self, binding_key: str, plural: str, limit: int) -> Sequence[str]:
-        """Returns `namespace/name` of the objects of one charged kind that use a binding."""
+        """Returns the `namespace/name` of each object of the resource `plural` that uses a binding."""
 
     def bindings_of(self, namespace: str, name: str, limit: int) -> Sequence[str]:
-        """Returns `namespace/name` of the bindings that name a quota."""
+        """Returns the `namespace/name` of each binding that refers to a quota."""
 
     def grants_of(self, namespace: str, name: str, limit: int) -> Sequence[str]:
-        """Returns `namespace/name` of the granted QuotaRequests for a quota."""
+        """Returns the `namespace/name` of each granted QuotaRequest for a quota."""
 
     def usages_of(self, namespace: str, name: str, limit: int) -> Sequence[str]:
-        """Returns the keys of the QuotaUsages of a quota."""
+        """Returns the storage keys of a quota's QuotaUsages."""
 
     async def catch_up(self) -> None:
         """Waits briefly until the index contains everything that was written before this call."""
 
 
 class NamespaceResolver(Protocol):
-    """Finds the quotas that select a namespace, for a write that cannot wait for the leader."""
+    """Finds the quotas that select a namespace, for API requests that cannot wait for the leader to do so."""
 
     async def for_write(self, namespace: str, *, creates: bool, again: bool) -> Resolution | None:
-        """Returns the selection that a write must store for its namespace, or None if the stored one will do.
+        """Returns the selection of quotas that a request must store for its namespace, or None if the stored
+        one is usable.
 
-        A selection is returned if the namespace has no ledger; if the write `creates` an object and the ledger
-        belongs to an earlier namespace of the same name; and if the write asks `again` because the first
-        answer was outdated. Raises StatusError and Unavailable.
+        A new selection is returned in three cases: the namespace has no ledger; the request `creates` an
+        object and the ledger belongs to an earlier namespace with the same name; or the caller is asking
+        `again` because the first answer was outdated. Raises StatusError or Unavailable.
         """
 
 
 @valueclass
 class Dependencies:
-    """The services that changes need besides stored records.
+    """The services and settings that quota admission needs in addition to the stored records.
 
-    `currency` is that of `cost`, or empty. `is_priced` reports whether any Meter has a price for a canonical metric.
-    `max_claims` bounds the claims of a namespace, unless it is 0. `record_refusal` is called once for each client's
-    request that exceeds a limit or a budget, unless it is a dry run. It must not wait.
+    `currency` is the currency of the `cost` metric, and may be empty. `is_priced` reports whether any Meter
+    has a price for a canonical metric. `max_claims` is the maximum number of claims per namespace, or 0 for
+    no maximum. `record_refusal` is called once for each client request that exceeds a limit or a budget,
+    except for dry runs. It must not block.
     """
 
     references: ReferenceIndex
@@ -66,10 +70,11 @@ class Dependencies:
 
 @valueclass
 class RequiredKeys:
-    """The keys that a change's decision rests on, besides its own object.
+    """The storage keys that the admission decision for a change depends on, apart from the changed object
+    itself.
 
-    `exclusive` keys will be written, `shared` keys are only guarded. `missing` keys must be read before
-    the others are known: read them and ask again.
+    `exclusive` keys will be written, and `shared` keys only have to stay unchanged. If there are `missing`
+    keys, the other keys aren't known yet: the caller must read the missing ones and ask again.
     """
 
     exclusive: frozenset[str] = frozenset()

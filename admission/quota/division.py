@@ -1,11 +1,13 @@
-"""Divided quotas: which children are attached to the tree of their parents. `division_sums.py` adds them up.
+"""Arranges quotas in a tree of parents and children, and finds the child quotas that are not attached to it.
 
-A child applies where its own selector and those of all its ancestors match. Its ancestors go on applying, with their
-own ledgers, so admission knows nothing of the tree: a child is one more quota in a namespace's selection
-(`selection.py`), and can only narrow what its parent allows.
+A child quota applies where its own selector and the selectors of all its ancestors match. The ancestors
+continue to apply, with their own ledgers, so admission needn't know about the tree. A child is just one more
+quota in a namespace's selection (`selection.py`), and can only restrict its parent's limits further.
+`division_sums.py` adds up the children's limits.
 
-A reference is by name, and no write checks it, because deployment tools create and delete in any order. Instead the
-tree is derived from all quotas whenever a selector changes. A child that is not attached to a root selects nothing.
+A child refers to its parent by name. The reference is not checked when a quota is written, because deployment
+tools create and delete objects in any order. Instead, the tree is derived from all quotas whenever a selector
+changes. A child that is not attached to a top-level quota selects no namespaces.
 """
 
 from collections import Counter
@@ -16,7 +18,7 @@ from apis.garden.v1beta1.quota import MAX_CHILDREN, MAX_DEPTH
 
 
 class Detachment(StrEnum):
-    """The reasons why a child selects nothing, as its condition `Ready` has them."""
+    """The reasons why a child quota selects no namespaces, as reported in its `Ready` condition."""
 
     PARENT_NOT_FOUND = "ParentNotFound"
     TOO_MANY_CHILDREN = "TooManyChildren"
@@ -27,10 +29,12 @@ class Detachment(StrEnum):
 def arrange(
     parents: Mapping[str, str | None], shared: Set[str]
 ) -> tuple[list[str], dict[str, Detachment]]:
-    """Returns the attached quotas by depth and then by age, and why each of the others is detached.
+    """Builds the quota tree, and returns the attached quotas and the reason why each of the others is
+    detached.
 
-    `parents` has all quotas with a selector, oldest first, each with its parent or None. `shared` has the quotas
-    of scope `shared`. All quotas are given by their keys.
+    The attached quotas are sorted by depth and then by age. `parents` maps every quota that has a selector to
+    its parent or None, oldest quota first. `shared` contains the quotas with `scope: shared`. All quotas are
+    identified by their storage keys.
     """
     detached: dict[str, Detachment] = {}
     links: dict[str, str] = {}

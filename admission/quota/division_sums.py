@@ -1,14 +1,15 @@
-"""Adds up the shares that a divided quota has given to its children, and compares them with its own limits and budget.
+"""Adds up the shares that a parent quota has given to its children, and compares them with its own limits and
+budget.
 
-This is the only place where these sums are computed. The warnings about quotas and grants, and the UsageReport that the
-plugin and the web UI display, all use it. Admission decisions don't: children may add up to more than their parent,
-whose own limit then refuses first (`division.py`).
+This is the only place where these sums are computed. They are used by the warnings about quotas and grants,
+and by the UsageReport that the plugin and the web UI display. Admission decisions don't use them: children
+may add up to more than their parent, in which case the parent's own limit is reached first (`division.py`).
 
 A quota's share is the maximum that all its namespaces may use together:
 
-* A quota with scope `project` counts once for each namespace that it selects.
-* Grants count, for the parent as well as for its children. A grant on a quota with scope `project` only counts while
-  the quota selects the grant's namespace.
+* A quota with `scope: project` counts once for each namespace that it selects.
+* Grants count, for the parent as well as for its children. A grant on a quota with `scope: project` only
+  counts while the quota selects the grant's namespace.
 * Budgets are only added up if they have the same period.
 * A child without a limit on a metric adds nothing to that metric's sum.
 """
@@ -26,10 +27,10 @@ from apis.meta.storage.record import Grants
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """A quota, with everything else that determines how much it allows.
+    """A quota, together with the namespaces and grants that determine how much it allows in total.
 
-    `namespaces` are the namespaces that it selects; they only matter for scope `project`. `grants` are keyed by the
-    `namespace/name` of their QuotaRequests.
+    `namespaces` are the namespaces that it selects, which only matter for `scope: project`. `grants` are
+    keyed by the `namespace/name` of their QuotaRequests.
     """
 
     quota: QuotaView
@@ -39,10 +40,11 @@ class Share:
 
 @dataclass(frozen=True, slots=True)
 class DivisionSum:
-    """One limit or budget of a quota, compared with those of its children. All amounts are in nanos.
+    """One limit or budget of a parent quota, compared with the sum over its children. All amounts are in
+    nanos (10^-9).
 
-    `declared` is the amount in the quota's spec, and `period` is None for a limit. `total` is the quota's share,
-    which includes `granted`. `given` is the sum of its children's shares.
+    `declared` is the amount in the quota's spec, and `period` is None for a limit. `total` is the quota's own
+    share, which includes `granted`. `given` is the sum of its children's shares.
     """
 
     declared: QuotaLimit
@@ -63,7 +65,9 @@ class DivisionSum:
 
 
 def division_sums(parent: Share, children: Sequence[Share]) -> list[DivisionSum]:
-    """Returns a sum for each limit of a quota, followed by one for each metric of its budget."""
+    """Compares a parent quota with the sum of its children, first for each limit and then for each metric in
+    its budget.
+    """
     given = Counter[tuple[str, Period | None]]()
     for child in children:
         given.update({amount.key: amount.total for amount in division_sums(child, ())})

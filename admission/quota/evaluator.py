@@ -1,31 +1,33 @@
-"""Quota admission in batches: a decision and the write that it allows are one transaction.
+"""Admits API requests against quotas in batches. A decision and the write that it allows are one etcd
+transaction.
 
-Each write arrives as a *waiter*: a change, and a future for its outcome. Its caller holds the lock
-of the written object. The batch locks the other records on which the decision depends.
+Each request becomes a *waiter*, which consists of a change and a future for its outcome. The caller holds the
+lock on the object being written. The batch locks the other records that the decision depends on.
 
-A write that touches no ledger (a status, a label, a profile) needs only its own object
-and is committed at once. Every other write waits until `scheduler.py` has put it into a batch and locked
-the keys of that batch. If the write is the first charged one in its namespace, the evaluator first finds the
+A request that affects no ledger (for example, an update of a status, a label or a profile) needs only its own
+object, and is committed immediately. Every other request waits until `scheduler.py` has put it into a batch
+and locked that batch's keys. For the first charged request in a namespace, the evaluator first finds the
 quotas that select the namespace (`selection.py`).
 
-**A batch** takes these steps:
+**A batch** goes through these steps:
 
-1. Read the newest value of every locked key, once. If a binding or namespace now has other quotas than when
-   the waiter was queued, plan the waiter again and queue it again.
-2. Apply the changes in order of arrival to the running balances (`balances.py`). A refusal is final,
-   whatever happens to the other changes. A dry run is checked but not entered.
-3. Commit the objects and the ledgers, guarded by everything that any decision has read, refusals
-   included. If there is nothing to write, confirm the refusals by a linearizable read: a refusal must
-   not rest on a value that another replica has replaced.
-4. After a conflict nothing has been written. A waiter whose own object has changed goes back to its
-   caller, which starts the request over. The others are evaluated again on the values that the
-   failed compare returned: `retries` times at once, then at random intervals until the timeout (504).
+1. Read the latest value of every locked key, once. If the quotas of a binding or namespace have changed since
+   a waiter was queued, determine its keys again and requeue it.
+2. Apply the changes to the running balances (`balances.py`) in order of arrival. A refusal is final, whatever
+   happens to the other changes. A dry run is checked, but doesn't change the balances.
+3. Commit the objects and the ledgers, on condition that nothing has changed that any decision has read,
+   including the refusals. If there is nothing to write, confirm the refusals with a linearizable read,
+   because a refusal must not be based on a value that another replica has replaced.
+4. If there is a conflict, nothing has been written. A waiter whose own object has changed is returned to its
+   caller, which restarts the request. The others are evaluated again with the values that the failed
+   transaction returned. The first `retries` attempts are immediate, and later ones follow at random intervals
+   until the timeout (504).
 
-**Other replicas.** Two replicas that write one ledger without a pause each lose every second race, and
-sometimes several in a row. So after a lost race a replica backs off for `BACK_OFF_SECONDS`: after each
-commit it keeps the ledger locked for about as long as a commit takes. Its requests gather meanwhile,
-the other replica's transaction succeeds, and the new value arrives by the watch before the next batch is
-evaluated. The two replicas then take turns.
+**Other replicas.** When two replicas write the same ledger without pausing, each loses every second race, and
+sometimes several in a row. So after losing a race, a replica backs off for `BACK_OFF_SECONDS`: after each
+commit, it keeps the ledger locked for about as long as a commit takes. In the meantime its own requests
+accumulate, the other replica's transaction succeeds, and the watch delivers the new value before the next
+batch is evaluated. The two replicas then take turns.
 """
 
 import asyncio
@@ -75,7 +77,9 @@ def change_of(
 
 
 class QuotaEvaluator:
-    """Implements `admission.interface.QuotaAdmission`. Nothing is admitted unless `run` is running."""
+    """Admits API requests against quotas, implementing `admission.interface.QuotaAdmission`. It only works
+    while `run` is running.
+    """
 
     def __init__(
         self,
@@ -114,7 +118,10 @@ class QuotaEvaluator:
         )
 
     async def run(self) -> None:
-        """Serves until `close`. Running batches then finish; queued waiters fail with Unavailable."""
+        """Processes batches until `close` is called.
+
+        Batches that are already running then finish, and queued requests fail with Unavailable.
+        """
         await self._scheduler.run()
 
     def close(self) -> None:
@@ -122,15 +129,15 @@ class QuotaEvaluator:
 
     @property
     def waiting(self) -> int:
-        """The number of writes that wait for a batch."""
+        """The number of requests that are waiting for a batch."""
         return self._scheduler.waiting
 
     async def admit(self, write: ObjectWrite) -> Committed | None:
-        """Implements `QuotaAdmission.admit`."""
+        """Checks a request against the quotas and commits it. See `QuotaAdmission.admit` for details."""
         trace.step("admission")
         attributes = write.attributes
         if ends_protection(attributes) and attributes.resource.plural not in self.kinds:
-            # A refusal names the users of the object, including the latest.
+            # A refusal lists the objects that use this one, and the list should include the most recent ones.
             await self._dependencies.references.catch_up()
         seen = Snapshot(write.key, write.stored)
         change: ObjectChange | CountedCreate
@@ -139,7 +146,7 @@ class QuotaEvaluator:
         path = charged.path if charged is not None and charged.uses_ledgers else None
         if isinstance(limits := attributes.relied_on.get(COUNT_LIMITS), CountLimits):
             change = CountedCreate(change, attributes, limits)
-        # The store would refuse it, but only after other requests have waited for it.
+        # The store would also refuse an oversized object, but only after other requests had waited for it.
         check_size(write, change.size_bytes, self._max_object_bytes)
         waiter = self._waiter(change, seen=seen, fencing_token=write.fencing_token)
         waiter.dry_run = attributes.dry_run
@@ -160,7 +167,10 @@ class QuotaEvaluator:
     def _record_refusal(
         self, write: ObjectWrite, change: ChargedChange | None, outcome: errors.StatusError | None
     ) -> None:
-        """Records a client's request that has exceeded a quota. A batch can't, since it may be evaluated again."""
+        """Records a client request in the refusal log if it exceeded a quota.
+
+        This can't be done inside the batch, because a batch may be evaluated more than once.
+        """
         if change is None or write.attributes.dry_run or write.fencing_token is not None:
             return
         if (excess := change.excess(outcome)) is not None:
@@ -174,11 +184,11 @@ class QuotaEvaluator:
         fencing_token: FencingToken,
         path: ChargePath | None = None,
     ) -> Committed | None:
-        """Admits a controller's change, batched with those of clients.
+        """Admits a change made by a controller, batching it with the changes from clients.
 
-        `seen` is the object that it writes, locked by the caller; None if it only writes ledgers.
-        A change that charges an object passes its `path`. Returns None if there was nothing to write.
-        Raises the same errors as `admit`.
+        `seen` is the object to be written, which the caller has locked, or None if the change only writes
+        ledgers. `path` must be given if the change charges an object. Returns None if there was nothing to
+        write, and raises the same errors as `admit`.
         """
         waiter = self._waiter(change, seen=seen, fencing_token=fencing_token)
         return await self._resolved(waiter, path)
@@ -197,7 +207,7 @@ class QuotaEvaluator:
         )
 
     async def _resolved(self, waiter: Waiter, path: ChargePath | None) -> Committed | None:
-        """Decides a waiter, with a new selection for its namespace if it needs one (`selection.py`)."""
+        """Decides a request, first looking up the quotas that select its namespace if necessary (`selection.py`)."""
         if path is None:
             return await self._decided(waiter)
         loop = asyncio.get_running_loop()
@@ -213,7 +223,8 @@ class QuotaEvaluator:
                     raise
             finally:
                 waiter.required_keys = attempt.required_keys
-            # A copy, since the batch may still hold the waiter, and fails it when it ends.
+            # Retry with a copy, because the batch may still refer to the waiter, and will fail it when the
+            # batch ends.
             attempt = replace(waiter, outcome=loop.create_future())
 
     async def _decided(self, waiter: Waiter) -> Committed | None:

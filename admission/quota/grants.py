@@ -1,9 +1,9 @@
-"""Grants: what may be used of a quota on top of its own limits and budget.
+"""Grants, which raise a quota's limits and budget beyond the values in its spec.
 
-A grant is part of a QuotaRequest's status. It takes effect through the header of the ledger that the limits
-apply to: the namespace's QuotaUsage for scope `project`, and the Quota itself for scope `shared`. Every charge
-on the quota writes or guards that ledger anyway. So a decision and the new limit are one transaction, and no
-create reads a QuotaRequest.
+A grant is part of a QuotaRequest's status. It takes effect by being stored in the header of the ledger that
+the limits apply to: the namespace's QuotaUsage for `scope: project`, and the Quota itself for `scope:
+shared`. Every charge against the quota already writes or guards that ledger. As a result, an approval and the
+new limit are stored in one transaction, and admitting an object never requires reading a QuotaRequest.
 """
 
 from collections.abc import Mapping, Sequence
@@ -20,16 +20,16 @@ from apis.meta.types.quantity import nanos_of, text_of
 from apis.meta.values import Object
 
 MAX_GRANTS: Final = 100
-"""The most grants in one ledger. Every charge on the ledger writes them again."""
+"""The maximum number of grants in one ledger. They are all rewritten whenever the ledger is charged."""
 
 MAX_CHILD_GRANT_BYTES: Final = 12 * 1024
 """The maximum size of the grants in one ledger of a child quota, as JSON. A grant for one metric has about 90 bytes."""
 
 
 def grant_of(request: Object | None) -> Grant | None:
-    """Returns what a stored QuotaRequest grants, or None if it grants nothing.
+    """Returns the amounts that a stored QuotaRequest grants, or None if it grants nothing.
 
-    A grant ends when its request is deleted, although finalizers may keep the object.
+    A grant ends when its QuotaRequest is deleted, even if finalizers keep the object around.
     """
     if request is None or not is_granted(request):
         return None
@@ -52,14 +52,14 @@ def _canonical(amounts: Mapping[str, str]) -> dict[str, str]:
 
 
 def granted_limits(limits: tuple[QuotaLimit, ...], grants: Grants | None) -> tuple[QuotaLimit, ...]:
-    """Returns the limits of a ledger: the quota's own, and what is granted on top."""
+    """Returns a quota's limits with the granted amounts added."""
     if not grants:
         return limits
     return tuple(replace(limit, nanos=limit.nanos + _sum(grants, limit.metric)) for limit in limits)
 
 
 def granted_budget(budget: QuotaBudget | None, grants: Grants | None) -> QuotaBudget | None:
-    """Returns the budget of a ledger: the quota's own, and what is granted on top."""
+    """Returns a quota's budget with the granted amounts added, or None if it has no budget."""
     if budget is None or not grants:
         return budget
     limits = (replace(x, nanos=x.nanos + _sum(grants, x.metric, "budget")) for x in budget.limits)
@@ -69,7 +69,9 @@ def granted_budget(budget: QuotaBudget | None, grants: Grants | None) -> QuotaBu
 def granted_hard(
     hard: Mapping[str, str], limits: Sequence[QuotaLimit], grants: Grants | None
 ) -> dict[str, str]:
-    """Returns `status.hard` of a ledger. A limit without grants keeps its text in `hard`."""
+    """Returns the value of `status.hard`, including grants. A limit without grants keeps its original text
+    from `hard`.
+    """
     if not grants:
         return dict(hard)
     return {

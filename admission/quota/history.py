@@ -1,22 +1,25 @@
-"""The history: the days that have left the books of their ledgers (`books.py`), and how to read both.
+"""The spending history, which stores completed days after they have been moved out of a ledger's books
+(`books.py`).
 
-An *account* is the name of a set of books. A namespace's own account is `{namespace}`. The account that a quota with
-bindings keeps for a namespace is `{namespace}/{name of the QuotaUsage}`. The history has one record for each account
-and day with spending, and an index of the accounts of each quota:
+An *account* is the name of a set of books. A namespace's own account is `{namespace}`. The account that a
+quota with bindings keeps for a namespace is `{namespace}/{name of the QuotaUsage}`. The history consists of
+one record for each account and day with spending, and an index of each quota's accounts:
 
     ~days/{date}/{account}                    the amounts and the owners of that day
     ~members/{month}/{quota}/{account}        the account has a day in that month that belongs to the quota
-    ~corrected/{date}/{namespace}             the sum of the Corrections of that day
+    ~corrected/{date}/{namespace}             the sum of the Corrections for that day
 
-**Reads grow with the answer.** The whole company's bill is one range for each day. A namespace's bill is one key for
-each day. A quota's bill looks up its accounts in the index first, so it never passes over other teams' records. Pruning
-removes whole dates, and needs no list of the namespaces that once existed.
+**The cost of a read depends on the size of its result.** The whole company's bill takes one range read per
+day, and a namespace's bill takes one key per day. A quota's bill first looks up its accounts in the index, so
+it never scans other teams' records. Pruning removes whole dates, and needs no list of the namespaces that
+once existed.
 
-**No server keeps the history in memory.** These keys are outside the watch cache, so a namespace that is gone costs
-nothing but space in etcd.
+**No server keeps the history in memory.** These keys are outside the watch cache, so a deleted namespace
+costs nothing but space in etcd.
 
-**A day moves from its ledger to the history in one transaction** (`write_rules/day_recording.py`). A reader takes the
-ledgers first and the history afterwards. It then sees each day at least once, and prefers the history if it sees a day twice.
+**A day moves from its ledger to the history in one transaction** (`write_rules/day_recording.py`). A reader
+reads the ledgers first and the history second. It therefore sees each day at least once, and prefers the
+history if it sees a day twice.
 """
 
 from collections.abc import Mapping
@@ -34,14 +37,18 @@ KEPT_DAYS: Final = 400
 
 
 def account_of(ledger_key: str) -> str:
-    """Returns the account whose books are in a namespace's ledger, a QuotaUsage or an idle record."""
+    """Returns the name of the history account for the key of a namespace ledger, a QuotaUsage or an idle
+    spending record.
+    """
     if ledger_key.startswith(NAMESPACE_LEDGERS):
         return namespace_of_ledger(ledger_key)
     return ledger_key.split("/", 2)[2]
 
 
 def books_of(ledger: Record) -> Books | None:
-    """Returns the books in a namespace's ledger, a QuotaUsage or an idle record, or None if it keeps none."""
+    """Returns the daily spending stored in a namespace ledger, a QuotaUsage or an idle record, or None if
+    there is none.
+    """
     stored = ledger.header.books
     if stored is None or not ledger.key.startswith(NAMESPACE_LEDGERS):
         return usage_books(ledger.header)
@@ -49,9 +56,11 @@ def books_of(ledger: Record) -> Books | None:
 
 
 def usage_books(header: Header) -> Books | None:
-    """Returns the books in the header of a QuotaUsage or an idle record, or None if it keeps none.
+    """Returns the daily spending stored in the header of a QuotaUsage or an idle record, or None if there is
+    none.
 
-    Books without owners are closed: a quota with a selector has taken over the name, and only ended days are left.
+    Books without owners are closed and contain only completed days. This happens when the quota has been
+    replaced by one that has the same name and a selector.
     """
     if (stored := header.books) is None:
         return None
@@ -68,11 +77,11 @@ def encode_usage_books(books: Books) -> Mapping[str, object] | None:
 
 
 def encode_day(day: Day) -> bytes:
-    """Returns the body of a day's record."""
+    """Encodes one day's spending as the body of its history record."""
     return codec.encode({"spent": encode_amounts(day.spent), **day.owners.encode()})
 
 
 def read_day(record: Record) -> Day:
-    """Decodes a record under `~days/`."""
+    """Decodes one day's spending from a history record stored under `~days/`."""
     stored = record.object()
     return Day(parse_day_key(record.key)[0], decode_amounts(stored["spent"]), Owners.decode(stored))

@@ -1,6 +1,7 @@
-"""The stored balances that a batch reads and writes: their base class, and those of namespaces and references.
+"""Ledgers, which are the stored running sums that an admission batch reads and writes.
 
-`quota_ledgers.py` has those of quotas.
+This module contains the base class, and the ledgers of namespaces and references. The ledgers of quotas are
+in `quota_ledgers.py`.
 """
 
 from abc import ABC, abstractmethod
@@ -15,18 +16,20 @@ from apis.meta.storage.record import NO_HEADER, Header, InconsistentRecord, Reco
 from apis.meta.storage.transaction import Delete, Put, Write
 
 HIDDEN = b"{}"
-"""The body of a ledger that is no API object."""
+"""The empty body that is stored for a ledger that is not an API object."""
 
 
 class Ledger(ABC):
-    """A stored balance. The batch writes it if it is `touched`.
+    """A stored running sum of charges. The batch writes it back if `touched` is set.
 
-    If it is only `prepared`, it is written together with whatever else the batch stores. So a request that
-    is refused, or a dry run, causes no transaction.
+    If only `prepared` is set, the ledger is written only when the batch stores something else as well. This
+    way, a refused request or a dry run causes no transaction.
     """
 
     def __init__(self, key: str, record: Record | None, used: Usage | None = None) -> None:
-        """Decodes the record's charge, unless the caller passes it as `used`."""
+        """Initializes the ledger from its stored record. The usage is decoded from the record unless `used`
+        is given.
+        """
         self.key = key
         self.touched = False
         self.prepared = False
@@ -36,13 +39,15 @@ class Ledger(ABC):
 
     @abstractmethod
     def writes(self) -> Sequence[Write]:
-        """Returns the writes that store the balance; none if it is zero and nothing is stored."""
+        """Returns the etcd writes that store the ledger. There are none if the ledger is empty and was not
+        stored before.
+        """
 
 
 class CountLedger(Ledger):
-    """A hidden record with the number of objects that refer to another, and the sum of their charges.
+    """An internal record that counts the objects that refer to another object, and adds up their charges.
 
-    It is deleted when the number is zero.
+    The record is deleted when the count reaches zero.
     """
 
     def __init__(self, key: str, record: Record | None) -> None:
@@ -62,11 +67,13 @@ class CountLedger(Ledger):
 
 
 class NamespaceLedger(CountLedger):
-    """The sum of all charges in a namespace, its `books`, and its `selection`, which is None until it is resolved.
+    """The ledger of a namespace, which stores its total charges, its daily spending and the quotas that
+    select it.
 
-    The books are advanced to `now_millis`, in Unix milliseconds, under the stored usage and selection. Later changes of
-    either apply from that time on. The ledger is deleted when nothing is charged in the namespace, no quota selects it,
-    and all its days are in the history.
+    `selection` lists those quotas, and is None until they have been looked up. The daily spending in `books`
+    is brought up to `now_millis` (Unix milliseconds) using the stored usage and selection, so later changes
+    to either apply from that time on. The ledger is deleted once nothing is charged in the namespace, no
+    quota selects it, and all its days are in the history.
     """
 
     def __init__(self, key: str, record: Record | None, views: ViewCache, now_millis: int) -> None:
@@ -80,15 +87,22 @@ class NamespaceLedger(CountLedger):
 
     @property
     def now_millis(self) -> int:
-        """The time of the write, which is never before that of the previous one."""
+        """The timestamp of this write in Unix milliseconds. It is never earlier than the ledger's previous
+        timestamp.
+        """
         return self.books.at
 
     def trim_books(self, is_named: Callable[[str], bool]) -> None:
-        """Bounds the number of metric names in the books, after a change of `used`. Names that `is_named` are kept."""
+        """Drops excess metric names from the books after `used` has changed. Names for which `is_named` is
+        true are kept.
+        """
         self.books = self.books.trimmed(self.used, is_named)
 
     def forget_days_until(self, last: date, now_millis: int) -> None:
-        """Removes days that have ended by `now_millis` from the books. The same transaction must add them to the history."""
+        """Advances the books to `now_millis`, and removes the completed days up to and including `last`.
+
+        The same transaction must add those days to the history.
+        """
         self.books = self.books.advanced(now_millis).without_days_until(last)
         self.touched = True
 

@@ -1,7 +1,9 @@
-"""Reports usage and spending that have reached a quota's `warnAtPercent`, in the condition `NearLimit` and in warnings.
+"""Reports usage and spending that have reached a quota's `warnAtPercent`, in the `NearLimit` condition and in
+warnings.
 
-The condition is part of the ledger's record. So it changes in the transaction that changes the usage,
-and costs no write of its own. Spending also grows without one: see `write_rules/budget_refresh.py`.
+The condition is stored in the ledger's record, so it changes in the same transaction as the usage and needs
+no extra write. Spending also increases without any write, which `write_rules/budget_refresh.py` takes care
+of.
 """
 
 from collections.abc import Callable, Sequence
@@ -22,7 +24,7 @@ MAX_NAMED_METRICS: Final = 10
 
 @valueclass
 class NearMetric:
-    """A limit, and how much of it is used, in nanos."""
+    """A limit that is nearly or fully used, with its current usage in nanos (10^-9)."""
 
     limit: QuotaLimit
     used: int
@@ -45,9 +47,9 @@ class NearMetric:
 
 
 def near(limits: Sequence[QuotaLimit], used: Usage, percent: int) -> list[NearMetric]:
-    """Returns the metrics that use at least `percent` of their limit.
+    """Returns the metrics whose usage is at least `percent` of their limit.
 
-    An unused limit of 0 is not near.
+    A limit of 0 is not included as long as it is unused.
     """
     return [
         NearMetric(limit, amount)
@@ -70,14 +72,14 @@ def set_near_limit(
     percent: int,
     clock: Callable[[], datetime],
 ) -> None:
-    """Sets the condition in `status`. `stored` is the status before the write.
+    """Sets the `NearLimit` condition in `status`. `stored` is the status before this write.
 
-    There is no condition until usage reaches the threshold for the first time. If `status` has a budget
-    whose state differs from the stored one, that counts as an update even if the reason stays: a limit that is used up
-    must not hide that the budget runs out.
+    The condition is absent until usage reaches the threshold for the first time. If the state of a budget
+    differs from its stored state, `lastUpdateTime` changes even if the reason stays the same. Otherwise, an
+    exhausted limit would hide the fact that the budget is running out.
     """
     before = find_condition(stored, NEAR_LIMIT)
-    others = [each for each in status.get("conditions") or () if each.get("type") != NEAR_LIMIT]
+    others = [other for other in status.get("conditions") or () if other.get("type") != NEAR_LIMIT]
     if metrics or before is not None:
         condition = _condition(before, metrics, percent, clock)
         if reached_budgets(status) != reached_budgets(stored):
@@ -90,7 +92,7 @@ def set_near_limit(
 
 
 def reached_budgets(status: Object | None) -> dict[str, str]:
-    """Returns the state of each metric whose budget has reached the threshold, by name."""
+    """Returns the budget state of each metric that has reached the warning threshold, keyed by metric name."""
     entries = sorted(dict_at(status, "budget", "metrics").items())
     return {name: entry["state"] for name, entry in entries if entry["state"] != BELOW_THRESHOLD}
 
@@ -119,7 +121,11 @@ def _condition(
 
 
 def _times(before: Object | None, value: str, reason: str, clock: Callable[[], datetime]) -> Object:
-    """Returns the times: `lastTransitionTime` changes with the status, `lastUpdateTime` also with the reason."""
+    """Returns the condition's timestamps.
+
+    `lastTransitionTime` changes when the status does, and `lastUpdateTime` changes when the status or the
+    reason does.
+    """
     if before is None or before["status"] != value:
         changed = format_rfc3339(clock())
         return {"lastTransitionTime": changed, "lastUpdateTime": changed}

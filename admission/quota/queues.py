@@ -1,6 +1,6 @@
-"""The queues of waiters, one per set of ledgers: which waiters share a batch, and in which order.
+"""Queues the API requests that are waiting for admission, and decides which of them share a batch.
 
-No I/O. `scheduler.py` explains the rules.
+There is one queue for each set of ledgers. This module does no I/O. `scheduler.py` explains the rules.
 """
 
 import asyncio
@@ -17,21 +17,23 @@ from apis.meta.storage.transaction import Committed, Snapshot
 from apis.meta.trace import Trace
 
 MAX_BATCH_BYTES = 1_000_000
-"""The total size of one batch's objects. As base64, and with the ledgers, they fit into etcd's 1.5 MiB."""
+"""The maximum total size of a batch's objects. It keeps them within etcd's 1.5 MiB, even as base64 and with
+the ledgers.
+"""
 
 _UNDIVIDED = 4
-"""Up to this many waiters always share a batch: a second transaction would cost more than taking turns gains."""
+"""A queue of up to this many requests is never split, because a second transaction would cost more than it gains."""
 
 LedgerSet = frozenset[str]
-"""The ledgers that all waiters of one queue write."""
+"""The keys of the ledgers that every request in one queue writes."""
 
 
 @dataclass(slots=True, eq=False)
 class Waiter:
-    """A write that waits for admission.
+    """An API request or controller change that is waiting for quota admission.
 
-    `seen` is the object as the caller read it under its lock, or None if only ledgers change.
-    `needs_own_batch` is set after the store refused a batch with this waiter as too large.
+    `seen` is the object as the caller read it while holding its lock, or None if only ledgers change.
+    `needs_own_batch` is set after the store has refused a batch containing this waiter as too large.
     """
 
     change: Change
@@ -58,13 +60,17 @@ class Waiter:
 
 
 class LedgerQueues:
-    """The queued waiters. A transaction may have `max_operations` guards, and as many writes."""
+    """The requests that are waiting for admission, grouped by the ledgers that they write.
+
+    `max_operations` is the maximum number of comparisons in a transaction, and also the maximum number of
+    writes.
+    """
 
     def __init__(self, max_operations: int) -> None:
         self._max_operations = max_operations
         self._queues: dict[LedgerSet, deque[Waiter]] = {}
         self._queues_by_ledger: dict[str, set[LedgerSet]] = {}
-        """The keys of `_queues`, by ledger."""
+        """Maps each ledger to the keys of the queues in `_queues` that write it."""
         self._alone: dict[int, Waiter] = {}
 
     def __len__(self) -> int:
@@ -89,7 +95,9 @@ class LedgerQueues:
         self._queues[queue].append(waiter)
 
     def leave(self, waiter: Waiter) -> bool:
-        """Removes a waiter. Returns False if it is not queued: it is in a batch, or has its outcome."""
+        """Removes a request from its queue. Returns False if it isn't queued, because it is in a batch or
+        already decided.
+        """
         if not waiter.is_queued:
             return False
         waiter.is_queued = False
@@ -107,23 +115,25 @@ class LedgerQueues:
         return True
 
     def heads(self) -> list[Waiter]:
-        """Returns the oldest waiter of each queue, and all waiters that need a batch of their own; oldest first."""
+        """Returns the first request in each queue, plus all requests that need a batch of their own, oldest first."""
         heads = [*self._alone.values(), *(queue[0] for queue in self._queues.values())]
         return sorted(heads, key=lambda waiter: waiter.sequence)
 
     def is_head(self, waiter: Waiter) -> bool:
-        """Returns whether the waiter is still one of `heads`."""
+        """Returns whether a request is still first in its queue, or is still waiting for a batch of its own."""
         if waiter.change.goes_alone:
             return waiter.sequence in self._alone
         queue = self._queues.get(waiter.required_keys.exclusive)
         return queue is not None and queue[0] is waiter
 
     def connected(self, head: Waiter) -> list[LedgerSet]:
-        """Returns the head's queue, then those that share a ledger with it, directly or through others."""
+        """Returns the queue of the given request, followed by all queues that share a ledger with it,
+        directly or transitively.
+        """
         own = head.required_keys.exclusive
         found = [own]
         seen = {own}
-        for queue in found:  # grows meanwhile
+        for queue in found:  # the list grows during the loop
             for key in queue:
                 joined = self._queues_by_ledger[key] - seen
                 seen |= joined
@@ -131,9 +141,11 @@ class LedgerQueues:
         return found
 
     def oldest(self, queues: Iterable[LedgerSet], last_batch: int) -> list[Waiter]:
-        """Returns the oldest waiters of the queues that fit into one transaction, and at least one.
+        """Chooses the requests for the next batch: the oldest ones that fit into one transaction, and always
+        at least one.
 
-        Their number is at most (waiters + `last_batch`) / 2, where `last_batch` is the size of the batch before.
+        To even out batch sizes, it takes at most (queued requests + `last_batch`) / 2, where `last_batch` is
+        the size of the previous batch.
         """
         ordered = sorted(
             itertools.chain.from_iterable(self._queues[queue] for queue in queues),

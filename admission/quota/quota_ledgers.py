@@ -1,4 +1,7 @@
-"""The ledgers of a quota, with the status that they show: its total, and the QuotaUsage of each namespace."""
+"""The ledgers of a quota, and the status that they show.
+
+A quota has a ledger for its total, and a QuotaUsage for each namespace.
+"""
 
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
@@ -27,7 +30,7 @@ from apis.meta.values import Object
 
 
 class QuotaLedger(SpendingLedger):
-    """The total of a quota over all namespaces. It is stored with the Quota itself."""
+    """The ledger for a quota's total usage across all namespaces. It is stored in the same record as the Quota."""
 
     def __init__(
         self,
@@ -65,9 +68,10 @@ def fill_status(
     spending: Spending,
     clock: Callable[[], datetime],
 ) -> None:
-    """Sets the server's part of the status of a quota with a total. `stored` is the status before the write.
+    """Sets the usage, limits and budget in the status of a quota that keeps a total across namespaces.
 
-    `spending` also has the usage. The conditions of controllers stay as they are.
+    `stored` is the status before this write. The current usage is taken from `spending`. Conditions that
+    controllers have set are left unchanged.
     """
     status = dict(obj.get("status") or {})
     status["used"] = shown(view.limits, spending.used)
@@ -99,10 +103,10 @@ def _show_limits(
 
 
 class UsageLedger(NamespaceSpendingLedger):
-    """The total of one namespace on a quota, stored as a QuotaUsage.
+    """The ledger for one namespace's usage of a quota, which is stored as a QuotaUsage.
 
-    It is deleted when nothing is used and nothing granted. What an earlier quota of the same name has
-    left behind counts as nothing.
+    It is deleted when there is no usage and no grant. Usage left behind by an earlier quota with the same
+    name is ignored.
     """
 
     def __init__(
@@ -152,7 +156,10 @@ class UsageLedger(NamespaceSpendingLedger):
 
 
 def is_left_behind(usage: Record, quota: QuotaView | None) -> bool:
-    """Returns whether a QuotaUsage belongs to a deleted quota with a selector. `quota` is the present quota of that name, if any."""
+    """Returns whether a QuotaUsage was left behind by a deleted quota that had a selector.
+
+    `quota` is the quota that currently has that name, if there is one.
+    """
     uid = usage.object()["spec"].get("quotaUID")
     return uid is not None and (quota is None or quota.uid != uid)
 
@@ -164,7 +171,7 @@ def usage_status(
     spending: Spending,
     clock: Callable[[], datetime],
 ) -> Object:
-    """Returns the status of a QuotaUsage. `stored` is the one before the write."""
+    """Returns the new status of a QuotaUsage. `stored` is its status before this write."""
     status: Object = {"used": shown(quota.limits, spending.used)}
     if not quota.scope.has_total:
         _show_limits(status, stored, quota, grants, spending, clock)
@@ -172,12 +179,16 @@ def usage_status(
 
 
 def any_time() -> datetime:
-    """Returns a time for conditions that are only compared: if the status is wrong, the time is irrelevant."""
+    """Returns a placeholder time, for use as the clock when a status is only computed to compare it with the
+    stored one.
+
+    The time is only used if the statuses differ anyway, so its value doesn't matter.
+    """
     return datetime.min.replace(tzinfo=UTC)
 
 
 def shows_limits(usage: Record, quota: QuotaView) -> bool:
-    """Returns whether a QuotaUsage's status agrees with its balance and with its quota's present limits."""
+    """Returns whether a QuotaUsage's status is up to date with its stored usage and with its quota's current limits."""
     status = usage.object().get("status")
     header = usage.header
     spending = total_spending(header, quota.uid, 0).for_quota(quota.uid)

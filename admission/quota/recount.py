@@ -1,21 +1,21 @@
-"""Computes what every ledger should hold from the objects of one revision.
+"""Recomputes the correct value of every ledger from the objects stored at one etcd revision.
 
-    a binding's ledger     the charges of the objects that name it, and their number
-    a namespace's ledger   the charges of all its objects, and their number
-    a quota's references   the number of bindings that name it, and of grants on top of it
-    a QuotaUsage           the totals of the bindings of a namespace that name the quota
-    a Quota with a total   the totals of all bindings that name it
+    a binding's ledger     the total charge and the number of the objects that refer to the binding
+    a namespace's ledger   the total charge and the number of the objects in the namespace
+    a quota's references   the number of bindings that refer to the quota, and the number of its grants
+    a QuotaUsage           the totals of a namespace's bindings that refer to the quota
+    a Quota with a total   the totals of all bindings that refer to the quota
 
-The ledger that a quota's limits apply to also has the grants.
-For a quota with a selector, the namespaces whose selections have it take the place of the bindings.
+The ledger that a quota's limits apply to also stores the grants. For a quota with a selector, the namespaces
+that it selects take the place of the bindings.
 
-A change of a binding's quotas moves the sum in the binding's ledger, and a change of a selection moves the
-sum in the namespace's ledger. If that sum is wrong, the quotas' ledgers become wrong, too. So the ledgers
-of bindings and namespaces are repaired first, and the others after another recount.
+When a binding's quotas change, the sum in the binding's ledger moves between quotas. The same happens to the
+sum in a namespace's ledger when its selection changes. If that sum is wrong, the quotas' ledgers become wrong
+too. So the ledgers of bindings and namespaces are repaired first, and the others after another recount.
 `write_rules/repair_change.py` explains why a repair is safe.
 
-A recount that meets a ledger or a charged object of an unknown kind stops. Every sum that includes
-such a record would look like drift, and the repair would erase its charge.
+A recount stops if it finds a ledger or a charged object of an unknown kind. Otherwise, every sum that
+includes such a record would look wrong, and the repair would erase its charge.
 """
 
 from collections import Counter
@@ -64,7 +64,10 @@ class _Total:
 
 
 class Recount:
-    """Recounts all ledgers: `add` everything that is stored at one revision, then ask for `findings`."""
+    """Checks all ledgers against the stored objects.
+
+    Call `add` with every record that is stored at one revision, and then call `findings`.
+    """
 
     def __init__(self, kinds: ChargedKinds, views: ViewCache) -> None:
         self._kinds = kinds
@@ -74,13 +77,15 @@ class Recount:
         self._quotas: dict[str, Record] = {}
         self._usages: dict[str, Record] = {}
         self._grants: dict[str, dict[str, Grant]] = {}
-        """Key of a quota -> its grants, by `namespace/name` of the QuotaRequest."""
+        """Maps the key of each quota to its grants, which are keyed by the `namespace/name` of their QuotaRequest."""
         self._ledgers: dict[str, Record] = {}
         self._namespace_totals: dict[str, _Total] = {}
         self._namespace_ledgers: dict[str, Record] = {}
 
     def add(self, records: Iterable[Record]) -> None:
-        """Counts records. Raises InconsistentRecord for a ledger or a charge of an unknown kind."""
+        """Includes records in the recount. Raises InconsistentRecord for a ledger or charged object of an
+        unknown kind.
+        """
         for record in records:
             if record.key.startswith(LEDGERS):
                 self._add_ledger(record)
@@ -124,9 +129,11 @@ class Recount:
             grants["/".join(split_object_key(record.key)[1:])] = grant
 
     def findings(self) -> Iterator[LedgerDiscrepancy | None]:
-        """Yields one item per ledger, None if it is right, so that the caller can let other tasks run in between.
+        """Yields a discrepancy for each wrong ledger, and None for each correct one so that the caller can
+        let other tasks run.
 
-        Ledgers of bindings and namespaces come first; the others follow only if all of these are right.
+        The ledgers of bindings and namespaces come first. The others are only checked if all of those are
+        correct.
         """
         sums_wrong = False
         for finding in chain(self._of_bindings(), self._of_namespaces()):
@@ -148,7 +155,9 @@ class Recount:
             yield self._counted(LedgerKind.NAMESPACE, namespace_ledger_key(namespace), total, "")
 
     def _charged_totals(self) -> Iterator[tuple[str, str, _Total | None]]:
-        """Yields a quota, a namespace and a total, for each binding or selection that has the quota."""
+        """Yields (quota key, namespace, total) for each quota of each binding, and for each quota that
+        selects a namespace.
+        """
         for binding, quotas in self._bindings.items():
             for quota in quotas:
                 yield quota, split_object_key(binding)[1], self._totals.get(binding)
@@ -241,7 +250,11 @@ class Recount:
         )
 
     def _awaits_removal(self, usage: Record) -> bool:
-        """Returns whether a QuotaUsage's quota is deleted but still in the namespace's selection. The leader will remove both."""
+        """Returns whether a QuotaUsage belongs to a deleted quota that is still listed in the namespace's
+        selection.
+
+        In that case, the leader will remove both the QuotaUsage and the entry in the selection.
+        """
         quota = object_key("quotas", *quota_of(usage.object()))
         ledger = self._namespace_ledgers.get(split_object_key(usage.key)[1])
         listed = Selection.of_record(ledger).quotas if ledger is not None else ()
@@ -271,7 +284,7 @@ class Recount:
 
 
 def _shows(listed: Mapping[str, str], used: Usage, view: QuotaView | None) -> bool:
-    """Returns whether the listed amounts are right, whichever metrics are listed."""
+    """Returns whether the amounts in a stored `status.used` match `used`. It doesn't check which metrics are listed."""
     if view is None:
         return True
     right = shown(view.limits, used)

@@ -1,4 +1,4 @@
-"""Finds the limits and budgets that refuse a write, and builds the refusal."""
+"""Finds the limits and budgets that an API request would exceed, and builds the error that refuses it."""
 
 from collections.abc import Sequence
 
@@ -27,10 +27,11 @@ def exceeded(
     next_steps: NextSteps = NO_NEXT_STEPS,
     currency: str = "",
 ) -> list[ExceededLimit]:
-    """Returns the limits that `asked` would exceed. `quota` is the namespace and name of their quota.
+    """Returns the limits that the increase `asked` would exceed. `quota` is the namespace and name of their
+    quota.
 
-    Only growth counts: a metric that is over its limit may stay or shrink. Reaching a limit exactly
-    is allowed.
+    Only increases are checked, so a metric that is already over its limit may stay the same or decrease.
+    Reaching a limit exactly is allowed.
     """
     return [
         ExceededLimit(
@@ -50,38 +51,39 @@ def spent_budgets(
     next_steps: NextSteps,
     currency: str,
 ) -> list[ExhaustedBudget]:
-    """Returns the budgets that are spent, of the metrics that `asked` raises.
+    """Returns the exhausted budgets among the metrics that `asked` increases.
 
-    How long the growth will last is unknown, so a budget admits any as long as something is left of it.
+    There is no way to know how long the new usage will last, so a budget admits any increase until it is
+    fully spent.
     """
     renewal = spending.renews_at(budget.period)
     renews_at = None if renewal is None else moment_of(renewal)
     return [
         ExhaustedBudget(
-            quota, each.shown, each.format, spent, each.nanos, renews_at, next_steps, currency
+            quota, limit.shown, limit.format, spent, limit.nanos, renews_at, next_steps, currency
         )
-        for each in budget.limits
-        if asked.get(each.metric, 0) > 0
-        and (spent := spending.spent(budget.period, each.metric) // HOUR) >= each.nanos
+        for limit in budget.limits
+        if asked.get(limit.metric, 0) > 0
+        and (spent := spending.spent(budget.period, limit.metric) // HOUR) >= limit.nanos
     ]
 
 
 def too_fast(
     quota: tuple[str, str], budget: QuotaBudget, asked: Usage, currency: str
 ) -> list[TooFastForBudget]:
-    """Returns the budgets that the growth `asked` alone would spend whole within a minute."""
+    """Returns the budgets that the increase `asked` would use up entirely within a minute, all by itself."""
     return [
-        TooFastForBudget(quota, each.shown, each.format, grown, each.nanos, currency)
-        for each in budget.limits
-        if (grown := asked.get(each.metric, 0)) >= 60 * each.nanos
+        TooFastForBudget(quota, limit.shown, limit.format, grown, limit.nanos, currency)
+        for limit in budget.limits
+        if (grown := asked.get(limit.metric, 0)) >= 60 * limit.nanos
     ]
 
 
 def refusal(
     attributes: Attributes, shortages: Sequence[Shortage], objections: Sequence[str] = ()
 ) -> errors.StatusError:
-    """Returns a 403 with a cause for each shortage and each objection."""
-    causes = [each.cause() for each in sorted(shortages, key=lambda each: each.quota)]
+    """Builds the 403 error for a refused request, with a cause for each exceeded limit or budget and each objection."""
+    causes = [shortage.cause() for shortage in sorted(shortages, key=lambda each: each.quota)]
     causes += [errors.Cause(OBJECTION, "", text) for text in objections]
     why = refusal_message(shortages, objections, with_advice=True)
     return errors.forbidden(attributes.resource, attributes.name, why, causes=causes)

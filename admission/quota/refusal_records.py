@@ -1,18 +1,21 @@
-"""The stored record of refusals: one for each namespace and day, under `~refusals/{date}/{namespace}`.
+"""The stored log of refused requests, with one record per namespace and day under
+`~refusals/{date}/{namespace}`.
 
-**Each request is counted in exactly one row,** so rows add up to the number of requests. A request can exceed several
-limits of several quotas at once. Its row lists them all, because someone who reads one quota's refusals must not miss
-a request that another quota refused too.
+**Each request is counted in exactly one row,** so the rows add up to the number of requests. A request can
+exceed several limits of several quotas at once. Its row lists them all, because someone who reads one quota's
+refusals must not miss a request that another quota refused too.
 
-**A record is bounded,** although tenants choose the names of workloads and department admins those of quotas. When the
-rows with a workload are used up, a request is counted in the *remainder*, which keeps only the action and the quotas.
-So a flood of invented names can't hide a refusal from the quota's owner. If the remainder has too many combinations of
-quotas as well, only the action is kept.
+**The size of a record is bounded,** even though tenants choose the names of workloads and department admins
+choose the names of quotas. Once all rows for named workloads are taken, a request is counted in the
+*remainder*, which keeps only the action and the quotas. So a flood of invented names can't hide a refusal
+from the quota's owner. If the remainder also has too many combinations of quotas, only the action is kept.
 
-**Records merge.** Each replica collects rows in memory in the same form, and adds them to the stored ones.
+**Records can be merged.** Each replica collects rows in memory in the same format, and adds them to the
+stored ones.
 
-**A row says whom it belongs to,** as a day of the bill does. It has the uid of its namespace, and the names and uids
-of each quota and its ancestors at that time. Creating, deleting or moving quotas later reveals nothing.
+**A row records its owners,** like a day in the bill. It contains the uid of its namespace, and the names and
+uids of each quota and its ancestors at that time. Creating, deleting or moving quotas later therefore doesn't
+reveal the row to anyone new.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -45,7 +48,10 @@ class QuotaIdentity(NamedTuple):
 
 @valueclass
 class RecordedCause:
-    """A limit or budget that was exceeded. `lineage` begins with the top-most ancestor of its quota, and ends with the quota."""
+    """A limit or budget that a request exceeded.
+
+    `lineage` is the path from the top-level quota down to the quota that sets the limit or budget.
+    """
 
     lineage: tuple[QuotaIdentity, ...]
     metric: str = ""
@@ -54,7 +60,10 @@ class RecordedCause:
 
 @valueclass
 class Subject:
-    """The properties that the requests of one row have in common. `workload` is empty in the remainder."""
+    """The properties shared by all requests that are counted in one row of the refusal log.
+
+    `workload` is empty in the remainder rows, which count the requests that didn't get a row of their own.
+    """
 
     action: Action
     namespace_uid: str = ""
@@ -62,7 +71,7 @@ class Subject:
     workload: str = ""
 
     def remainder(self) -> "Subject":
-        """Returns the subject without its workload and metrics."""
+        """Returns a copy without the workload and metrics, for counting the request in a remainder row."""
         lineages = sorted({cause.lineage for cause in self.causes})
         return replace(self, causes=tuple(map(RecordedCause, lineages)), workload="")
 
@@ -84,7 +93,7 @@ class Subject:
 
 
 class Tally(NamedTuple):
-    """A number of requests, and the time of the latest."""
+    """The number of requests in one row of the refusal log, and the time of the most recent one."""
 
     requests: int
     last_time: datetime
@@ -96,13 +105,15 @@ class Tally(NamedTuple):
 
 
 class DayRefusals:
-    """The rows of one namespace on one day, in the order in which they first appeared."""
+    """The refusals in one namespace on one day, as rows in the order in which they first appeared."""
 
     def __init__(self) -> None:
         self.rows: dict[Subject, Tally] = {}
 
     def add(self, subject: Subject, tally: Tally) -> None:
-        """Counts requests in the most detailed row that exists or still fits."""
+        """Adds `tally` to the row for `subject`, or to a less detailed row if the maximum number of rows has
+        been reached.
+        """
         if subject.workload and not self._fits(subject, MAX_WORKLOAD_ROWS):
             subject = subject.remainder()
         if not subject.workload and not self._fits(subject, MAX_REMAINDER_ROWS):
@@ -119,7 +130,7 @@ class DayRefusals:
         return sum(bool(row.workload) == bool(subject.workload) for row in self.rows) < max_rows
 
     def encode(self) -> bytes:
-        """Returns the body of the record."""
+        """Encodes the rows as the body of the stored record."""
         return codec.encode({"rows": [_encode_row(*row) for row in self.rows.items()]})
 
     @classmethod
@@ -150,8 +161,8 @@ def _decode_row(row: Object) -> tuple[Subject, Tally]:
 class Excess:
     """The limits and budgets that one request exceeds.
 
-    `refused` are those of quotas that deny, and `tolerated` those of quotas that only warn. `quotas` are all quotas of
-    the object, which include their ancestors.
+    `refused` lists the ones from quotas that deny requests, and `tolerated` lists the ones from quotas that
+    only warn. `quotas` contains all quotas that apply to the object, which includes their ancestors.
     """
 
     refused: Sequence[Shortage]
@@ -160,13 +171,20 @@ class Excess:
     namespace_uid: str
 
     def subject(self, workload: str, *, is_admitted: bool) -> Subject:
-        """Returns the row of the request. A quota that only warns is never named as the cause of a denial."""
+        """Returns the subject of the row in which the request is counted.
+
+        A quota that only warns is never listed as the cause of a denial.
+        """
         shortages = [*self.refused, *self.tolerated] if is_admitted else self.refused
         action = Action.WARN if is_admitted else Action.DENY
         return Subject(action, self.namespace_uid, self._causes(shortages), workload)
 
     def _causes(self, shortages: Iterable[Shortage]) -> tuple[RecordedCause, ...]:
-        """Returns the first `MAX_CAUSES`. Every quota gets one before any gets a second, and ancestors come first."""
+        """Returns up to `MAX_CAUSES` causes to record.
+
+        Every quota gets one cause before any quota gets a second, and ancestors come before their
+        descendants.
+        """
         by_quota: dict[tuple[QuotaIdentity, ...], list[RecordedCause]] = {}
         for shortage in shortages:
             lineage = tuple(reversed(list(self._upwards(shortage.quota))))

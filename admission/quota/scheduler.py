@@ -1,27 +1,30 @@
-"""Decides which waiters share a batch, and when it runs. A waiter is a write awaiting admission.
+"""Decides which waiters share a batch, and when each batch runs. A *waiter* is a request that is waiting for
+admission.
 
-**Queues.** Charged writes wait in *queues*, one per set of ledgers. The scheduler takes the queue
-of the oldest waiter and all queues that share a ledger with it, directly or through others. It fills
-a batch in order of arrival, up to the size of one transaction, and tries to lock all keys of the
-batch. If a key is taken, the waiters stay queued until keys are released. So nothing waits while it
-holds the locks of a batch, writers without a common ledger never wait for each other, and a burst
-needs few batches.
+**Queues.** Charged requests wait in queues, one for each set of ledgers. The scheduler takes the queue of the
+oldest waiter, and all queues that share a ledger with it, directly or transitively. It fills a batch in order
+of arrival, up to the size of one transaction, and tries to lock all of the batch's keys. If a key is already
+locked, the waiters stay queued until keys are released. As a result, nothing waits while holding a batch's
+locks, requests without a common ledger never wait for each other, and a burst needs only a few batches.
 
-**Even batches.** Clients that wait for their answers fall into two groups: the server reads the requests
-of one while etcd commits the batch of the other. Nothing would even out a split of 1 to 99, at which server
-and etcd wait for each other. So a batch is at most half as large as the queue and the last batch added up.
+**Even batch sizes.** Clients that wait for their responses fall into two groups: the server reads the
+requests of one group while etcd commits the batch of the other. If the groups were split 1 to 99, the server
+and etcd would keep waiting for each other, and nothing would even out the split. So a batch is at most half
+the combined size of the queue and the previous batch.
 
-Changes of bindings and quotas go alone, since their callers hold locks that charged writes need.
+Changes to bindings and quotas get a batch of their own, because their callers hold locks that charged
+requests need.
 
-**Starvation.** After `STARVING_SECONDS`, a waiter holds back younger charged writes that need the
-same keys. Their callers hold nothing that others wait for, so this cannot deadlock. Writers of a
-binding or quota could still starve it, by passing the object's lock to each other without a pause.
-So it also queues like a writer for each object that it needs, in the lock order (see `Transactor`).
+**Starvation.** After `STARVING_SECONDS`, a waiter blocks newer charged requests that need the same keys. This
+cannot deadlock, because their callers hold nothing that others are waiting for. Clients that update a binding
+or quota could still starve the waiter, by passing the object's lock from one to the next without a pause. So
+the waiter also queues for the lock of each object that it needs, like any other writer, and in the lock order
+(see `Transactor`).
 
-**Bounds.** `workers` batches run at a time. After `timeout_seconds` a waiter that is in no batch is
-withdrawn with a 504. One that is in a batch waits for the outcome of the transaction, which has a
-deadline of its own, so nothing is charged after the client was told otherwise. The server's limit on
-mutating requests in flight bounds the number of waiters.
+**Bounds.** At most `workers` batches run at a time. After `timeout_seconds`, a waiter that is not in a batch
+fails with a 504. A waiter that is in a batch waits for the outcome of the transaction, which has its own
+deadline, so nothing is charged after the client has been told that the request failed. The number of waiters
+is bounded by the server's limit on mutating requests in flight.
 """
 
 import asyncio
@@ -43,10 +46,13 @@ from apis.meta.storage.transactor import Transactor
 log = logging.getLogger(__name__)
 
 STARVING_SECONDS = 0.25
-"""The wait after which a waiter holds back younger ones: many batches long, and a fraction of the timeout."""
+"""How long a request waits before it blocks newer requests for the same keys.
+
+This is the duration of many batches, but only a fraction of the timeout.
+"""
 
 QUEUE_NAME = "admission_quota_controller"
-"""The name of this queue in the metrics of kube-apiserver."""
+"""The name that kube-apiserver uses for this queue in its metrics."""
 
 _QUEUE_ADDS = metrics.counter(
     "workqueue_adds_total",
@@ -58,7 +64,7 @@ _QUEUE_DURATION = metrics.histogram(
     "workqueue_queue_duration_seconds",
     "Time that an API request waited for its batch, in seconds.",
     ("name",),
-    buckets=list(accumulate([10] * 9, mul, initial=1e-8)),  # with client-go's rounding errors
+    buckets=list(accumulate([10] * 9, mul, initial=1e-8)),  # reproduces client-go's rounding errors
     stability="BETA",
 ).labels(QUEUE_NAME)
 _EXPIRED = metrics.counter(
@@ -70,7 +76,9 @@ _LOCK_ORDER = (*sorted(BINDING_PLURALS.values()), "cloudprofiles", "quotas")
 
 
 def _lockable_objects(keys: Iterable[str]) -> list[str]:
-    """Returns the keys of the objects that clients' writes lock, in the lock order."""
+    """Returns those of `keys` that belong to objects that client requests lock, sorted in the order they must
+    be locked.
+    """
     ranked = (
         (_LOCK_ORDER.index(parsed[0]), key)
         for key in keys
@@ -80,7 +88,10 @@ def _lockable_objects(keys: Iterable[str]) -> list[str]:
 
 
 class BatchScheduler:
-    """Forms and runs batches. `plan` finds the keys of a waiter that a batch hands back."""
+    """Groups waiting requests into batches, and runs the batches.
+
+    `plan` is called to determine the keys of a request again when a batch has returned it for requeueing.
+    """
 
     def __init__(
         self,
@@ -108,7 +119,7 @@ class BatchScheduler:
         transactor.on_release(self._wake)
 
     async def run(self) -> None:
-        """Runs batches until `close`. Queued waiters then fail with Unavailable."""
+        """Runs batches until `close` is called. Requests that are still queued then fail with Unavailable."""
         try:
             async with asyncio.TaskGroup() as tasks:
                 self._tasks = tasks
@@ -129,11 +140,14 @@ class BatchScheduler:
 
     @property
     def waiting(self) -> int:
-        """The number of queued writes."""
+        """The number of queued requests."""
         return len(self._queues)
 
     async def submit(self, waiter: Waiter) -> Committed | None:
-        """Queues a planned waiter and waits for its outcome. Raises like `QuotaAdmission.admit`."""
+        """Queues a request whose `required_keys` are already set, and waits for its outcome.
+
+        Raises the same errors as `QuotaAdmission.admit`.
+        """
         if self._stopped.is_set():
             raise Unavailable("the server is shutting down")
         self._enqueue(waiter)
@@ -210,7 +224,9 @@ class BatchScheduler:
         return batch
 
     async def _prevent_starvation(self, head: Waiter) -> None:
-        """Locks the objects that the head needs, one by one, and runs its batch while holding them."""
+        """Runs the batch of a request that has waited too long, after queueing for the lock of each object
+        that it needs.
+        """
         try:
             required_keys = head.required_keys
             held = _lockable_objects(required_keys.keys)
@@ -218,7 +234,9 @@ class BatchScheduler:
                 for key in held:
                     await locks.enter_async_context(self._transactor.lock_object(key))
                 batch = await self._lock_rest(head, required_keys, frozenset(held))
-                self._starving[head.sequence] = None  # no longer to be cancelled
+                self._starving[head.sequence] = (
+                    None  # from here on, shutdown must not cancel this task
+                )
                 if batch is not None:
                     await self._run_batch(batch)
         finally:
@@ -227,7 +245,10 @@ class BatchScheduler:
     async def _lock_rest(
         self, head: Waiter, required_keys: RequiredKeys, held: frozenset[str]
     ) -> Batch | None:
-        """Locks the other keys. Returns None if the head no longer waits, or needs other keys by now."""
+        """Waits until the keys that are not in `held` can be locked too, and returns the locked batch.
+
+        Returns None if the request is no longer queued, or now needs different keys.
+        """
         while head.is_queued and head.required_keys is required_keys:
             if self._running < self._workers:
                 batch = self._lock_batch(head, held) or self._try([head], held)
@@ -239,7 +260,11 @@ class BatchScheduler:
         return None
 
     def _try(self, waiters: list[Waiter], held: frozenset[str] = frozenset()) -> Batch | None:
-        """Locks and dequeues a batch, if possible. The caller has locked the keys in `held` already."""
+        """Tries to lock the keys for `waiters` and remove them from the queues as a batch. Returns None if a
+        key is taken.
+
+        The caller has already locked the keys in `held`.
+        """
         exclusive: frozenset[str] = frozenset().union(*(w.required_keys.exclusive for w in waiters))
         shared = frozenset().union(*(w.required_keys.shared for w in waiters)) - exclusive
         lock = self._transactor.try_lock(exclusive - held, shared - held)
@@ -258,7 +283,7 @@ class BatchScheduler:
             await self._processor.decide(batch)
         except (Unavailable, OutcomeUnknown, TooLarge, errors.StatusError) as error:
             self._fail(batch, error)
-        except Exception as error:  # a fault of one batch ends its requests, not the server
+        except Exception as error:  # a failing batch must only fail its requests, not the server
             log.exception("a batch of %d admissions failed", len(batch.waiters))
             self._fail(batch, error)
         finally:

@@ -1,40 +1,45 @@
-"""Quotas that select namespaces: which quotas apply to a namespace, and why their sums are exact.
+"""Determines which quotas select a namespace, and keeps their usage exact when that changes.
 
-Labels live in the cluster's etcd, so no transaction of ours can guard them. Admission therefore never
-looks at labels. It looks at the *namespace's ledger*, a record with
+Namespace labels are stored in the cluster's etcd, so our transactions cannot depend on them. Admission
+therefore never looks at labels. Instead, it looks at the *namespace's ledger*, a record that contains:
 
 * the sum of everything that is charged in the namespace,
 * its `Selection`: the namespace's uid, its billing labels, and the quotas that select it, and
-* its books, whose days belong to those quotas and labels (`books.py`).
+* its books, which attribute each day's spending to those quotas and labels (`books.py`).
 
-Every charged write updates the sum, so it guards the selection, and it posts to the selected quotas in
-the same transaction. The ledger is to a namespace what a binding and its ledger are to their objects.
-The promises hold relative to it, and the cost of a write does not depend on the number of namespaces.
+Every charged request updates the sum, so its transaction fails if the selection has changed. The same
+transaction charges the selected quotas. The ledger plays the same role for a namespace as a binding and its
+ledger do for their objects. The server's guarantees hold relative to this ledger, and the cost of a request
+does not depend on the number of namespaces.
 
-**A change of the selection** moves the whole sum from the quotas that leave to those that join, in one
-transaction (`write_rules/namespace_change.py`). No limit refuses it, since the objects exist. The leader makes these
-changes when labels or selectors change (`quotaapi.controllers.namespace_selection`), and then reports the
-quota as `Ready` (`write_rules/readiness.py`).
+**A change of the selection** moves the whole sum from the quotas that no longer apply to the ones that now
+do, in one transaction (`write_rules/namespace_change.py`). No limit can refuse this, because the objects
+already exist. The leader makes these changes when labels or selectors change
+(`quotaapi.controllers.namespace_selection`), and then reports the quota as `Ready`
+(`write_rules/readiness.py`).
 
-**The first write** in a namespace cannot wait for the leader, or a namespace that is created and filled
-at once would escape its quotas. If there is no ledger, or only that of an earlier namespace of the same
-name, the write brings a new selection along. A ledger without charges, quotas and unrecorded days is not stored.
+**The first request** in a namespace cannot wait for the leader, or a namespace that is filled right after its
+creation would escape its quotas. If there is no ledger, or only one for an earlier namespace with the same
+name, the request stores a new selection itself. A ledger is not stored if it has no charges, no quotas and no
+days that have yet to be moved to the history.
 
-**Every new selection is current.** The server reads the stored selection first, and then the labels: from
-the cluster and not from a cache, unless no quota has a selector. The transaction guards the stored
-selection and one more key, `SELECTORS`, which is written whenever a selector is created, changed or
-deleted. So once a selector is stored, no selection that ignores it can be committed, and one pass over the
-ledgers makes all of them follow it.
+**Every new selection is current.** The server reads the stored selection first, and the labels second. It
+reads the labels from the cluster rather than a cache, unless no quota has a selector. The transaction is
+conditional on the stored selection and on one more key, `SELECTORS`, which is written whenever a selector is
+created, changed or deleted. So once a selector is stored, no selection that ignores it can be committed, and
+one pass over the ledgers brings all of them up to date.
 
-**A deleted quota** does not wait for its namespaces. A selection names each quota with its uid, and so
-does the QuotaUsage. An entry whose quota is gone or has another uid is *void*: writes skip it, a new quota
-of that name treats the old QuotaUsage as empty, and the next change of the selection removes both.
+**Deleting a quota** does not wait for its namespaces. A selection identifies each quota by its uid, and so
+does the QuotaUsage. An entry is *void* if its quota is gone or has a different uid. Requests skip a void
+entry, a new quota with that name treats the old QuotaUsage as empty, and the next change of the selection
+removes both.
 
-**A child** selects only what all its ancestors select (`division.py`). Its reference to its parent cannot change,
-and both have a selector, so `SELECTORS` is also written by every change of the tree.
+**A child quota** only selects namespaces that all its ancestors select (`division.py`). Its parent reference
+cannot change, and both quotas have a selector, so every change to the tree also writes `SELECTORS`.
 
-**Too many quotas** would not fit into a transaction. The first `MAX_QUOTAS` by depth and then by age are charged,
-and nothing in the namespace may grow until the others are gone. So no child can displace an ancestor, or any root.
+**Too many quotas** would not fit into a transaction. In that case only the first `MAX_QUOTAS` are charged,
+ordered by depth and then by age, and usage in the namespace may not increase until the others are gone. This
+order ensures that a child quota cannot displace an ancestor or any top-level quota.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -59,12 +64,15 @@ from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
 
 MAX_QUOTAS: Final = 16
-"""Quotas that may select one namespace. Replacing all of them takes up to 112 of a transaction's 128 operations."""
+"""The maximum number of quotas that may select one namespace.
+
+Replacing all of them takes up to 112 of the 128 operations allowed in a transaction.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class SelectingQuota:
-    """A quota with a selector. `key` is its storage key, and `parent` is that of its parent, or empty."""
+    """A quota that has a namespace selector. `key` is its storage key, and `parent` is its parent's key, or empty."""
 
     key: str
     uid: str
@@ -74,10 +82,11 @@ class SelectingQuota:
 
 @dataclass(frozen=True)
 class Selection:
-    """The quotas that a namespace is charged on.
+    """The quotas that select a namespace, as stored in the namespace's ledger.
 
-    `uid` is the namespace's, or empty if it is unknown. `excess` is the number of further quotas that
-    select the namespace. `labels` has the keys and values of its billing labels, sorted.
+    `uid` is the namespace's uid, or empty if it is unknown. `excess` is the number of additional quotas that
+    select the namespace beyond `MAX_QUOTAS`. `labels` contains the keys and values of its billing labels,
+    sorted.
     """
 
     namespace: str
@@ -102,7 +111,7 @@ class Selection:
 
     @cached_property
     def body(self) -> bytes:
-        """The body of the namespace's ledger."""
+        """The selection, encoded as the body of the namespace's ledger."""
         quotas = [
             {"key": quota.key, "uid": quota.uid, "scope": quota.scope.value, "parent": quota.parent}
             for quota in self.quotas
@@ -113,7 +122,7 @@ class Selection:
 
     @cached_property
     def owners(self) -> Owners:
-        """The owners of a day that ends under this selection."""
+        """The quotas and billing labels that a day's spending is attributed to if the day ends with this selection."""
         prefix = resource_prefix(QUOTA.plural)
         quotas = tuple(
             OwningQuota(
@@ -125,7 +134,7 @@ class Selection:
 
     @cached_property
     def targets(self) -> Mapping[SelectingQuota, ChargeTarget]:
-        """The keys of each quota and of its QuotaUsage."""
+        """Maps each quota to the storage keys of the Quota and of its QuotaUsage in this namespace."""
         return {
             quota: ChargeTarget(
                 quota.key, usage_key(self.namespace, *split_object_key(quota.key)[1:]), quota.scope
@@ -135,7 +144,7 @@ class Selection:
 
     @cached_property
     def exclusive(self) -> frozenset[str]:
-        """The keys that a charge in the namespace writes."""
+        """The storage keys that are written when an object in the namespace is charged."""
         targets = self.targets.values()
         usages = (t.usage for t in targets)
         totals = (t.quota for t in targets if t.has_total)
@@ -143,16 +152,19 @@ class Selection:
 
     @cached_property
     def shared(self) -> frozenset[str]:
-        """The keys that a charge in the namespace only guards."""
+        """The storage keys that must stay unchanged, but are not written, when an object in the namespace is
+        charged.
+        """
         return frozenset(quota.key for quota in self.quotas) - self.exclusive
 
 
 class Selectors:
-    """The selectors of all quotas, as of the record `marker` under the key `SELECTORS`.
+    """The namespace selectors of all quotas, at the time when the key `SELECTORS` contained the record
+    `marker`.
 
-    `quotas` has them by depth and then by age, and a child's selector includes those of its ancestors. `detached` has
-    the keys of the other children, which select nothing, each with the reason. `billing_labels` are the keys of the
-    labels that a selection records.
+    `quotas` is ordered by depth and then by age, and a child's selector includes the selectors of its
+    ancestors. `detached` maps the key of each child that is not attached to the tree, and so selects nothing,
+    to the reason. `billing_labels` are the label keys that a selection records.
     """
 
     def __init__(
@@ -183,9 +195,10 @@ class Selectors:
         return [quota for quota, selector in self.quotas.items() if selector.matches(labels)]
 
     def select(self, name: str, namespace: Object | None, stored: Selection | None) -> Selection:
-        """Returns the selection that a namespace should have.
+        """Returns the selection of quotas and billing labels that a namespace should have.
 
-        A Namespace that is gone keeps its `stored` billing labels, and those of its stored quotas that still exist.
+        If the Namespace no longer exists, it keeps its `stored` billing labels, and any stored quotas that
+        still exist.
         """
         if namespace is None:
             stored = stored or Selection(name)
@@ -205,7 +218,7 @@ class Selectors:
         )
 
     def changed_since(self, earlier: "Selectors") -> "SelectorChanges":
-        """Returns the quotas that were created, deleted or given another selector since `earlier`."""
+        """Returns the changes since `earlier`: quotas that were created or deleted, or whose selector changed."""
         outdated = {
             quota
             for quota, selector in earlier.quotas.items()
@@ -221,13 +234,17 @@ class Selectors:
 
 @dataclass(frozen=True, slots=True)
 class SelectorChanges:
-    """The difference between two `Selectors`: `outdated` has the changed or deleted quotas, and `new` the changed or added selectors."""
+    """The difference between two `Selectors`.
+
+    `outdated` contains the quotas that were changed or deleted, and `new` contains the selectors that were
+    changed or added.
+    """
 
     outdated: Collection[SelectingQuota]
     new: Sequence[LabelSelector]
 
     def affect(self, selection: Selection, namespace: Object | None) -> bool:
-        """Reports whether a selection that was right before the changes may be wrong now."""
+        """Returns whether a namespace's selection, which was correct before these changes, may now be wrong."""
         if selection.excess or any(quota in self.outdated for quota in selection.quotas):
             return True
         if namespace is None:
@@ -243,10 +260,10 @@ def _parent_key(quota: Object) -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class Resolution:
-    """A new selection for a namespace, and what must still hold when it is stored.
+    """A new selection of quotas for a namespace, with the preconditions for storing it.
 
-    It `replaces` the stored selection, or None if the namespace has no ledger, and follows the selectors
-    as of `marker`.
+    `replaces` is the selection that must still be stored, or None if the namespace must have no ledger.
+    `marker` is the record that must still be stored under `SELECTORS`.
     """
 
     selection: Selection

@@ -1,43 +1,49 @@
-"""Spending is the usage that is running, multiplied by time. This module has the running sums that budgets limit.
+"""Keeps the running sums of spending that budgets limit. *Spending* is running usage multiplied by time.
 
 The bill is kept by day, in `books.py`. It uses the same arithmetic, which is explained here.
 
-**Charged and spent amounts.** A limit must assume the worst case, and a bill must not. So an object is *charged*
-one amount and may *spend* another: a pod that waits for a node reserves its CPUs but spends none. Only the
-difference is stored, as extra entries of the charge, under names that no metric can have (`usage.adjustments`):
+**Charged and spent amounts.** A limit must assume the worst case, but a bill must not. So an object is
+*charged* one amount and may *spend* another: a pod that is waiting for a node reserves its CPUs but spends
+nothing. Only the difference is stored, as extra entries in the charge, under names that no metric can have
+(`usage.adjustments`):
 
     a Shoot, a plain claim, a running pod     cpu: 4
     a pending pod                             cpu: 4, -cpu: 4
     a claim for 1Gi on a volume of 5Gi        storage: 1Gi, +storage: 4Gi
 
-A ledger's `used` adds up these entries like all others. Everything that keeps `used` exact, such as batches and
-resync, therefore keeps the spent amount exact too. Increases and decreases have separate names, so that no sum is ever negative. A ledger
-spends `cpu` minus `-cpu` plus `+cpu`, which is called its *rate*. Limits look up their own metric and never see an
-adjustment, so only code that lists a charge has to leave them out. `admission.claims` decides what a claim spends.
+A ledger's `used` adds up these entries like all others. Everything that keeps `used` exact, such as batches
+and resync, therefore keeps the spent amount exact too. Increases and decreases have separate names, so that
+no sum is ever negative. A ledger spends `cpu` minus `-cpu` plus `+cpu`, which is called its *rate*. Limits
+look up their own metric and never see an adjustment, so only code that lists a charge has to filter
+adjustments out. `admission.claims` decides how much a claim spends.
 
-**There is no timer.** `used` changes only when its ledger is written, so spending grows in a straight line between two
-writes. The ledger stores one point on that line: a time, and the amount spent until then. Every write first advances
-the point at the old rate, in its own transaction, and every reader advances a copy to its own time. As a result,
-spending is as exact as `used`, and a budget renews at the start of its period without any write.
+**There is no timer.** `used` changes only when its ledger is written, so spending increases linearly between
+two writes. The ledger stores one point on that line: a time, and the amount spent until then. Every write
+first advances the point at the old rate, in the same transaction, and every reader advances a copy to the
+current time. As a result, spending is as exact as `used`, and a budget renews at the start of its period
+without any write.
 
-**All numbers are integers.** Times are Unix milliseconds, and amounts are nanos of a metric times milliseconds. Periods
-are in UTC. Whole seconds would be too coarse, because a client could drop its charge for a moment around
-each full second and spend nothing.
+**All numbers are integers.** Times are Unix milliseconds, and amounts are nanos (10^-9) of a metric times
+milliseconds. Periods are in UTC. Whole seconds would be too coarse, because a client could drop its charge
+for a moment around each full second and spend nothing.
 
-**Every period is kept** for every metric, whether or not there is a budget. So a budget that is added later counts the
-earlier spending of its period, and changing the period loses nothing. A sum for each period would make every write six
-times as much work. Instead, a ledger has one running `total` for the quota's whole life, and remembers what that total
-was `before` each current period began. Those values only change at the first write of a day.
+**Every period is tracked** for every metric, whether or not there is a budget. So a budget that is added
+later includes the earlier spending in its period, and changing the period loses nothing. Keeping a sum for
+each period would make every write six times as much work. Instead, a ledger has one running `total` for the
+quota's whole life, and remembers what that total was `before` each current period began. Those values only
+change on the first write of a day.
 
-**Corrections are a separate, signed term** for each period. The total itself only ever grows by rate times time, which
-`quotaapi verify` can check at every revision.
+**Corrections are a separate, signed term** for each period. The total itself only ever increases by rate
+times time, which `quotaapi verify` can check at every revision.
 
-**A ledger's time never goes back.** A write uses the later of its replica's clock and the ledger's time, so no time is
-counted twice. A replica whose clock is far ahead looks like one that was down for a long time: the ledgers that it
-writes are charged up to its time at their current rate, and then stand still until that time has come.
+**A ledger's time never goes backwards.** A write uses the later of its replica's clock and the ledger's time,
+so no time is counted twice. A replica whose clock is far ahead looks like one that was down for a long time:
+the ledgers that it writes are charged up to its time at their current rate, and then stand still until that
+time has come.
 
-**Spending belongs to a quota's uid and a namespace's name.** A new quota of the same name starts at zero, but a new
-namespace of the same name does not. `spending_ledgers.py` explains where the sums are kept in between.
+**Spending belongs to a quota's uid and a namespace's name.** A new quota with the same name starts at zero,
+but a new namespace with the same name does not. `spending_ledgers.py` explains where the sums are kept in the
+meantime.
 
 **The number of metric names is bounded,** even though spending outlives usage. See `without_excess_names`.
 """
@@ -59,26 +65,34 @@ HOUR: Final = 3600 * SECOND
 DAY: Final = 24 * HOUR
 
 MAX_CLOCK_LAG: Final = 60 * SECOND
-"""If a ledger's time is further ahead of a replica's clock, then some clock is or was wrong."""
+"""If a ledger's time is more than this far ahead of a replica's clock, then some clock is or was wrong."""
 
 MAX_IDLE_NAMES: Final = 32
-"""How many names a sum keeps that are neither in use, nor fixed, nor named by a quota; see `count_names`.
+"""The maximum number of idle metric names in a spending sum, as counted by `count_names`.
 
-The transaction of a claim stores up to 16 such sums, so this number is part of the bound in `child_size.py`.
+A name is idle if it is not in use, not built in, and not named by a quota. The transaction for a claim stores
+up to 16 such sums, so the size limit in `child_size.py` depends on this number.
 """
 
 _FEW_NAMES: Final = MAX_IDLE_NAMES // 3
-"""This many names are always within the bound, because even the longest name counts only three times."""
+"""This many metric names never exceed `MAX_IDLE_NAMES`, because even the longest name only counts as three."""
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _LAST_SECOND: Final = 253_402_300_799 * SECOND
-"""The end of the year 9999, after which RFC 3339 has no times."""
+"""The end of the year 9999, which is the latest time that RFC 3339 can represent."""
 
 Spent = Mapping[str, int]
-"""Canonical metric -> nanos times milliseconds. A missing metric is zero. `// HOUR` gives the nanos of a budget."""
+"""Maps canonical metric names to spent amounts, in nanos (10^-9) times milliseconds. A missing metric is
+zero.
+
+Divide by `HOUR` to get the unit that budgets use.
+"""
 
 ByPeriod = Mapping[str, str]
-"""Canonical metric -> one amount for each `Period`, separated by spaces. Most writes pass these on without decoding them."""
+"""Maps each canonical metric name to a string with one amount for each `Period`, separated by spaces.
+
+Most writes copy these strings without decoding them.
+"""
 
 _COLUMN: Final = {period: number for number, period in enumerate(Period)}
 
@@ -115,7 +129,9 @@ def _amount(columns: ByPeriod, metric: str, period: Period) -> int:
 
 
 def _changed(columns: ByPeriod, changes: Mapping[str, Mapping[Period, int]]) -> ByPeriod:
-    """Returns the columns with some amounts replaced, and without the metrics whose amounts are all zero."""
+    """Returns a copy of `columns` with the amounts in `changes` replaced, dropping metrics whose amounts are
+    all zero.
+    """
     result = dict(columns)
     for metric, replaced in changes.items():
         amounts = (_amounts(columns, metric) | dict(replaced)).values()
@@ -128,10 +144,12 @@ def _changed(columns: ByPeriod, changes: Mapping[str, Mapping[Period, int]]) -> 
 
 @valueclass
 class Spending:
-    """The amounts that a ledger has spent on the quota with `uid`, from the time `since` until the time `at`.
+    """The amounts that a ledger has spent against the quota with `uid`, from the time `since` until the time
+    `at`.
 
-    From `at` on it spends `rate`, which follows from its `used`. `before` has the value of `total` at the start of each
-    period that contains `at`, and `corrected` has the Corrections of days in those periods. Times are Unix milliseconds.
+    After `at`, the ledger spends at `rate`, which is derived from `used`. For each period that contains `at`,
+    `before` is the value that `total` had at the start of the period, and `corrected` is the sum of the
+    Corrections for its days. Times are Unix milliseconds.
     """
 
     uid: str
@@ -184,14 +202,14 @@ class Spending:
         return measured + _amount(self.corrected, metric, period)
 
     def renews_at(self, period: Period) -> int | None:
-        """Returns the start of the next period, or None if there is none."""
+        """Returns when the next period starts, in Unix milliseconds, or None if the period never renews."""
         bounds = _bounds(period, self.at // DAY)
         return None if bounds is None else bounds[1]
 
     def reaches_at(self, period: Period, metric: str, amount: int) -> int | None:
-        """Returns the first time at which `amount` of a metric is spent, at the current rate.
+        """Returns the time at which the spending on a metric will reach `amount`, at the current rate.
 
-        That is `at` if it is spent already, and None if it does not happen in this period.
+        Returns `at` if the amount has already been reached, and None if it won't be reached in this period.
         """
         left = amount - self._net(period, metric)
         rate = self.rate.get(metric, 0)
@@ -203,16 +221,18 @@ class Spending:
         return reached if reached < (self.renews_at(period) or _LAST_SECOND) else None
 
     def with_used(self, used: Usage) -> "Spending":
-        """Returns the spending after a write at the time `at` has changed `used`."""
+        """Returns a copy whose usage, and therefore whose rate from the time `at` on, is given by `used`."""
         return Spending(
             self.uid, self.since, self.at, used, self.total, self.before, self.corrected
         )
 
     def with_correction(self, day: date, amounts: Spent) -> "Spending":
-        """Returns the spending after a correction of `day`. It changes only the current periods that contain that day.
+        """Returns a copy with a correction for `day` applied. Only the current periods that contain that day
+        are affected.
 
-        A credit takes no period below zero. It is for a whole day, but a quota that was created during that day has
-        counted only a part of it, and the rest of the credit would be extra budget.
+        A credit never takes a period below zero. The credit is for a whole day, but a quota that was created
+        during that day has only counted some of the day's spending, and the rest of the credit would become
+        extra budget.
         """
         today = day_of(self.at)
         periods = [period for period in Period if period.around(day) == period.around(today)]
@@ -227,11 +247,11 @@ class Spending:
         return replace(self, corrected=_changed(self.corrected, changes))
 
     def for_quota(self, uid: str) -> "Spending":
-        """Returns the spending on the quota with `uid`. It is zero if the sums belong to an earlier quota of that name."""
+        """Returns the spending against the quota with `uid`, which is zero if these sums belong to an earlier quota."""
         return self if uid == self.uid else Spending(uid, self.at, self.at, self.used)
 
     def trimmed(self, is_named: Callable[[str], bool]) -> "Spending":
-        """Returns the spending with a bounded number of names; see `without_excess_names`."""
+        """Returns the spending with excess idle metric names dropped. See `without_excess_names`."""
         total = without_excess_names(self.total, self.used, is_named)
         if total is self.total:
             return self
@@ -239,9 +259,10 @@ class Spending:
         return replace(self, total=total, before=before)
 
     def encode(self) -> Object:
-        """Returns the value of `Header.spending`. Amounts are text, because they exceed 64 bits.
+        """Encodes the spending for `Header.spending`. Amounts are stored as strings, because they exceed 64
+        bits.
 
-        Names that have spent nothing yet are included, so that the record hardly grows as time passes.
+        Metrics that have spent nothing yet are included, so that the record hardly grows as time passes.
         """
         total = {metric: str(self.total.get(metric, 0)) for metric in {**self.total, **self.rate}}
         stored: Object = {"uid": self.uid, "since": self.since, "at": self.at, "total": total}
@@ -253,7 +274,7 @@ class Spending:
 
 
 def spending_of(header: Header) -> Spending | None:
-    """Returns the spending of a stored ledger, or None if the record keeps none."""
+    """Decodes the spending in a stored ledger's header, or returns None if the ledger doesn't track spending."""
     if (stored := header.spending) is None:
         return None
     return Spending(
@@ -268,7 +289,7 @@ def spending_of(header: Header) -> Spending | None:
 
 
 def accrued(spent: Spent, rate: Usage, millis: int) -> Spent:
-    """Returns the sums after `millis` more milliseconds at `rate`."""
+    """Returns the amounts in `spent` after spending at `rate` for another `millis` milliseconds."""
     if not millis:
         return spent
     summed = dict(spent)
@@ -284,11 +305,11 @@ def added(first: Spent, second: Spent) -> Spent:
 
 
 def without_excess_names(spent: Spent, used: Usage, is_named: Callable[[str], bool]) -> Spent:
-    """Returns the sums with at most `MAX_IDLE_NAMES` idle names.
+    """Returns the spent amounts with at most `MAX_IDLE_NAMES` idle metric names.
 
-    Clients choose metric names freely, and could keep using new ones until etcd refuses the record. A name is idle
-    unless `used` spends it, it is fixed, or it `is_named`. The oldest idle names are kept, so a flood of new names erases
-    nothing that was there before.
+    Clients choose metric names freely, and could keep using new ones until etcd refuses the record. A name is
+    idle unless it is currently being spent according to `used`, it is built in, or `is_named` returns true
+    for it. The oldest idle names are kept, so a flood of new names erases nothing that was there before.
     """
     if len(spent) <= _FEW_NAMES or count_names(spent) <= MAX_IDLE_NAMES:
         return spent

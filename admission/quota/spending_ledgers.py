@@ -1,18 +1,22 @@
-"""The ledgers that keep the running sums of a budget (`spending.py`), and the records that hold the sums while a QuotaUsage is absent.
+"""The ledgers that keep the running sums for budgets (`spending.py`), and where those sums go when a
+QuotaUsage is removed.
 
-A Quota with a total keeps its own sums. The sums of one namespace are in its QuotaUsage, but that object is deleted
-when nothing is in use, and must not outlive its namespace. A team must not get a new budget that way, so the sums move:
+A Quota with a total keeps its own sums. The sums for one namespace are stored in its QuotaUsage, but that
+object is deleted when nothing is in use, and must not outlive its namespace. A team must not get a fresh
+budget that way, so the sums move between three places:
 
     QuotaUsage          while something is in use or granted
-    idle record         while the QuotaUsage is absent. The next QuotaUsage takes the sums back, in its transaction.
+    idle record         while there is no QuotaUsage. The next QuotaUsage takes the sums back when it is stored.
     retired record      while the quota doesn't select the namespace, usually because the namespace is gone
 
-Idle records are in the watch cache, because admission and AppliedQuotas need them. Retired records are not, so the
-thousands of namespaces that a CI system leaves behind take no memory. The leader retires a record
-(`write_rules/idle_spending.py`). Only three kinds of write read a retired record from etcd, because only they can involve
-a quota that doesn't currently select the namespace: a change of the selection, a grant, and a correction.
+Idle records are in the watch cache, because admission and AppliedQuotas need them. Retired records are not,
+so the thousands of namespaces that a CI system leaves behind use no memory. The leader turns idle records
+into retired ones (`write_rules/idle_spending.py`). Only three kinds of write read a retired record from etcd:
+a change of the selection, a grant, and a correction. No other write can involve a quota that doesn't
+currently select the namespace.
 
-A `shared` quota with a selector needs none of this. Its budget applies to its total, and its namespaces keep their own books.
+A `shared` quota with a selector needs none of this. Its budget applies to its total, and its namespaces keep
+their own books.
 """
 
 from collections.abc import Collection, Sequence
@@ -34,9 +38,10 @@ _USAGES = resource_prefix(QUOTA_USAGE.plural)
 
 
 def idle_spending_keys(keys: Collection[str]) -> list[str]:
-    """Returns the keys that must be read together with the QuotaUsages among `keys`.
+    """Returns the keys of the idle spending records that must be read together with the QuotaUsages in
+    `keys`.
 
-    They need no lock of their own, since they are only written under that of their QuotaUsage.
+    These records need no lock of their own, because they are only written while their QuotaUsage is locked.
     """
     return [idle_spending_key(key) for key in keys if key.startswith(_USAGES)]
 
@@ -47,15 +52,16 @@ def total_spending(header: Header, uid: str, now_millis: int) -> Spending:
 
 
 def total_header(spending: Spending, quota: QuotaView, grants: Grants) -> Header:
-    """Returns the header of a quota with a total."""
+    """Builds the storage header, with usage, grants and spending, for a quota that keeps a total across namespaces."""
     kept = spending.trimmed(quota.restricts)
     return Header(charge=encode(spending.used), grants=grants or None, spending=kept.encode())
 
 
 class SpendingLedger(Ledger):
-    """A ledger of the quota with `uid`. Its time `now_millis` is in Unix milliseconds, and not before the stored one.
+    """A ledger that also tracks spending against the quota with `uid`.
 
-    However `used` is changed, the time until `now_millis` is spent at the stored rate.
+    `now_millis` is the ledger's time in Unix milliseconds, and is never earlier than the stored time.
+    Spending up to `now_millis` always accrues at the stored rate, regardless of how `used` is changed.
     """
 
     def __init__(
@@ -69,20 +75,24 @@ class SpendingLedger(Ledger):
 
     @property
     def spending(self) -> Spending:
-        """The spending until `now_millis`. Its rate follows from the current `used`."""
+        """The spending up to `now_millis`. Its rate is derived from the current value of `used`."""
         self._spending = self._spending.advanced(self.now_millis)
         return self._spending.for_quota(self._uid).with_used(self.used)
 
     def correct(self, day: date, amounts: Spent) -> None:
-        """Adds a correction of `day` to the budget. Amounts are signed nanos times milliseconds."""
+        """Applies a correction for `day` to the budget's sums. Amounts are signed, in nanos (10^-9) times
+        milliseconds.
+        """
         self._spending = self.spending.with_correction(day, amounts)
         self.touched = True
 
 
 class NamespaceSpendingLedger(SpendingLedger):
-    """The ledger of one namespace on a quota. While it has no QuotaUsage, its sums are in the idle or retired record `spare`.
+    """The ledger for one namespace's spending against a quota.
 
-    `quota` is None if the quota is gone. This class only removes the QuotaUsage; `UsageLedger` also writes it.
+    While there is no QuotaUsage, the sums are read from `spare`, which is an idle or retired record. `quota`
+    is None if the quota no longer exists. This class can only remove the QuotaUsage. Its subclass
+    `UsageLedger` can also store one.
     """
 
     def __init__(
@@ -108,7 +118,9 @@ class NamespaceSpendingLedger(SpendingLedger):
 
     @property
     def is_retired(self) -> bool:
-        """Whether the sums were read from a retired record, so that writing the ledger brings them back."""
+        """Whether the sums were read from a retired record, in which case writing the ledger makes them
+        active again.
+        """
         return self._spare is not None and self._spare.key != idle_spending_key(self.key)
 
     def correct(self, day: date, amounts: Spent) -> None:
@@ -140,13 +152,16 @@ class NamespaceSpendingLedger(SpendingLedger):
         return self._owner is None or self._owner.restricts(metric)
 
     def _current_books(self) -> Books | None:
-        """Returns the books as of `now_millis`, with the owners of the days from then on."""
+        """Returns the daily spending advanced to `now_millis`, with the owners that later days will be
+        attributed to.
+        """
         quota = self._owner
         books = self._books and self._books.advanced(self.now_millis)
         if quota is None:
             return books
         if quota.selects:
-            # An earlier quota of this name had bindings. The current day is in the namespace's own books.
+            # Any books here are from an earlier quota of this name that had bindings. The current day is in
+            # the namespace's own books.
             return books and replace(books, today={}, owners=Owners())
         owners = Owners((OwningQuota(f"{quota.namespace}/{quota.name}", quota.uid),))
         return (

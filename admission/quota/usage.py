@@ -1,4 +1,4 @@
-"""Sums of metrics, as exact integers of 10^-9."""
+"""Arithmetic on usage. Amounts are exact integers in *nanos*, which are units of 10^-9."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -9,7 +9,10 @@ from apis.meta.storage.record import Charge, InconsistentRecord
 from apis.meta.types.quantity import Format, nanos_of, text_of
 
 Usage = dict[str, int]
-"""Canonical metric -> nanos. A missing metric is zero. Stored charges and ledgers may also have `adjustments`."""
+"""Maps canonical metric names to amounts in nanos (10^-9). A missing metric is zero.
+
+Stored charges and ledgers may also contain the entries that `adjustments` returns.
+"""
 
 _SIGNS: Final = "+-"
 _Amount = TypeVar("_Amount")
@@ -17,9 +20,10 @@ _Amount = TypeVar("_Amount")
 
 @dataclass(frozen=True, slots=True)
 class QuotaLimit:
-    """A limit of a quota. `shown` is the name that its author used, `metric` the canonical one.
+    """A quota's limit on one metric.
 
-    Amounts of the metric are shown in `format`.
+    `shown` is the metric's name as written in the quota, and `metric` is its canonical name. `format` is the
+    format in which amounts of the metric are displayed.
     """
 
     shown: str
@@ -29,7 +33,7 @@ class QuotaLimit:
 
 
 def limits_of(metrics: Mapping[str, str]) -> tuple[QuotaLimit, ...]:
-    """Returns the limits of a stored quota's `spec.metrics`, by name."""
+    """Parses a stored quota's `spec.metrics` into limits, sorted by name."""
     found = []
     for shown, quantity in sorted(metrics.items()):
         metric = canonical_metric(shown)
@@ -46,7 +50,7 @@ def decode(charge: Charge | None) -> Usage:
 
 
 def encode(usage: Usage) -> dict[str, str]:
-    """Returns the canonical quantities, without metrics that are zero."""
+    """Converts usage to canonical quantity strings, omitting metrics that are zero."""
     return {m: text_of(usage[m], format_of(m)) for m in sorted(usage) if usage[m]}
 
 
@@ -59,10 +63,10 @@ def difference(new: Usage, old: Usage) -> Usage:
 
 
 def add(usage: Usage, delta: Usage) -> None:
-    """Adds `delta` in place; a metric that reaches zero disappears.
+    """Adds `delta` to `usage` in place, and removes any metric that reaches zero.
 
-    Raises InconsistentRecord if a sum would become negative: the ledger is corrupt then, which must be
-    neither hidden nor made worse.
+    Raises InconsistentRecord if a sum would become negative. That means that the ledger is corrupt, which
+    must be neither hidden nor made worse.
     """
     for metric, nanos in delta.items():
         total = usage.get(metric, 0) + nanos
@@ -75,21 +79,27 @@ def add(usage: Usage, delta: Usage) -> None:
 
 
 def adjustments(charge: Usage, spends: Usage) -> Usage:
-    """Returns the entries to store with a charge if its object `spends` other amounts; see `spending.py`.
+    """Returns the extra entries to store with a charge when the object spends a different amount than it is
+    charged.
 
-    `-cpu` is the part of the charge that is not spent, and `+cpu` is what is spent beyond the charge.
+    For example, `-cpu` is the CPU that is charged but not spent, and `+cpu` is the CPU that is spent beyond
+    the charge. See `spending.py`.
     """
     changes = difference(spends, charge).items()
     return {f"{'+' if nanos > 0 else '-'}{metric}": abs(nanos) for metric, nanos in changes}
 
 
 def without_adjustments(stored: Mapping[str, _Amount]) -> dict[str, _Amount]:
-    """Returns the entries of a stored charge, or of a ledger, that are metrics."""
+    """Returns a stored charge or ledger without its spending adjustments, which are the entries that start
+    with `+` or `-`.
+    """
     return {name: amount for name, amount in stored.items() if name[0] not in _SIGNS}
 
 
 def rate_of(stored: Usage) -> Usage:
-    """Returns what a stored charge, or a ledger, spends: its metrics with the adjustments applied."""
+    """Returns the rate at which a stored charge or ledger spends, by applying its `+` and `-` adjustments to
+    its metrics.
+    """
     signed = [name for name in stored if name[0] in _SIGNS]
     if not signed:
         return stored
@@ -100,15 +110,17 @@ def rate_of(stored: Usage) -> Usage:
 
 
 def pending_of(stored: Usage) -> Usage:
-    """Returns the part of a stored charge, or of a ledger, that is reserved but not running."""
+    """Returns the amounts in a stored charge or ledger that are reserved but not running."""
     return {name[1:]: nanos for name, nanos in stored.items() if name[0] == "-"}
 
 
 def left_of(limits: Iterable[QuotaLimit], used: Usage) -> Usage:
-    """Returns what is left of each limit, at least 0."""
+    """Returns the remaining quota for each limit, which is never negative."""
     return {x.metric: max(x.nanos - used.get(x.metric, 0), 0) for x in limits}
 
 
 def shown(limits: Iterable[QuotaLimit], used: Usage) -> dict[str, str]:
-    """Returns amounts as in `status.used`: only the metrics that the quota names, under its names."""
+    """Formats usage for `status.used`. It includes only the metrics in `limits`, under the names that the
+    quota uses.
+    """
     return {x.shown: text_of(used.get(x.metric, 0), x.format) for x in limits}

@@ -1,4 +1,6 @@
-"""Caches decoded quotas, bindings and selections, since a batch reads the same few for each of its requests."""
+"""Caches decoded quotas, bindings and selections, because a batch reads the same few records for each of its
+requests.
+"""
 
 from collections.abc import Mapping
 
@@ -10,14 +12,14 @@ from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot
 
 _MACHINE_TYPE_BYTES = 160
-"""The memory that one name takes in a quota's set of machine types."""
+"""The number of bytes of memory that one name takes in a quota's set of machine types."""
 
 
 class ViewCache:
-    """Keeps at most `size` views of each kind, by their keys.
+    """A cache of decoded records by storage key, with at most `size` entries for each type of record.
 
-    An entry is valid for one body. A revision would not do: after etcd was restored, it is assigned
-    again, to other content.
+    An entry is valid as long as the record's body is unchanged. Comparing revisions would not be enough,
+    because after an etcd restore the same revision can be assigned to different content.
     """
 
     def __init__(self, size: int = 1000) -> None:
@@ -34,7 +36,9 @@ class ViewCache:
         return found[1]
 
     def wrote(self, body: bytes, view: QuotaView) -> None:
-        """Notes that `body` differs from the quota of `view` only in its balance, to save decoding."""
+        """Caches `view` for a newly written `body` that differs from the previous one only in its usage, to
+        avoid decoding it.
+        """
         self._quotas[view.key] = (body, view)
 
     def binding(self, record: Record) -> BindingView:
@@ -52,7 +56,9 @@ class ViewCache:
     def charge_targets(
         self, record: Record, known: Mapping[str, Snapshot]
     ) -> ChargeTargets | frozenset[str]:
-        """Returns the targets of a binding, or the keys of quotas that must be read first."""
+        """Returns the ledgers that a binding charges, or the keys of its quotas that must first be read into
+        `known`.
+        """
         found = self._targets.get(record.key)
         if found and found[0].body == record.body and self._agree(found[1], known):
             return found[1]
@@ -66,9 +72,10 @@ class ViewCache:
         return targets
 
     def _agree(self, cached: ChargeTargets, known: Mapping[str, Snapshot]) -> bool:
-        """Returns whether cached targets still match their quotas. Only quotas in `known` are compared; a batch has read all.
+        """Returns whether cached charge targets still match their quotas.
 
-        Targets may have been computed from an outdated quota, which has been deleted or replaced since.
+        The targets may have been computed from a quota that has since been deleted or replaced. Only the
+        quotas in `known` are compared, which inside a batch is all of them.
         """
         for target in cached.targets:
             if (snapshot := known.get(target.quota)) is not None:

@@ -1,4 +1,4 @@
-"""Quotas and bindings as quota admission reads them: decoded, with parsed limits."""
+"""Decoded forms of quotas and bindings, with parsed limits, for use by quota admission."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -17,7 +17,7 @@ from apis.meta.values import Object, valueclass
 
 @valueclass
 class QuotaLifetime:
-    """The lifetime that a quota allows. `quota` is its namespace and name."""
+    """The cluster lifetime that a quota allows. `quota` is the quota's namespace and name."""
 
     quota: tuple[str, str]
     days: int
@@ -25,9 +25,10 @@ class QuotaLifetime:
 
 @dataclass(frozen=True, slots=True)
 class QuotaBudget:
-    """A decoded `spec.budget`. The nanos of its `limits` are those of the metric times hours.
+    """A decoded `spec.budget`. The amounts in `limits` are in nanos (10^-9) of the metric times hours.
 
-    `when_spent` is what happens at present. `declared_when_spent` is the value in the spec, even if it is switched off.
+    `when_spent` is the behaviour that is currently in effect. `declared_when_spent` is the value in the spec,
+    even if it is switched off.
     """
 
     limits: tuple[QuotaLimit, ...]
@@ -40,10 +41,10 @@ class QuotaBudget:
 class QuotaView:
     """A decoded quota.
 
-    A quota that `selects` namespaces is named by no binding (`selection.py`). `parent` is the namespace and name in
-    its `spec.parentRef`, if it has one.
-    `budget`, `machine_types` and `lifetime` are None if the quota does not restrict them. Usage counts as
-    near a limit from `warn_at` percent.
+    `selects` is true if the quota has a namespace selector, in which case no binding may refer to it
+    (`selection.py`). `parent` is the namespace and name in its `spec.parentRef`, if it has one. `budget`,
+    `machine_types` and `lifetime` are None if the quota does not restrict them. Usage counts as near a limit
+    once it reaches `warn_at` percent.
     """
 
     key: str
@@ -118,22 +119,22 @@ def budget_of(quota: Object) -> QuotaBudget | None:
 
 
 def lifetime_of(quota: Object) -> QuotaLifetime | None:
-    """Returns the lifetime that a quota allows, or None if it sets none."""
+    """Returns the cluster lifetime that a quota allows, or None if it doesn't set one."""
     days = (quota.get("spec") or {}).get("clusterLifetimeDays")
     metadata = quota["metadata"]
     return None if days is None else QuotaLifetime((metadata["namespace"], metadata["name"]), days)
 
 
 def is_shortened(new: QuotaLifetime | None, old: QuotaLifetime | None) -> bool:
-    """Returns whether a quota's lifetime was set, or became shorter."""
+    """Returns whether an update of a quota added a lifetime limit or shortened the existing one."""
     return new is not None and (old is None or new.days < old.days)
 
 
 def quota_references(binding: Object) -> tuple[tuple[str, str], ...]:
-    """Returns (namespace, name) of the quotas that a binding names, each once, in its order.
+    """Returns the (namespace, name) of each quota that a binding refers to, in order and without duplicates.
 
-    Raises LookupError for a stored binding of an unknown form, where `quotas_of` returns nothing:
-    charges must not be guessed.
+    Unlike `quotas_of`, it raises LookupError if a stored binding has an unknown format, because charges must
+    not be guessed.
     """
     own = binding["metadata"].get("namespace", "")
     named = ((ref.get("namespace") or own, ref["name"]) for ref in binding.get("quotas") or ())

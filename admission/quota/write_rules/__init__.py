@@ -1,4 +1,5 @@
-"""The writes that a batch evaluates. `change.py` has their contract.
+"""The kinds of change that an admission batch evaluates. `change.py` defines their common interface.
 
-There is one `*_change.py` for each thing that is written; the other modules are rules that they apply.
+There is one `*_change.py` module for each kind of record that is written. The other modules contain rules
+that those changes apply.
 """

@@ -1,24 +1,27 @@
-"""Writes of bindings: references are counted, and charges move between quotas.
+"""Handles changes to bindings, by counting their references to quotas and moving charges between quotas.
 
-* A binding that objects are charged through stays: its removal guards its ledger at zero (`protection.py`).
-* If the quotas of a binding change, the sum of its objects' charges moves from the ledgers of the old
-  quotas to those of the new ones, however many objects there are. The change is refused if the sum
-  does not fit into a new quota.
-* The lifetime of a new quota applies to the shoots that the binding has. The transaction stores a work
-  item, from which the leader finds them (`quotaapi.controllers.lifetime_shortening`).
+* A binding cannot be removed while objects are charged through it. The removal only succeeds if the binding's
+  ledger is zero (`protection.py`).
+* If a binding's quotas change, the sum of its objects' charges moves from the ledgers of the old quotas to
+  the ledgers of the new ones, however many objects there are. The change is refused if the sum does not fit
+  into a new quota.
+* The lifetime of a new quota also applies to the binding's existing shoots. The transaction stores a work
+  item, which tells the leader to update them (`quotaapi.controllers.lifetime_shortening`).
 
-**Missing quotas.** A binding names only quotas that exist, unless it has the annotation `ALLOW_MISSING`
-and no charges. Both the quotas and its ledger are guarded. This keeps the sums exact:
+**Missing quotas.** A binding may only refer to quotas that exist, unless it has the annotation
+`ALLOW_MISSING` and no charges. The transaction is conditional on both the quotas and the binding's ledger.
+The sums stay exact for these reasons:
 
-* Nothing is charged through a binding while a quota is missing, has a selector, or has the scope of the
-  other, which may turn out only when they are created (`ChargeTargets.fault`).
-  So a new quota rightly starts at zero.
-* References are counted by name, also for a missing quota. So a quota is in use from its creation on,
-  and cannot be replaced by another of its name while a binding names it.
-* The author's right to read a quota is checked by name, too. It does not depend on who creates the quota.
+* Nothing is charged through a binding while one of its quotas is missing, has a selector, or has the same
+  scope as the other (`ChargeTargets.fault`). The last two may only become apparent when the quota is created.
+  So it is correct for a new quota to start at zero.
+* References are counted by name, even for a missing quota. So a quota is in use from the moment it is
+  created, and cannot be replaced by another with the same name while a binding refers to it.
+* The author's permission to read a quota is also checked by name. It does not depend on who creates the
+  quota.
 
-**Machine types are not checked** when the quotas change. That would need proof, in the same transaction, that no Shoot of
-the binding has a forbidden type, and the binding's ledger holds only sums.
+**Machine types are not checked** when the quotas change. That would require proof, in the same transaction,
+that none of the binding's Shoots has a forbidden type, but the binding's ledger contains only sums.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -67,7 +70,7 @@ def no_machine_type_in_common(quotas: Sequence[QuotaView]) -> Iterator[str]:
 
 
 def _charged_quotas(balances: Balances, keys: Sequence[str]) -> list[QuotaView]:
-    """Returns the quotas under `keys` that a binding can charge: they exist and have no selector."""
+    """Returns the quotas that a binding can charge among `keys`, which are the ones that exist and have no selector."""
     return [quota for quota in map(balances.quota, keys) if quota is not None and not quota.selects]
 
 
@@ -166,7 +169,9 @@ class BindingChange(ObjectChange):
             balances.post(account.ledgers, ledger.used)
 
     def _check_quotas(self, balances: Balances) -> None:
-        """Refuses quotas that the binding may not name, and warns of those that it has to wait for."""
+        """Raises StatusError if the binding refers to quotas that it may not use, and warns about quotas that
+        don't exist yet.
+        """
         found = []
         causes = []
         warnings = []

@@ -1,6 +1,8 @@
-"""Rewrites a ledger whose status has been overtaken by time: a budget has reached a threshold, or has renewed.
+"""Rewrites a ledger whose status has become outdated over time, because its budget has reached a threshold or
+renewed.
 
-No decision waits for this write. It exists for those who read or watch the stored status, and for events.
+Admission decisions don't depend on this write. It exists for clients that read or watch the stored status,
+and for events.
 """
 
 from collections.abc import Mapping
@@ -12,7 +14,7 @@ from apis.meta.storage.transaction import Snapshot
 
 
 class BudgetRefresh:
-    """Advances a Quota or QuotaUsage to the present, unless another write has done so."""
+    """A change that brings the budget status of a Quota or QuotaUsage up to date, unless another write already has."""
 
     goes_alone = False
     size_bytes = 0

@@ -1,4 +1,4 @@
-"""A change is one intended write, in the form in which a batch evaluates it."""
+"""Defines `Change`, the form in which an admission batch evaluates one intended write."""
 
 from collections.abc import Mapping, Sequence
 from typing import Final, Protocol
@@ -11,14 +11,16 @@ from apis.meta.storage.record import NO_HEADER, Header, encode_body
 from apis.meta.storage.transaction import Snapshot, TooLarge
 
 _RESERVED: Final = 1 / 16
-"""The share of etcd's size limit that is kept for the server's own fields and for ledgers."""
+"""The fraction of etcd's size limit that is reserved for the server's own fields and for ledgers."""
 
 
 class Change(Protocol):
-    """A write of a client or a controller. It does no I/O, and may be evaluated repeatedly.
+    """A write that a client or a controller wants to make. It does no I/O, and may be evaluated more than
+    once.
 
-    A change that `goes_alone` gets a transaction of its own. Others are batched with all changes
-    that write one of the same ledgers. `size_bytes` is the size of what it stores, without ledgers.
+    If `goes_alone` is set, the change gets a transaction of its own. Otherwise it is batched with all changes
+    that write any of the same ledgers. `size_bytes` is the size of the data that it stores, excluding
+    ledgers.
     """
 
     key: str
@@ -26,19 +28,19 @@ class Change(Protocol):
     goes_alone: bool
 
     def required_keys(self, known: Mapping[str, Snapshot], /) -> RequiredKeys:
-        """Returns the keys that the decision depends on, as far as they follow from the records in `known`."""
+        """Returns the storage keys that the decision depends on, as far as the records in `known` determine them."""
 
     def apply(self, balances: Balances, *, enter: bool) -> None:
-        """Checks the change against the balances, and enters it in them if `enter` is set.
+        """Checks the change against the batch's balances, and also updates the balances if `enter` is set.
 
-        Raises StatusError if it is refused; the balances are then unchanged.
+        Raises StatusError if the change is refused, in which case the balances are unchanged.
         """
 
 
 class ObjectChange:
-    """Stores or removes an object. Kinds that affect ledgers have subclasses.
+    """A change that stores or removes an object. There are subclasses for the kinds that affect ledgers.
 
-    `warnings` are those of the latest evaluation.
+    `warnings` contains the warnings from the most recent evaluation.
     """
 
     goes_alone = True
@@ -69,10 +71,10 @@ class ObjectChange:
 
 
 def check_size(write: ObjectWrite, size_bytes: int, max_bytes: int) -> None:
-    """Raises TooLarge if a client fills an object up to `max_bytes`, which is etcd's limit.
+    """Raises TooLarge if a client makes an object nearly as large as `max_bytes`, which is etcd's limit.
 
-    The server could neither mark such an object for deletion nor shorten its life, since both add
-    fields. An object that is too large already may keep its size.
+    The server would be unable to mark such an object for deletion or to shorten its lifetime, because both
+    add fields. An object that is already too large may keep its size.
     """
     obj = write.attributes.obj
     stored = write.stored

@@ -1,4 +1,4 @@
-"""The ledgers that one object is charged on: those of its bindings, and those of its namespace."""
+"""Finds and updates the ledgers that one object is charged to, through its bindings and through its namespace."""
 
 from collections.abc import Mapping
 
@@ -16,7 +16,10 @@ from apis.meta.storage.transaction import Snapshot
 
 
 class UnresolvedError(errors.StatusError):
-    """The namespace needs another `Resolution`. A client gets this 504 only if that keeps happening."""
+    """Raised when the quotas that select a namespace must be looked up again.
+
+    The evaluator retries the request, so a client only receives this 504 if it keeps happening.
+    """
 
     def __init__(self, namespace: str) -> None:
         why = f"the quotas that select namespace {namespace} kept changing; nothing was stored"
@@ -25,9 +28,10 @@ class UnresolvedError(errors.StatusError):
 
 
 class ChargePath:
-    """Finds the keys and accounts for the charge of an object. `reads` are the keys of its cost.
+    """Finds the storage keys and quota accounts that are involved in charging one object.
 
-    Before the keys are planned, the caller sets `resolution` to what the `NamespaceResolver` returns.
+    `reads` contains the keys that the object's cost depends on. Before calling `required_keys`, the caller
+    must set `resolution` to the result from the `NamespaceResolver`.
     """
 
     def __init__(
@@ -75,12 +79,18 @@ class ChargePath:
         return RequiredKeys(keys.exclusive | stored.exclusive, keys.shared | stored.shared)
 
     def accounts(self, balances: Balances) -> list[QuotaAccount]:
-        """Returns the accounts of all quotas. Raises UnresolvedError, or InconsistentRecord if a binding is gone."""
+        """Returns the accounts of all quotas that apply to the object.
+
+        Raises UnresolvedError if the namespace's quotas must be looked up again, or InconsistentRecord if a
+        binding is missing.
+        """
         selected = balances.selected_accounts(self._open_namespace(balances))
         return [*balances.accounts(self._bindings), *selected]
 
     def charge(self, balances: Balances, delta: Usage, *, count: int) -> None:
-        """Adds `delta` to all ledgers, and `count` to their numbers of objects. Raises UnresolvedError."""
+        """Adds `delta` to the usage in all of the object's ledgers, and `count` to their object counts.
+        Raises UnresolvedError.
+        """
         accounts = self.accounts(balances)
         for account in accounts:
             balances.post(account.ledgers, delta)
@@ -99,7 +109,9 @@ class ChargePath:
         namespace.trim_books(is_named)
 
     def excess(self, balances: Balances) -> str:
-        """Returns why nothing may grow in a namespace that too many quotas select; otherwise ""."""
+        """Returns the refusal message if too many quotas select the namespace for usage to increase, or else
+        an empty string.
+        """
         selection = self._open_namespace(balances).selection
         if selection is None or not selection.excess:
             return ""
@@ -110,7 +122,11 @@ class ChargePath:
         )
 
     def _open_namespace(self, balances: Balances) -> NamespaceLedger:
-        """Returns the namespace's ledger. Resolves it first if it is new, or that of an earlier namespace."""
+        """Returns the namespace's ledger.
+
+        If the ledger is new, or belongs to an earlier namespace with the same name, it first gets the
+        selection in `resolution`.
+        """
         ledger = balances.namespace_ledger(self.namespace)
         resolution = self.resolution
         uid = resolution.selection.uid if resolution is not None else ""

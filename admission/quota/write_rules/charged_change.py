@@ -1,6 +1,8 @@
-"""Writes of charged kinds: take the difference, check it, and post it.
+"""Admits changes to charged objects, by computing the difference in usage, checking it and adding it to the
+ledgers.
 
-A create is charged its cost, an update the difference, and a removal returns the stored charge.
+A create is charged the object's full cost, an update is charged the difference, and a removal releases the
+stored charge.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -28,18 +30,19 @@ from apis.meta.storage.transaction import Snapshot
 from apis.meta.values import Object, valueclass
 
 CHECKED_BINDINGS: Final = "checked bindings"
-"""A key of `Attributes.relied_on`. Its value has the uids of the bindings whose secrets a plugin has checked."""
+"""The key in `Attributes.relied_on` for the uids of the bindings whose secrets an admission plugin has checked."""
 
 _BINDING_KINDS = {plural: kind for kind, plural in BINDING_PLURALS.items()}
 
 
 @valueclass
 class Judgement:
-    """The verdict of the quotas on a write.
+    """The result of checking an API request against the quotas.
 
-    `cost` is None if nothing was priced. `asked` is checked against the limits, and `added` is
-    posted to the ledgers. `refusal` builds the error; it is None if the quotas allow the write.
-    `refused` are the shortages behind that error, and `tolerated` those of quotas that only warn.
+    `cost` is None if no cost was computed. `asked` is the increase that is checked against the limits, and
+    `added` is the difference that is added to the ledgers. `refusal` is a function that builds the error, or
+    None if the quotas allow the request. `refused` lists the exceeded limits and budgets behind that error,
+    and `tolerated` lists the exceeded ones of quotas that only warn.
     """
 
     cost: Cost | None
@@ -58,7 +61,8 @@ class Judgement:
 class ChargedChange(ObjectChange):
     """Creates, updates or removes an object of a charged kind.
 
-    An update that the kind sees no need to check touches no ledger, and no quota can refuse it.
+    If the kind reports that an update needs no check, the update affects no ledger, and no quota can refuse
+    it.
     """
 
     goes_alone = False
@@ -99,9 +103,10 @@ class ChargedChange(ObjectChange):
             self._store(balances, self._header if judgement.cost is None else judgement.cost.header)
 
     def excess(self, outcome: StatusError | None) -> Excess | None:
-        """Returns the limits and budgets that decided the request, if any. `outcome` is its error, or None if it succeeded.
+        """Returns the limits and budgets that the request exceeded, if any.
 
-        Only the last evaluation counts, and only if the request did not fail for another reason afterwards.
+        `outcome` is the request's error, or None if it succeeded. Only the last evaluation counts, and only
+        if the request did not fail for another reason afterwards.
         """
         return self._excess if outcome is self._refusal else None
 
@@ -114,10 +119,11 @@ class ChargedChange(ObjectChange):
         return Excess(judgement.refused, judgement.tolerated, quotas, uid)
 
     def judge(self, balances: Balances, variant: Object | None = None) -> Judgement:
-        """Compares the write with the quotas, and enters nothing.
+        """Checks the request against the quotas without changing the balances.
 
-        If a `variant` of the written object is given, it is judged instead; it must have the same
-        bindings and reads. Raises StatusError if a binding is missing or the object has no cost.
+        If `variant` is given, it is checked instead of the request's object. It must have the same bindings,
+        and its cost must depend on the same keys. Raises StatusError if a binding is missing or the object's
+        cost cannot be computed.
         """
         obj = variant or self._obj
         stored = decode(self._header.charge)
@@ -140,7 +146,9 @@ class ChargedChange(ObjectChange):
         if why := self._blocked(balances, needs_quota=needs_quota):
             refuse = partial(self._attributes.forbidden, why)
         elif not cost.exempt:
-            refused = [each for account in accounts for each in account.refuse(asked, prolonged)]
+            refused = [
+                shortage for account in accounts for shortage in account.refuse(asked, prolonged)
+            ]
             own = balances.namespace_ledger(self.path.namespace).used
             objections = [
                 *objections,
@@ -179,7 +187,9 @@ class ChargedChange(ObjectChange):
                 )
 
     def _blocked(self, balances: Balances, *, needs_quota: bool) -> str:
-        """Returns why a binding or the namespace refuses the write regardless of limits; otherwise ""."""
+        """Returns the reason why a binding or the namespace refuses the request regardless of limits, or else
+        an empty string.
+        """
         for key in self._bindings:
             binding = balances.binding(key)
             why = balances.targets(key).fault

@@ -1,11 +1,12 @@
-"""Bounds the number of claims in a namespace.
+"""Limits the number of claims in a namespace.
 
-Every replica keeps all claims in memory, and a meter creates one for each object. Limits alone don't bound their
-number: a pod that is gated or has finished has a claim, but doesn't count against a limit on `pods` or on any resource.
+Every replica keeps all claims in memory, and a meter creates one for each object. Quota limits alone don't
+bound their number: a pod that is gated or has finished has a claim, but doesn't count against a limit on
+`pods` or on any resource.
 
-An administrator can replace the bound for some namespaces, with a limit on `quotaclaims` in a top-level quota. A
-department admin can't, since a child quota only narrows. Like limits, the bound doesn't apply to exempt writes, so an
-object that exists is always charged.
+An administrator can override the maximum for some namespaces, by setting a limit on `quotaclaims` in a
+top-level quota. A department admin can't, because a child quota can only add restrictions. Like quota limits,
+the maximum doesn't apply to exempt requests, so an object that already exists is always charged.
 """
 
 from collections.abc import Iterable, Iterator

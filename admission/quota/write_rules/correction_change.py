@@ -1,8 +1,10 @@
-"""Creates a Correction: checks it against the day that it corrects, and applies it to the budgets of that day's quotas.
+"""Checks a new Correction against the day that it corrects, and applies it to the budgets of that day's
+quotas.
 
-The day itself never changes. The bill adds the Corrections when it is read, and gives each of them the owners of its day.
-One transaction writes the Correction, the budgets, and a record with the sum of all Corrections of that day. Guarding
-that sum keeps two concurrent Corrections from taking the day below zero together.
+The day's own record never changes. The bill adds the Corrections when it is read, and attributes each one to
+the owners of its day. A single transaction writes the Correction, the budgets, and a record with the sum of
+all Corrections for that day. The transaction is conditional on that sum, so two concurrent Corrections cannot
+take the day below zero together.
 """
 
 from collections.abc import Iterator, Mapping
@@ -58,7 +60,9 @@ class CorrectionChange(ObjectChange):
         return RequiredKeys(frozenset(keys))
 
     def _owning_quotas(self, known: Mapping[str, Snapshot]) -> tuple[OwningQuota, ...]:
-        """Returns the quotas that the day belongs to. `apply` checks whether it has any spending."""
+        """Returns the quotas that the corrected day is attributed to. `apply` checks separately that the day
+        has spending.
+        """
         if (recorded := known[self._day_key].record) is not None:
             return read_day(recorded).owners.quotas
         ledger = known[self._ledger_key].record
@@ -86,7 +90,10 @@ class CorrectionChange(ObjectChange):
         self._store(balances, self._header)
 
     def _find_day(self, balances: Balances) -> Day:
-        """Returns the day from the history or from the namespace's ledger. Raises StatusError if it has no spending."""
+        """Returns the corrected day's spending, from the history or from the namespace's ledger.
+
+        Raises StatusError if the day has no spending.
+        """
         today = day_of(balances.now_millis)
         oldest = today - timedelta(KEPT_DAYS)
         if oldest <= self._date <= today:

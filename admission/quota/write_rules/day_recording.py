@@ -1,11 +1,12 @@
-"""Moves the days that have ended from the books of a ledger to the history (`admission.quota.history`).
+"""Moves completed days from a ledger's books to the history (`admission.quota.history`).
 
-The days' records, their index entries and the ledger are one transaction, so a day is always in exactly one of the two
-places.
+The days' records, their index entries and the ledger are written in one transaction, so a day is always in
+exactly one of the two places.
 
-A day normally has no record yet. But suppose that a ledger is removed after its last day has been recorded, and a replica
-whose clock still shows that day creates the ledger again. The day then reaches the history twice, and the amounts are added,
-so that neither part is lost. It keeps its first owners, because bills and Corrections may already have relied on them.
+Normally, a day has no history record yet. But suppose that a ledger is removed after its last day has been
+recorded, and a replica whose clock still shows that day creates the ledger again. The day then reaches the
+history twice, and the two amounts are added so that neither is lost. The day keeps its original owners,
+because bills and Corrections may already have relied on them.
 """
 
 from collections.abc import Mapping
@@ -30,11 +31,11 @@ from apis.meta.storage.record import NO_HEADER, Record
 from apis.meta.storage.transaction import Snapshot
 
 _MAX_KEYS: Final = 64
-"""A transaction takes more days until it has this many history keys. One day adds at most 17."""
+"""Days are added to a transaction until it contains this many history keys. One day adds at most 17."""
 
 
 def has_ended_days(ledger: Record, now_millis: int) -> bool:
-    """Reports whether a stored ledger holds days that have ended by the time `now_millis`."""
+    """Returns whether a stored ledger contains days that have ended by the time `now_millis`."""
     stored = ledger.header.books
     if stored is None or not ("ended" in stored or stored["at"] // DAY < now_millis // DAY):
         return False
@@ -45,9 +46,11 @@ def has_ended_days(ledger: Record, now_millis: int) -> bool:
 
 
 class DayRecording:
-    """Records the oldest days of one ledger that have ended by the time `now_millis`, as many as fit.
+    """A change that moves a ledger's completed days to the history, oldest first and as many as fit into one
+    transaction.
 
-    The ledger is a namespace's, a QuotaUsage or an idle record.
+    A day is completed if it has ended by `now_millis`. The ledger can be a namespace ledger, a QuotaUsage or
+    an idle record.
     """
 
     goes_alone = True
@@ -102,7 +105,7 @@ class DayRecording:
         return days, yesterday
 
     def _keys_of(self, day: Day) -> list[str]:
-        """Returns the key of a day's record, followed by those of its index entries."""
+        """Returns the storage key of a day's history record, followed by the keys of its index entries."""
         members = (members_prefix(day.date, quota.name) for quota in day.owners.quotas)
         return [day_key(day.date, self._account), *(prefix + self._account for prefix in members)]
 

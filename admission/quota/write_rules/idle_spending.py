@@ -1,4 +1,4 @@
-"""Takes idle records out of the watch cache once no decision needs them (`admission.quota.spending_ledgers`)."""
+"""Removes idle spending records from the watch cache once admission no longer needs them. See `spending_ledgers.py`."""
 
 from collections.abc import Mapping
 from enum import Enum, auto
@@ -18,7 +18,7 @@ from apis.meta.storage.transaction import Snapshot
 
 
 class Disposal(Enum):
-    """What should happen to an idle record."""
+    """The possible actions for an idle spending record."""
 
     KEEP = auto()
     RETIRE = auto()
@@ -26,9 +26,10 @@ class Disposal(Enum):
 
 
 def disposal_of(idle: Record, quota: QuotaView | None, selection: Selection | None) -> Disposal:
-    """Decides what should happen to an idle record.
+    """Decides whether an idle spending record should be kept, retired or deleted.
 
-    `quota` is the quota that now has the name in the record's key, and `selection` is that of the record's namespace.
+    `quota` is the quota that currently has the name in the record's key. `selection` lists the quotas that
+    select the record's namespace.
     """
     books = usage_books(idle.header)
     if books is not None and not books.is_empty:
@@ -42,12 +43,16 @@ def disposal_of(idle: Record, quota: QuotaView | None, selection: Selection | No
 
 
 def ledger_key_of(idle_key: str) -> str:
-    """Returns the key of the ledger of an idle record's namespace."""
+    """Returns the key of the ledger for the namespace that an idle spending record belongs to."""
     return namespace_ledger_key(account_of(idle_key).partition("/")[0])
 
 
 class IdleDisposal:
-    """Retires or deletes an idle record, unless it has changed since it was seen. `quota_key` is empty if its quota is gone."""
+    """A change that retires or deletes an idle spending record, unless the record has changed since it was
+    read.
+
+    `quota_key` is empty if the record's quota no longer exists.
+    """
 
     goes_alone = True
     size_bytes = 0

@@ -1,16 +1,16 @@
-"""Bounds the number of metric names in a ledger, which has a sum for each name that is in use.
+"""Limits the number of metric names in a ledger, which stores a sum for each name that is in use.
 
-Clients choose names freely, and one record must not grow until etcd refuses it. But a bound on a
-ledger that namespaces share is itself something that one of them could use up. So
+Clients choose names freely, and a record must not grow until etcd refuses it. But if namespaces share a
+ledger, any one of them could use up that ledger's maximum. So these rules apply:
 
-* a namespace has a small bound of its own, an eighth of that of a shared quota;
-* a shared quota always takes the names that it limits;
-* names of the fixed list, such as `requests.cpu`, do not count, and no bound refuses a name that the
-  ledger has already;
-* a name counts once for every 128 characters.
+* Each namespace has a small maximum of its own, which is an eighth of the maximum for a shared quota.
+* A shared quota always accepts the names that it sets a limit for.
+* Built-in names, such as `requests.cpu`, do not count. A name that is already in the ledger is never refused.
+* A name counts once for every 128 characters.
 
-Even many namespaces together can therefore only keep out a new name that the quota does not limit,
-and its sponsor ends that by limiting it. Like limits, the bounds do not apply to exempt writes.
+Even many namespaces together can therefore only block a new name that the quota does not limit, and the
+quota's owner can fix that by setting a limit for it. Like quota limits, these maximums do not apply to exempt
+requests.
 """
 
 from collections.abc import Collection, Iterable, Iterator
@@ -25,7 +25,10 @@ MAX_PER_QUOTA: Final = 1024
 
 
 def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount]) -> Iterator[str]:
-    """Yields the reasons why ledgers cannot take the names in `added`. `own` is the sum of the namespace."""
+    """Yields a refusal message for each ledger that would have too many metric names after adding `added`.
+
+    `own` is the namespace's current usage.
+    """
     grown = (name for name, nanos in added.items() if nanos > 0 and not is_fixed_name(name))
     names = without_adjustments(dict.fromkeys(grown))
     if new := _beyond(MAX_PER_NAMESPACE, own, names):
@@ -47,6 +50,8 @@ def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount])
 
 
 def _beyond(most: int, used: Usage, names: Collection[str]) -> str:
-    """Returns a new metric name if the new names would take `used` above `most` names; otherwise ""."""
+    """Returns one of the new names if adding `names` would give `used` more than `most` names, or else an
+    empty string.
+    """
     new = [name for name in names if name not in used]
     return min(new) if new and count_names((*without_adjustments(used), *new)) > most else ""

@@ -1,4 +1,4 @@
-"""Changes of a namespace's selection: its sum moves between quotas.
+"""Changes the set of quotas that select a namespace, and moves the namespace's usage between those quotas.
 
 `admission.quota.selection` explains the design.
 """
@@ -15,7 +15,7 @@ from apis.meta.storage.transaction import Snapshot
 
 
 def resolution_keys(resolution: Resolution) -> RequiredKeys:
-    """Returns the keys that `resolve` needs."""
+    """Returns the storage keys that must be locked to call `resolve` with this resolution."""
     new = resolution.selection
     old = resolution.replaces or new
     staying = resolution.replaces.quotas if resolution.replaces is not None else ()
@@ -29,9 +29,11 @@ def resolution_keys(resolution: Resolution) -> RequiredKeys:
 
 
 def resolve(balances: Balances, resolution: Resolution) -> bool:
-    """Gives a namespace its new selection. Returns False, and changes nothing, if that is outdated.
+    """Gives a namespace its new selection of quotas. Returns False and changes nothing if the resolution is
+    outdated.
 
-    The change is stored only if something else is entered in the balances, or the ledger is `touched`.
+    The change is only stored if the batch writes something else too, or if the caller marks the ledger as
+    `touched`.
     """
     ledger = balances.namespace_ledger(resolution.selection.namespace)
     if ledger.selection != resolution.replaces or balances.read(SELECTORS) != resolution.marker:
@@ -61,7 +63,10 @@ def _move(balances: Balances, ledger: NamespaceLedger, new: Selection) -> None:
 
 
 class NamespaceChange:
-    """Stores the selection that the leader has resolved. It is `applied` unless it was outdated."""
+    """A change that stores the selection of quotas that the leader has computed for a namespace.
+
+    Afterwards, `applied` is true unless the selection was outdated.
+    """
 
     goes_alone = False
     size_bytes = 0
@@ -82,9 +87,10 @@ class NamespaceChange:
 
 
 class NamespaceRemoval:
-    """Removes the ledger of a namespace, if nothing is charged in it and all its days are in the history.
+    """A change that removes a namespace's ledger, if nothing is charged in it and all its days are in the
+    history.
 
-    That is always safe, since the next write in the namespace resolves its selection again.
+    This is always safe, because the next request in the namespace looks up its quotas again.
     """
 
     goes_alone = False
@@ -104,6 +110,6 @@ class NamespaceRemoval:
         self.applied = enter and is_empty and ledger.selection == self._stored
         if self.applied:
             _move(balances, ledger, Selection(self._stored.namespace))
-            # A write later in this batch must not take the empty selection for the namespace's.
+            # A later request in this batch must not mistake the empty selection for the namespace's real one.
             ledger.selection = None
             ledger.touched = True

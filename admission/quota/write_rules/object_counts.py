@@ -1,17 +1,18 @@
-"""Enforces the object counts of core ResourceQuotas: `count/<plural>.<group>`, and the server's own.
+"""Enforces object counts: the `count/<plural>.<group>` limits of core ResourceQuotas, and the server's own
+maximum.
 
-No ledger holds the count, so deletions, and creates without such a quota, cost nothing. Instead,
-every counted create writes a *marker*, and a batch
+The count is not stored in any ledger, so it adds no cost to deletions, or to creates that no such quota
+applies to. Instead, every counted create writes a *marker* record, and a batch does the following:
 
-1. reads the marker,
-2. then counts the stored objects with a linearizable read,
-3. commits its objects and the marker, guarded by the marker's revision.
+1. It reads the marker.
+2. It counts the stored objects with a linearizable read.
+3. It commits its objects and the marker, on condition that the marker's revision is unchanged.
 
-If the guard holds, no counted create was committed since step 1. So there are at most as many
+If the condition holds, no counted create has been committed since step 1. So there are at most as many
 objects as step 2 found.
 
-kube-apiserver reserves room in `status.used` instead. That is inexact both ways: its controller erases the reservations
-of running creates, and a create that fails later stays charged.
+kube-apiserver reserves quota in `status.used` instead, which can be wrong in both directions: its controller
+erases the reservations of creates that are in progress, and a create that fails later stays charged.
 """
 
 import sys
@@ -33,10 +34,10 @@ from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object, valueclass
 
 COUNT_LIMITS: Final = "count limits"
-"""The key of a create's `CountLimits` in `Attributes.relied_on`."""
+"""The key in `Attributes.relied_on` for the `CountLimits` that apply to a create request."""
 
 Count = Callable[[str], Awaitable[int]]
-"""The number of stored objects under a key prefix, by a linearizable read. Raises Unavailable."""
+"""A function that counts the stored objects under a key prefix with a linearizable read. It may raise Unavailable."""
 
 
 def count_name(resource: Resource) -> str:
@@ -44,7 +45,10 @@ def count_name(resource: Resource) -> str:
 
 
 def whole_number(quantity: str) -> int:
-    """Returns a quantity, rounded down. kube-apiserver accepts some that are too large for `nanos_of`."""
+    """Converts a quantity to an integer, rounding down.
+
+    kube-apiserver accepts some quantities that are too large for `nanos_of`. These become `sys.maxsize`.
+    """
     try:
         return nanos_of(quantity) // 10**9
     except ValueError:
@@ -52,9 +56,10 @@ def whole_number(quantity: str) -> int:
 
 
 def hard_count(quota: Object, resource: Resource) -> str | None:
-    """Returns the limit as a quantity, or None if the ResourceQuota does not count this resource.
+    """Returns a ResourceQuota's object count limit for a resource, as a quantity, or None if it doesn't count
+    the resource.
 
-    As in kube-apiserver, no scope matches an object that is only counted.
+    As in kube-apiserver, a ResourceQuota with scopes never matches an object that is only counted.
     """
     spec = quota.get("spec", {})
     if spec.get("scopes") or spec.get("scopeSelector", {}).get("matchExpressions"):
@@ -64,16 +69,17 @@ def hard_count(quota: Object, resource: Resource) -> str | None:
 
 
 def hard_counts(quotas: Iterable[Object], resource: Resource) -> Sequence[tuple[str, str]]:
-    """Returns (name, limit) of the ResourceQuotas that count this resource, ordered by name."""
+    """Returns the name and limit of each ResourceQuota that counts this resource, sorted by name."""
     found = ((quota["metadata"]["name"], hard_count(quota, resource)) for quota in quotas)
     return sorted((name, hard) for name, hard in found if hard is not None)
 
 
 @valueclass
 class CountLimits:
-    """The limits, from `hard_counts`, on the number of objects under `prefix`.
+    """The limits on the number of objects stored under `prefix`.
 
-    `ceiling` is the server's own limit for project members, or None.
+    `hard` contains the ResourceQuota limits from `hard_counts`. `ceiling` is the server's own maximum for
+    non-administrators, or None.
     """
 
     hard: Sequence[tuple[str, str]]
@@ -82,7 +88,10 @@ class CountLimits:
     ceiling: int | None = None
 
     def check(self, attributes: Attributes, used: int) -> None:
-        """Raises StatusError if there is no room for one more object; for a quota, with kube-apiserver's message."""
+        """Raises StatusError if one more object would exceed a limit, given that `used` objects exist.
+
+        For a ResourceQuota, the message is the same as kube-apiserver's.
+        """
         for quota, hard in self.hard:
             if used >= whole_number(hard):
                 row = (count_name(attributes.resource), "1", str(used), hard)
@@ -97,7 +106,7 @@ class CountLimits:
 
 
 class CountedCreate:
-    """A create that is only admitted if `limits` leave room for it."""
+    """Wraps a create, so that it is only admitted if the number of objects stays within `limits`."""
 
     def __init__(self, create: ObjectChange, attributes: Attributes, limits: CountLimits) -> None:
         self.key = create.key
@@ -114,7 +123,8 @@ class CountedCreate:
         return replace(keys, exclusive=keys.exclusive | {self._marker})
 
     def apply(self, balances: Balances, *, enter: bool) -> None:
-        # If another replica has taken the name, the client has to learn that and not that the quota is full.
+        # If another replica has taken the name, the client must be told so, rather than that the quota is
+        # full.
         balances.read(self.key)
         self.limits.check(self._attributes, balances.object_counts[self.limits.prefix])
         self._create.apply(balances, enter=enter)

@@ -1,27 +1,29 @@
-"""Keeps quotas and bindings for as long as they are in use, as Kubernetes keeps a PersistentVolumeClaim.
+"""Keeps quotas and bindings for as long as they are in use, in the same way that Kubernetes keeps a
+PersistentVolumeClaim.
 
-Deployment tools delete in any order, so a DELETE must succeed. But a charge needs its binding and its
-quotas until it is returned. So an object that is in use becomes terminating, stays in force, and goes
-after its last user:
+Deployment tools delete objects in any order, so a DELETE must succeed. But a charge needs its binding and its
+quotas until it is released. So an object that is in use becomes terminating, stays in effect, and is removed
+after its last *user*, which is an object that refers to it:
 
-1. A DELETE first tries without the finalizer `IN_USE` (`quotaapi.apiserver.registry.deletion`). If the
-   object has no users, that is all.
-2. Otherwise quota admission raises `InUseError`. The object is stored as terminating, with the
-   finalizer, and the client gets a warning that names the users.
-3. A terminating quota takes no new bindings and grants, and a terminating binding admits no growth.
-4. When the last user is gone, the leader removes the finalizer (`quotaapi.controllers.protection`).
-   Grants do not keep a quota: the leader ends them once no binding is left.
+1. A DELETE is first attempted without the finalizer `IN_USE` (`quotaapi.apiserver.registry.deletion`). If the
+   object has no users, nothing more is needed.
+2. Otherwise, quota admission raises `InUseError`. The object is stored as terminating, with the finalizer,
+   and the client gets a warning that lists the users.
+3. A terminating quota accepts no new bindings or grants, and a terminating binding admits no new usage.
+4. When the last user is gone, the leader removes the finalizer (`quotaapi.controllers.protection`). Grants do
+   not keep a quota alive: the leader ends them once no binding remains.
 
-*The finalizer only tells clients why the object stays; the protection is the count.* Users are counted
-in a ledger, in the transactions that add and remove them. Every write that removes the object, or leaves
-it terminating without the finalizer, guards that ledger at zero. So it does not matter who asks (a
-member, a garbage collector, a leader whose cache lags), or through which replica.
+*The finalizer only tells clients why the object still exists. The actual protection is a reference count.*
+Users are counted in a ledger, in the same transactions that add and remove them. Every write that removes the
+object, or leaves it terminating without the finalizer, only succeeds if that ledger is zero. So it does not
+matter who sends the request (a person, a garbage collector, or a leader with a stale cache), or which replica
+handles it.
 
-A quota with a selector has no users: its namespaces do not keep it, nor does a binding that names it by
-mistake. It is terminating only until the leader has ended its grants.
+A quota with a selector has no users. Neither its namespaces nor a binding that refers to it by mistake keep
+it alive. It is only terminating until the leader has ended its grants.
 
-The terminating object is itself the record of what is left to do. After a crash or a change of leader
-between the last user's removal and step 4, the next leader finds it.
+The terminating object itself records the work that remains. If the leader crashes or changes between the
+removal of the last user and step 4, the next leader finds the object.
 """
 
 from collections.abc import Sequence
@@ -33,11 +35,13 @@ from apis.garden.v1beta1.common import is_protected
 MAX_NAMED_USERS: Final = 10
 
 GRANTS: Final = "quotarequests"
-"""The metric that counts grants in a quota's ledger of references. Only quotas with a selector have it."""
+"""The metric that counts grants in a quota's reference ledger. It is only used for quotas with a selector."""
 
 
 def ends_protection(attributes: Attributes) -> bool:
-    """Returns whether a write removes an object or its finalizer, which requires that the object has no users."""
+    """Returns whether a request removes an object or its in-use finalizer, which is only allowed if nothing
+    uses the object.
+    """
     obj = attributes.obj
     old = attributes.old
     if obj is None:
@@ -48,7 +52,10 @@ def ends_protection(attributes: Attributes) -> bool:
 
 
 def describe_users(count: int, noun: str, names: Sequence[str]) -> str:
-    """Describes an object's users for a message. `count` is exact; `names` are examples, and may lack the newest users."""
+    """Describes the objects that use a quota or binding, for a message.
+
+    `count` is their exact number. `names` are examples, and may not include the newest objects.
+    """
     named = names[:MAX_NAMED_USERS]
     text = f"{count} {noun}" if count == 1 else f"{count} {noun}s"
     if named:

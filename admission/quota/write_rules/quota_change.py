@@ -1,13 +1,15 @@
-"""Writes of quotas: the status follows the limits, and quotas in use stay (`protection.py`).
+"""Handles changes to quotas, by updating their status and by keeping quotas that are in use
+(`protection.py`).
 
-The balances of a quota do not depend on its limits. They cover all metrics and are stored in the
-header; `status.used` shows the metrics that the quota names. So limits can be added, renamed and removed
-freely. Lowering a limit below what is used evicts nothing.
+A quota's balances do not depend on its limits. They cover all metrics and are stored in the header, while
+`status.used` shows only the metrics that the quota names. So limits can be added, renamed and removed freely.
+Lowering a limit below the current usage evicts nothing.
 
-A lifetime that is set or shortened also applies to the clusters that exist. The transaction stores a work
-item, from which the leader finds them (`quotaapi.controllers.lifetime_shortening`).
+A lifetime that is added or shortened also applies to existing clusters. The transaction stores a work item,
+which tells the leader to update them (`quotaapi.controllers.lifetime_shortening`).
 
-A write that sets, changes or deletes a selector also writes the key `SELECTORS` (`admission.quota.selection`).
+A request that sets, changes or deletes a selector also writes the key `SELECTORS`
+(`admission.quota.selection`).
 """
 
 from collections.abc import Mapping
@@ -38,8 +40,10 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 
 REFRESHED_USAGES = 50
-"""How many QuotaUsages are rewritten together with a quota, to show its new limits. The leader
-updates the others (`UsageRefresh`). Decisions read the quota itself."""
+"""The maximum number of QuotaUsages that are rewritten together with their quota, to show its new limits.
+
+The leader updates the rest (`UsageRefresh`). Admission is not affected, because it reads the quota itself.
+"""
 
 
 class QuotaChange(ObjectChange):
@@ -140,7 +144,7 @@ class QuotaChange(ObjectChange):
 
 
 class UsageRefresh:
-    """Rewrites a QuotaUsage, so that it shows the present limits of its quota."""
+    """A change that rewrites a QuotaUsage so that it shows the current limits of its quota."""
 
     goes_alone = True
     size_bytes = 0

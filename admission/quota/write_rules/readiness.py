@@ -1,10 +1,11 @@
-"""The conditions of a quota with a selector. `Ready` means that every namespace follows its present selector.
+"""Maintains the `Ready` and `Enforced` conditions of a quota with a selector.
 
-The write that sets or changes the selector makes it False, and the leader makes it True. Both the condition
-and the status have an `observedGeneration`, so `kubectl wait` and tools that use kstatus need no configuration.
+`Ready` means that the current selector has been applied to every namespace. The request that sets or changes
+the selector makes it False, and the leader makes it True. Both the condition and the status have an
+`observedGeneration`, so `kubectl wait` and tools that use kstatus need no configuration.
 
-The leader writes `Enforced` (`admission.enforcement`) together with `Ready`. A write that changes the spec makes it
-Unknown, since the verdict was about other limits.
+The leader writes `Enforced` (`admission.enforcement`) together with `Ready`. A request that changes the spec
+resets it to Unknown, because the previous result applied to different limits.
 """
 
 from collections.abc import Mapping, Sequence
@@ -38,7 +39,8 @@ NOT_JUDGED: Final[Object] = {
     "message": "the server has not checked the current spec yet",
 }
 
-# They name no quota: the readers of a child may know nothing about the ancestors of its parent.
+# These messages name no quota, because someone who can read a child may not know about its parent's
+# ancestors.
 _DETACHMENTS: Final = {
     Detachment.PARENT_NOT_FOUND: "spec.parentRef does not refer to a quota of scope shared",
     Detachment.TOO_MANY_CHILDREN: f"its parent already has {MAX_CHILDREN} older child quotas, which is the maximum",
@@ -48,13 +50,15 @@ _DETACHMENTS: Final = {
 
 
 def detached(reason: Detachment) -> Object:
-    """Returns the condition of a child that is not attached to a root."""
+    """Returns the `Ready` condition for a child quota that is not attached to a top-level quota."""
     message = f"the quota selects nothing, because {_DETACHMENTS[reason]}"
     return {"status": "False", "reason": reason.value, "message": message}
 
 
 def too_many_quotas(namespaces: Sequence[str]) -> Object:
-    """Returns the condition of a quota that is left out of the selections of `namespaces`."""
+    """Returns the `Ready` condition for a quota that isn't applied to `namespaces` because too many quotas
+    select them.
+    """
     return {
         "status": "False",
         "reason": "TooManyQuotas",
@@ -66,7 +70,11 @@ def too_many_quotas(namespaces: Sequence[str]) -> Object:
 def set_conditions(
     quota: Object, stored: Object | None, ready: Object, enforced: Object, now: datetime
 ) -> None:
-    """Gives both conditions the status, reason and message that are passed. `stored` is the quota before the write."""
+    """Sets a quota's `Ready` and `Enforced` conditions to the status, reason and message in `ready` and
+    `enforced`.
+
+    `stored` is the quota before this write.
+    """
     generation = quota["metadata"].get("generation", 1)
 
     def condition(name: str, before: Object | None, state: Object) -> Object:
@@ -84,7 +92,11 @@ def set_conditions(
 
     status = quota["status"] = quota.get("status") or {}
     status["conditions"] = [
-        *(it for it in status.get("conditions") or () if it.get("type") not in (READY, ENFORCED)),
+        *(
+            other
+            for other in status.get("conditions") or ()
+            if other.get("type") not in (READY, ENFORCED)
+        ),
         condition(READY, ready_condition(stored), ready),
         condition(ENFORCED, enforced_condition(stored), enforced),
     ]
@@ -92,7 +104,9 @@ def set_conditions(
 
 
 class ReadinessChange:
-    """Sets the conditions `Ready` and `Enforced` of a quota, unless its spec differs from the one in `seen`."""
+    """A change that sets a quota's `Ready` and `Enforced` conditions, unless its spec has changed since
+    `seen` was read.
+    """
 
     goes_alone = True
     size_bytes = 0

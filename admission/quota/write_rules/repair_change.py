@@ -1,10 +1,12 @@
-"""Repairs a ledger that differs from its recount (`admission.quota.recount`).
+"""Repairs a ledger whose stored value differs from the recounted one (`admission.quota.recount`).
 
-Every admission that changes a sum writes its ledger in the same transaction. So a ledger that is still at
-the revision at which it was read has counted nothing since, and the recounted sum is right. A ledger that
-has been written meanwhile is left for the next recount: newer charges are never overwritten.
+Every admitted request that changes a sum writes the ledger in the same transaction. So if a ledger is still
+at the revision at which it was read, nothing has been charged to it since, and the recounted sum is correct.
+A ledger that has been written in the meantime is left for the next recount, so newer charges are never
+overwritten.
 
-A repair changes `used` like any other write: what was spent stays, and the new rate counts from now.
+A repair changes `used` like any other write. Past spending is unaffected, and the new rate applies from now
+on.
 """
 
 from collections.abc import Mapping
@@ -34,12 +36,13 @@ class LedgerKind(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class LedgerDiscrepancy:
-    """A ledger with a wrong value, seen at `mod_revision`.
+    """A ledger that had a wrong value at `mod_revision`.
 
-    `used`, `count` and `grants` are the right values, and `quota` is the key of the quota concerned.
-    `quota_uid` is its uid, if it exists and the ledger is a QuotaUsage.
-    `drift` means that a sum is wrong. Otherwise only the displayed limits are outdated, which happens
-    if very many namespaces use a quota.
+    `used`, `count` and `grants` are the correct values, and `quota` is the key of the affected quota.
+    `quota_uid` is that quota's uid, if the quota exists and the ledger is a QuotaUsage.
+
+    `drift` is true if a sum is wrong. Otherwise only the displayed limits are outdated, which happens when a
+    very large number of namespaces use a quota.
     """
 
     kind: LedgerKind
@@ -55,7 +58,9 @@ class LedgerDiscrepancy:
 
 
 class LedgerRepair:
-    """Sets a ledger to the computed sum, if it is still at the revision at which it was read."""
+    """A change that sets a ledger to its recounted value, provided that the ledger hasn't been written since
+    it was read.
+    """
 
     goes_alone = True
     size_bytes = 0
@@ -96,7 +101,7 @@ class LedgerRepair:
     def _repair_usage(self, balances: Balances) -> None:
         quota = balances.quota(self._quota) if self._quota else None
         if self._finding.quota_uid != (quota.uid if quota is not None else ""):
-            return  # A quota with a selector can be deleted or replaced without a write of its QuotaUsages.
+            return  # A quota with a selector can be deleted or replaced without writing its QuotaUsages.
         if quota is not None:
             usage = balances.usage_ledger(self.key, quota)
             usage.used = dict(self._finding.used)
@@ -109,5 +114,5 @@ class LedgerRepair:
 
 
 def mod_revision_of(record: Record | None) -> int:
-    """Returns the revision of a record's last write, or 0 if there is no record, as etcd compares it."""
+    """Returns the revision at which a record was last written. Like etcd, it uses 0 for a record that doesn't exist."""
     return record.mod_revision if record is not None else 0
