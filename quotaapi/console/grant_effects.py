@@ -155,7 +155,7 @@ def _increase(
     added_nanos = max(0, after.nanos - own.used_nanos)
     unit = "" if own.metric == COST else " in hours"
     subject = metric_word(own.name) + (f" budget{unit}" if is_budget else "")
-    text = f"{added} more: {old} to {new}{' in total, for all namespaces' if own.shared else ''}"
+    text = f"{added} more: {old} to {new}{' for the whole quota' if own.shared else ''}"
     return Increase(subject, text, used, [_other_limit(it, added_nanos) for it in others])
 
 

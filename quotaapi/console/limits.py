@@ -281,9 +281,27 @@ def declared_budgets(quota: Object, now: datetime) -> list[AppliedBudget]:
     return first_to_run_out(AppliedBudget(quota, use.name, use, now) for use in uses)
 
 
+def tightest_budgets(budgets: Iterable[AppliedBudget]) -> list[AppliedBudget]:
+    """Returns the budget of each metric that restricts a namespace the most, with `cost` first.
+
+    That is the first to run out or, if all last until they renew, the one with the least left. A department's
+    budget may be the fuller one, but a team can't spend more than what is left of its own.
+    """
+
+    def tightness(budget: AppliedBudget) -> tuple[datetime, int]:
+        end, _, left = budget.urgency()
+        return end, left
+
+    return _first_of_each_metric(sorted(budgets, key=tightness))
+
+
 def first_to_run_out(budgets: Iterable[AppliedBudget]) -> list[AppliedBudget]:
     """Returns the most urgent budget of each metric, with `cost` first."""
+    return _first_of_each_metric(sorted(budgets, key=AppliedBudget.urgency))
+
+
+def _first_of_each_metric(budgets: Iterable[AppliedBudget]) -> list[AppliedBudget]:
     found: dict[str, AppliedBudget] = {}
-    for each in sorted(budgets, key=AppliedBudget.urgency):
-        found.setdefault(each.metric, each)
-    return sorted(found.values(), key=lambda each: (each.metric != COST, each.metric))
+    for budget in budgets:
+        found.setdefault(budget.metric, budget)
+    return sorted(found.values(), key=lambda budget: (budget.metric != COST, budget.metric))

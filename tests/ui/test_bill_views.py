@@ -98,7 +98,7 @@ def test_a_namespace_without_a_quota_has_a_row_and_a_page_for_its_users(site) ->
 
     assert rows == {"vision": "3.00", "speech": "2.00", "sandbox": "1.00", "Total": "6.00"}
     assert "240.00 EUR" in page.text("spent")
-    assert "240.00 EUR in all" in page.text("history")
+    assert "240.00 EUR in total" in page.text("history")
     page.press("Who uses it?")
     assert [row["GPUs"] for row in page.rows()] == ["1", "1"]
 

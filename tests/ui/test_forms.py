@@ -151,7 +151,7 @@ def test_a_sponsor_sees_that_the_total_lacks_room_and_grants_half(site, home, pr
 
     assert f"Requested by {SPONSOR}" in before
     assert re.search(
-        "cpu 8 more: 20 to 28 .*At present.* gpu 4 more: 4 to 8 .*Not enough quota.* 1 of 1 left",
+        "CPUs 8 more: 20 to 28 .*At present.* GPUs 4 more: 4 to 8 .*Not enough quota.* 1 of 1 left",
         before,
     )
     assert "4 more: 20 to 24" in page.text()
@@ -181,7 +181,7 @@ def test_a_team_asks_for_more_of_a_shared_quota_and_cannot_withdraw_the_grant(
 
     assert site.plugin(site.user(f"sponsor@{home}"), "approve", name, "-n", team, "--yes") == 0
 
-    assert "2 more: 5 to 7 in total, for all namespaces" in capsys.readouterr().err
+    assert "2 more: 5 to 7 for the whole quota" in capsys.readouterr().err
     assert "Pods 7 left" in member(site, team).text()
     assert f"{team}/{name}" in Reader(site.url, site.user(SPONSOR), f"/quotas/{home}/all").text()
     user = site.user(f"edit@{team}")

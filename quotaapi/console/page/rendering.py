@@ -36,8 +36,8 @@ from quotaapi.console.grant_effects import more_text
 from quotaapi.console.limits import (
     applied_budgets,
     declared_budgets,
-    first_to_run_out,
     is_requestable,
+    tightest_budgets,
     when_spent_text,
 )
 from quotaapi.console.names import full_name, quota_name_of
@@ -162,7 +162,7 @@ _TEMPLATES: Final = Environment(
 )
 _TEMPLATES.filters.update(
     amounts=amounts_words,
-    budgets=lambda quotas, now: first_to_run_out(applied_budgets(quotas, now)),
+    budgets=lambda quotas, now: tightest_budgets(applied_budgets(quotas, now)),
     budget_unit=unit_of,
     canonical_name=canonical_name,
     day=day_text,

@@ -56,4 +56,4 @@ def _hint(metric: str) -> str:
         return "Uses the prices of the Meters."
     if format_of(metric) == "BinarySI":
         return "Size times hours. For example, 10Gi for a day is 240Gi."
-    return "In hours. For example, 10 for a day is 240."
+    return "In hours: using 10 for one day spends 240."

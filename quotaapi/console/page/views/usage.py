@@ -16,7 +16,7 @@ from quotaapi.console.display import missing_quotas
 from quotaapi.console.division import read_trees
 from quotaapi.console.fullness import Fullness, in_use, of_namespace, of_quota
 from quotaapi.console.headroom import grants_of, headroom_by_binding, quota_to_request
-from quotaapi.console.limits import applied_budgets, first_to_run_out, is_shared
+from quotaapi.console.limits import applied_budgets, is_shared, tightest_budgets
 from quotaapi.console.names import namespace_and_name
 from quotaapi.console.object_reader import ChargedObjects
 from quotaapi.console.page.models.columns import charged_columns, first_order, largest_by
@@ -115,7 +115,7 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
         largest_by=largest_by(visit.query, "claims"),
     )
     quota_namespaces = {quota_of(quota)[0] for quota in applied}
-    budgets = first_to_run_out(applied_budgets(applied, visit.clock()))
+    budgets = tightest_budgets(applied_budgets(applied, visit.clock()))
     present = await present_usage.of_namespace(visit, namespace) if applied else None
     return Screen(
         "namespace",

@@ -7,7 +7,7 @@ import pytest
 
 from apis.meta.values import Object
 from quotaapi.console.bill_values import parse_bill
-from quotaapi.console.limits import applied_budgets
+from quotaapi.console.limits import applied_budgets, tightest_budgets
 from quotaapi.console.page.models.drawing import draw
 from quotaapi.console.page.models.history import History, chart
 
@@ -85,3 +85,21 @@ def test_a_forecast_says_when_a_budget_ends_and_renews(period, spent, runs_out, 
     (budget,) = applied_budgets([{"spec": {"budget": {"period": period}}, "status": status}], NOW)
 
     assert budget.forecast == forecast
+
+
+@pytest.mark.parametrize(
+    ("department_ends", "hard"), [({}, "100"), ({"runsOutAt": "2026-12-24T10:00:00Z"}, "500")]
+)
+def test_a_team_sees_its_own_budget_unless_the_fuller_one_of_its_department_runs_out(
+    department_ends, hard
+) -> None:
+    def quota(entry: Object) -> Object:
+        budget = {"asOf": "2026-12-20T06:00:00Z", "period": "Month", "metrics": {"gpu": entry}}
+        return {"spec": {"budget": {"period": "Month"}}, "status": {"budget": budget}}
+
+    department = quota({"hard": "500", "spent": "300", "rate": "0.5", **department_ends})
+    team = quota({"hard": "100", "spent": "10", "rate": "0.1"})
+
+    (budget,) = tightest_budgets(applied_budgets([department, team], NOW))
+
+    assert budget.hard == hard
